@@ -379,3 +379,32 @@ def test_catching_up_gives_the_lists_of_the_source(fresh_node, copies):
     session = load([("t", f"{export}.csv") for export in [0, 1, 2, 3, 4, 4]])
     for way in ["node", "folder"]:
         assert rows(session, f"SELECT p, l, writetime(l) FROM t_{way}") == expected
+
+
+def test_catching_up_removes_elements_of_sets_maps_and_user_defined_types(fresh_node, copies):
+    session, load = copies
+    # Each row's elements and write times in an earlier and a later export, and the result.
+    exports = [
+        ({"a": 10, "b": 10, "c": 10}, {"a": 10, "c": 10}, "ac"),
+        ({"a": 10, "b": 20}, {"a": 10, "c": 30}, "ac"),
+        ({"a": 10, "b": 10, "c": 20}, {"b": 10, "c": 20}, "bc"),
+        ({"a": 10}, {"b": 10}, "ab"),
+        ({"a": 10, "b": 20}, {"a": 10}, "ab"),
+    ]
+    for export in range(2):
+        lines = ["p,c,s,writetime(s),m,writetime(m),u,writetime(u)"]
+        for key, row in enumerate(exports):
+            times = row[export]
+            entries = "{" + ",".join(f"{name}:1" for name in times) + "}"
+            of_fields = "[" + ",".join(str(times.get(name, "null")) for name in "abc") + "]"
+            fields = [key, 1, "{" + ",".join(times) + "}", [*times.values()], entries, [*times.values()], entries, of_fields]
+            lines.append(",".join(f'"{field}"' for field in fields))
+        (fresh_node.folder / f"{export}.csv").write_text("\n".join(lines))
+    session.execute("CREATE TYPE k.abc (a int, b int, c int)")
+    for way in ["node", "folder"]:
+        session.execute(f"CREATE TABLE k.t_{way} (p int, c int, s set<text>, m map<text, int> static, u abc, PRIMARY KEY (p, c))")
+    session = load([("t", "0.csv"), ("t", "1.csv")])
+    for way in ["node", "folder"]:
+        found = rows(session, f"SELECT p, s, m, u FROM t_{way}")
+        names = [[[*s], [*m], [name for name in "abc" if getattr(u, name)]] for _, s, m, u in found]
+        assert names == [[[*row[2]]] * 3 for row in exports]

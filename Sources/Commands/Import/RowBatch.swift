@@ -62,11 +62,11 @@ package struct RowWrite: Equatable {
     package var mode: Mode = .insert
     /// Its number among the rows that one record became.
     package var part: UInt32 = 0
-    /// Set if it appends a part of a list with write times. The newest part has the whole list, and the others an empty one.
-    var list: WholeList?
+    /// Set if it appends the newest part of a non-frozen value with write times. The other parts of a list have an empty one.
+    var whole: WholeValue?
 
-    /// What a target that takes an `ImportedList` writes instead of the parts.
-    struct WholeList: Equatable {
+    /// What a target compares with the stored value, as an `ImportedList` or as `ImportedKeys`.
+    struct WholeValue: Equatable {
         var value: [UInt8] = []
         var times: [UInt8] = []
     }

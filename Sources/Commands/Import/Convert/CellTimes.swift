@@ -110,7 +110,7 @@ final class CellTimes {
             if runs.count > 1 {
                 // The collection is emptied before its oldest element, and the row lives as long as its last.
                 whole.value = nil
-                whole.write.list = nil
+                whole.write.whole = nil
                 whole.write.timestamp = runs.compactMap(\.write.timestamp).min().map { $0 - 1 }
                 whole.write.timeToLive = runs.map(\.write.timeToLive).max { Self.rank($0) < Self.rank($1) } ?? nil
             }
@@ -173,13 +173,13 @@ final class CellTimes {
         guard
             groups.count < 2 || groups.allSatisfy({ $0.write.timestamp != nil }) || groups.allSatisfy({ $0.write.timestamp == nil })
         else { throw Invalid(reason: "column \(column.name): expected a write time for each element, or for none") }
-        if case .list = type, groups.count > 1, let newest = groups.compactMap(\.write.timestamp).max() {
+        if groups.count > 1, let newest = groups.compactMap(\.write.timestamp).max() {
             let times = members.indices.map(write).flatMap {
                 ImportedList.times(timestamp: $0.timestamp ?? newest, timeToLive: $0.timeToLive)
             }
             let carrier = groups.firstIndex { $0.write.timestamp == newest }
-            for index in groups.indices {
-                groups[index].write.list = index == carrier ? .init(value: value.array, times: times) : .init()
+            for index in groups.indices where type.isList || index == carrier {
+                groups[index].write.whole = index == carrier ? .init(value: value.array, times: times) : .init()
             }
         }
         return groups.map { write, indices in

@@ -124,14 +124,14 @@ package final class EmbeddedImportTarget: ImportTarget {
         if let failure { throw ImportError.failure("\(failure)") }
     }
 
-    /// Encodes a batch, and again if its lists with write times go to rows that exist.
+    /// Encodes a batch, and again if its non-frozen values with write times go to rows that exist.
     private func encode(
         _ batch: RowBatch,
         of table: TableSchema,
         with encoder: RowMutationEncoder
     ) async throws -> [(shard: Int, bytes: [UInt8])] {
         let mutations = encoder.encode(batch)
-        let keys = Array(encoder.listKeys)
+        let keys = Array(encoder.comparedKeys)
         guard !keys.isEmpty else { return mutations }
         let rows = try await node.proxy.read(keys, of: table, at: .one)
         for (key, row) in zip(keys, rows) { try row?.withView { try encoder.noteStored($0, at: key) } }

@@ -111,8 +111,8 @@ final class RowMutationEncoder {
     /// Of the row that is being encoded.
     private var write = RowWrite()
     private var timeToLive: UInt32 = 0
-    /// The keys of the encoded rows that have lists with write times.
-    private(set) var listKeys: Set<[UInt8]> = []
+    /// The keys of the encoded rows that have non-frozen values with write times.
+    private(set) var comparedKeys: Set<[UInt8]> = []
     /// The stored elements of those rows, by key and column.
     private var stored: [[UInt8]: [UInt32: [ImportedList.Stored]]] = [:]
 
@@ -127,7 +127,7 @@ final class RowMutationEncoder {
     /// The mutations of all rows: (shard, bytes).
     func encode(_ batch: RowBatch) -> [(shard: Int, bytes: [UInt8])] {
         var done: [(shard: Int, bytes: [UInt8])] = []
-        for row in 0..<batch.rowCount where batch.write(row: row).list?.value.isEmpty != true {
+        for row in 0..<batch.rowCount where batch.write(row: row).whole?.value.isEmpty != true {
             let timestamp = batch.timestamp(row: row)
             write = batch.write(row: row)
             timeToLive = write.timeToLive.map { UInt32($0) } ?? plan.timeToLive
@@ -137,6 +137,7 @@ final class RowMutationEncoder {
                 key.append(Key.staticRow)
                 encodeFragment(batch, row, plan.statics, liveness: nil, timestamp)
                 add(to: shard)
+                addRemovals(batch, row, plan.statics, to: shard)
                 key.truncate(to: partitionCount)
             }
             let isStatic = plan.clustering.first.map { batch.isUnset(row: row, column: $0.cell) } ?? false
@@ -147,6 +148,7 @@ final class RowMutationEncoder {
                 encodeFragment(batch, row, plan.regulars, liveness: liveness, timestamp)
                 if !plan.decimalClustering.isEmpty { addOriginalKeys(batch, row, timestamp) }
                 add(to: shard)
+                addRemovals(batch, row, plan.regulars, to: shard)
             }
             if open[shard].byteCount > RowMutationEncoder.mutationSize {
                 done.append((shard, open[shard].take()))
@@ -158,7 +160,7 @@ final class RowMutationEncoder {
         return done
     }
 
-    /// Makes the next `encode` compare its lists with those of a stored row.
+    /// Makes the next `encode` compare its non-frozen values with those of a stored row.
     func noteStored(_ fragment: ByteView, at key: [UInt8]) throws(MalformedBytes) {
         var row = try RowFragment(fragment)
         while let cell = try row.nextCell() {
@@ -277,13 +279,32 @@ final class RowMutationEncoder {
         RowEncoder.append(cell, base: base ?? timestamp, to: &value)
     }
 
-    private func putList(_ whole: RowWrite.WholeList, _ column: ValueColumn, _ base: Int64) {
+    /// Deletes the stored elements that the row's sets, maps and user-defined types have lost.
+    private func addRemovals(_ batch: RowBatch, _ row: Int, _ columns: [ValueColumn], to shard: Int) {
+        guard let newest = write.timestamp, write.mode != .append || write.whole != nil else { return }
+        for column in columns where column.type.isMultiCell && !column.type.isList {
+            guard case .value(let view) = batch.cell(row: row, column: column.cell) else { continue }
+            comparedKeys.insert(key.array)
+            guard let elements = stored[key.array]?[column.id] else { continue }
+            let keys = (write.whole?.value ?? view.array).withView { ImportedKeys($0, of: column.type) }
+            let removed = keys.removed(from: elements, newest: newest)
+            if removed.isEmpty { continue }
+            var flags = Cell.Flags.path
+            flags.add(.tombstone)
+            value.removeAll()
+            RowEncoder.begin(liveness: nil, base: newest, to: &value)
+            for old in removed { old.path.withView { put(column.id, flags, old.timestamp, path: $0, base: newest) } }
+            add(to: shard)
+        }
+    }
+
+    private func putList(_ whole: RowWrite.WholeValue, _ column: ValueColumn, _ base: Int64) {
         let list = whole.value.withView { view in
             let values = CollectionElements(view, type: column.type)?.sorted.map(\.value) ?? []
             return whole.times.withView { ImportedList(values, times: $0, timestamp: base, timeToLive: timeToLive) }
         }
         guard let list else { invariantFailure("the times of a list of our own are malformed") }
-        listKeys.insert(key.array)
+        comparedKeys.insert(key.array)
         let ofRow = timeToLive
         defer { timeToLive = ofRow }
         for change in list.changes(to: stored[key.array]?[column.id] ?? []) {
@@ -317,7 +338,7 @@ final class RowMutationEncoder {
             invariantFailure("a collection of our own is malformed")
         }
         if case .list = column.type, write.timestamp != nil {
-            return putList(write.list ?? RowWrite.WholeList(value: view.array), column, timestamp)
+            return putList(write.whole ?? RowWrite.WholeValue(value: view.array), column, timestamp)
         }
         let list = ListPath(appendedAt: timestamp, sequence: salt)
         for (index, element) in elements.sorted.enumerated() {

@@ -5,6 +5,7 @@ internal import CQLProtocol
 internal import Client
 internal import Environment
 internal import Model
+internal import Node
 internal import Synchronization
 
 /// Sends the rows of one table to the nodes and shards that own them, in unlogged batches.
@@ -35,6 +36,8 @@ final class RemoteRowWriter: Sendable {
     private let firstClustering: Int?
     /// The columns that are non-frozen lists.
     private let lists: [Int]
+    /// The other non-frozen columns.
+    private let keyed: [Int]
     /// False if a node does not take an `ImportedList`, such as one of an earlier release.
     private let placesLists: Atomic<Bool> = Atomic(true)
     /// Whether it has written a list with write times to such a cluster.
@@ -61,10 +64,12 @@ final class RemoteRowWriter: Sendable {
         hasCounters = table.hasCounters
         isIdempotent = RemoteImportTarget.isIdempotent(columns)
         firstClustering = columns.firstIndex(where: \.role.isClustering)
-        lists = columns.indices.filter { if case .list = columns[$0].type { columns[$0].type.isMultiCell } else { false } }
+        lists = columns.indices.filter { columns[$0].type.isMultiCell && columns[$0].type.isList }
+        // Nothing can be read at the level ANY.
+        keyed = consistency == .any ? [] : columns.indices.filter { columns[$0].type.isMultiCell && !columns[$0].type.isList }
         _ = try await statement(WriteStatement.Kind(isStatic: false, mode: hasCounters ? .append : .insert))
         do throws(ClientError) {
-            if let list = lists.first { try await client.prepareOnEachNode(statement(placing: list).0.text) }
+            if let list = lists.first ?? keyed.first { try await client.prepareOnEachNode(statement(placing: list).0.text) }
         } catch {
             guard case .syntax? = error.serverError?.kind else { throw error }
             placesLists.store(false, ordering: .relaxed)
@@ -82,6 +87,14 @@ final class RemoteRowWriter: Sendable {
         if timed.isEmpty || placesLists.load(ordering: .relaxed) { return timed }
         hasAppendedLists.store(true, ordering: .relaxed)
         return []
+    }
+
+    /// The columns of a row whose `ImportedKeys` are sent besides their elements.
+    private func comparedColumns(of row: Int, in batch: RowBatch) -> [Int] {
+        guard !keyed.isEmpty, case let write = batch.write(row: row), write.timestamp != nil,
+            write.mode != .append || write.whole != nil, placesLists.load(ordering: .relaxed)
+        else { return [] }
+        return keyed.filter { if case .value = batch.cell(row: row, column: $0) { true } else { false } }
     }
 
     private func statement(_ kind: WriteStatement.Kind) async throws(ClientError) -> (WriteStatement, PreparedStatement) {
@@ -131,7 +144,7 @@ final class RemoteRowWriter: Sendable {
             if timed.isEmpty || kind.mode != .append {
                 record.append(BoundStatement(last.prepared, last.statement.bind(batch, row: row, emptied: timed, with: &builder)))
             }
-            for list in timed where batch.write(row: row).list?.value.isEmpty != true {
+            for list in timed + comparedColumns(of: row, in: batch) where batch.write(row: row).whole?.value.isEmpty != true {
                 let (statement, prepared) = try await statement(placing: list)
                 record.append(BoundStatement(prepared, statement.bind(batch, row: row, with: &builder)))
             }

@@ -12,7 +12,7 @@ struct WriteStatement: Sendable {
         let isStatic: Bool
         /// Counters are appended to.
         let mode: RowWrite.Mode
-        /// If set, it only writes this column, as an `ImportedList`.
+        /// If set, it only compares this column with the stored one, as an `ImportedList` or as `ImportedKeys`.
         var list: Int?
     }
 
@@ -67,8 +67,8 @@ struct WriteStatement: Sendable {
         for marker in markers {
             switch marker {
             case .cell(let column) where emptied.contains(column): builder.appendNull()
-            case .listTimes: builder.append(batch.write(row: row).list?.times ?? [])
-            case .list where batch.write(row: row).list != nil: builder.append(batch.write(row: row).list?.value ?? [])
+            case .listTimes: builder.append(batch.write(row: row).whole?.times ?? [])
+            case .list where batch.write(row: row).whole != nil: builder.append(batch.write(row: row).whole?.value ?? [])
             case .cell(let column), .list(let column):
                 switch batch.cell(row: row, column: column) {
                 case .unset: builder.appendUnset()

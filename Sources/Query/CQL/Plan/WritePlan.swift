@@ -15,7 +15,7 @@ struct CellChange: Sendable {
         case add(Expression)
         /// `c = […] + c`: elements at a list's start.
         case prepend(Expression)
-        /// `c += […] AT times`: the changes that an `ImportedList` makes.
+        /// `c += […] AT times`: the changes that an `ImportedList` or `ImportedKeys` make.
         case place(Expression, times: Expression)
         /// `c = c - {…}`: elements of a set, keys of a map, values of a list.
         case remove(Expression)
@@ -42,6 +42,7 @@ struct CellChange: Sendable {
 
     /// Whether the row must be read before the change is known.
     var needsRead: Bool {
+        if case .place = action { return true }
         if case .increase = action { return true }
         guard case .list = column.type, column.type.isMultiCell else { return false }
         switch action {

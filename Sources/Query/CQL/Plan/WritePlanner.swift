@@ -206,7 +206,7 @@ struct WritePlanner {
             try requireList(column, "\(name) = \(SelectorName.of(term)) + \(name)")
             return .prepend(try compiler.compile(term, as: column.type, for: name))
         case .place(let term, let times):
-            try requireList(column, "\(name) += \(SelectorName.of(term)) AT \(SelectorName.of(times))")
+            guard column.type.isMultiCell else { throw .invalid("Invalid column \(name) for AT, which is reserved for tholos import") }
             return .place(
                 try compiler.compile(term, as: column.type, for: name),
                 times: try compiler.compile(times, as: .blob, for: "times(\(name))")

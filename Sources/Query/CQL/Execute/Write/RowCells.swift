@@ -127,6 +127,14 @@ struct CellAppender {
         to writer: inout ByteWriter
     ) throws(CQLError) {
         let stored: [ImportedList.Stored] = row?.elements(of: column).map { ($0.path, $0.value, $0.timestamp) } ?? []
+        guard column.type.isList else {
+            try charge(16 * stored.count + column.type.work(on: collection))
+            for old in ImportedKeys(collection, of: column.type).removed(from: stored, newest: time.timestamp) {
+                let own = WriteTime(timestamp: old.timestamp, now: time.now, timeToLive: 0, arrival: time.arrival)
+                old.path.withView { put(own.tombstone(column.id, path: $0), to: &writer) }
+            }
+            return
+        }
         let values = try CQLType.elements(of: collection)
         try charge(16 * (values.count + stored.count))
         let list = times.withView { ImportedList(values, times: $0, timestamp: time.timestamp, timeToLive: time.timeToLive) }
