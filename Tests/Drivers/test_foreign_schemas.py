@@ -82,6 +82,14 @@ def test_options_and_clauses_without_effect_get_a_warning(session):
     assert told == ["The option crc_check_chance is stored, but has no effect"]
     assert warnings(session, "ALTER TABLE tuned WITH comment = 'other'") == []
     assert "BYPASS CACHE is ignored" in warnings(session, "SELECT * FROM tuned BYPASS CACHE")[0]
+    training = "{'class': 'ZstdDictionaryCompressor', 'auto_training_enabled': false}"
+    told = warnings(session, f"CREATE TABLE wide (k int, c int, PRIMARY KEY (k, c)) WITH compression = {training}")
+    assert told == ["The option auto_training_enabled is stored, but has no effect"]
+    for table in ["tuned", "wide"]:
+        read = session.prepare(f"SELECT * FROM {table} WHERE k = ? BYPASS CACHE").bind([1])
+        assert all("BYPASS CACHE is ignored" in warnings(session, read)[0] for _ in range(3))
+    read = session.prepare("SELECT * FROM tuned WHERE k = 1")
+    assert session.execute(read, custom_payload={"k": b"v"}).response_future.warnings == ["The custom payload is ignored"]
     insert = "INSERT INTO tuned (k) VALUES (1)"
     batch = f"BEGIN BATCH {insert} USING TIMESTAMP 5; {insert} IF NOT EXISTS APPLY BATCH"
     assert "USING TIMESTAMP is ignored" in warnings(session, batch)[0]

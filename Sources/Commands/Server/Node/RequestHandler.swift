@@ -82,7 +82,7 @@ final class RequestHandler: CQLRequestHandler {
             caller: connection.caller
         )
         let pending = requests.next(responder, subject)
-        let complete: QueryProcessor.Completion
+        var complete: QueryProcessor.Completion
         if message.isTraced {
             let trace = processor.trace(message.request, of: connection.remoteAddress, on: shard.index, caller: origin.caller)
             complete = { [processor] outcome in
@@ -92,6 +92,7 @@ final class RequestHandler: CQLRequestHandler {
         } else {
             complete = { pending.end($0) }
         }
+        if !message.customPayload.isEmpty { complete = QueryProcessor.warning("The custom payload is ignored", in: complete) }
         processor.waitingForMemory(on: shard, origin, complete) { self.run(message.request, $0, $1) }
     }
 

@@ -17,7 +17,14 @@ extension PreparedStatement {
         } else {
             return completion
         }
-        return { outcome in
+        return QueryProcessor.warning(warning, in: completion)
+    }
+}
+
+extension QueryProcessor {
+    /// The same completion, whose outcome has one more warning.
+    package static func warning(_ warning: String, in completion: @escaping Completion) -> Completion {
+        { outcome in
             var warned = outcome
             warned.warnings.append(warning)
             completion(warned)
@@ -28,15 +35,16 @@ extension PreparedStatement {
 extension SchemaPlan {
     private static let storedOnlyOptions: Set<String> = [
         "additional_write_policy", "caching", "crc_check_chance", "incremental_backups", "max_index_interval",
-        "memtable_flush_period_in_ms", "min_index_interval",
+        "memtable_flush_period_in_ms", "min_index_interval", "auto_training_enabled", "training_min_frequency",
     ]
 
     /// A warning for each option without effect that the plan changes.
     func warningsOfStoredOptions(in schema: Schema) -> [String] {
         edits.flatMap { edit -> [String] in
             guard case .putTable(let table) = edit else { return [] }
-            let old = (schema.table(id: table.id)?.options ?? TableOptions()).all
-            let changed = table.options.all.filter { option in !old.contains { $0 == option } }.map(\.name)
+            let old = schema.table(id: table.id)?.options ?? TableOptions()
+            var changed = table.options.all.filter { [all = old.all] option in !all.contains { $0 == option } }.map(\.name)
+            changed += table.options.compression.filter { old.compression[$0.key] != $0.value }.keys.sorted()
             return changed.filter(Self.storedOnlyOptions.contains).map { "The option \($0) is stored, but has no effect" }
         }
     }

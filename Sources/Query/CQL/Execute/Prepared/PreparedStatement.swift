@@ -74,6 +74,8 @@ package final class PreparedStatement: Sendable {
         {
             short = plan
         }
+        // Only the general path warns.
+        if case .select(let select) = parsed.statement, select.bypassesCache { short = nil }
         if let short, PointReader.isPossible(short) {
             pointReaders = ShardReaders(count: readerCount)
             slice = nil
