@@ -3,6 +3,7 @@
 
 import contextlib
 import datetime
+import glob
 import json
 import struct
 import subprocess
@@ -238,12 +239,12 @@ def test_rows_that_expire_after_a_start_with_a_fast_clock_come_back(lone):
     with lone.shifted(DAY):
         lone.restart()
         lone.node.admin("enableautocompaction", "k")
-        until(lambda: not list(lone.node.data.glob("data/k/whole-*/*.sst")))
+        until(lambda: not glob.glob(f"{lone.node.data}/data/k/whole-*/*.sst"))
         lone.run(f"DELETE FROM {whole} WHERE p = 0")
         lone.restart()
         lone.node.admin("compact", "k")
-    until(lambda: not list(lone.node.data.glob("data/k/whole-*/snapshots/*")))
-    assert sorted(lone.run(f"SELECT p, v FROM {whole}")) == [(key, 1) for key in range(1, 8)]
+    until(lambda: not glob.glob(f"{lone.node.data}/data/k/whole-*/snapshots/*"))
+    until(lambda: sorted(lone.run(f"SELECT p, v FROM {whole}")) == [(key, 1) for key in range(1, 8)])
     assert lone.run(f"SELECT v FROM {mixed}") == [(1,)] * 8
 
 

@@ -60,8 +60,12 @@ package final class WriteClock: Sendable {
     }
 
     /// The wall clock's time, if it was set back by more than `leadMax` since the timestamp `seen`.
-    private func correctedTime(_ seen: Int64, at time: Int64) -> Int64? {
-        guard seen &- time > Self.leadMax, !planted.contains(.keepFastClock) else { return nil }
+    @inline(__always)
+    private func correctedTime(_ seen: Int64, at time: Int64) -> Int64? { seen &- time > Self.leadMax ? present(behind: seen) : nil }
+
+    @inline(never)
+    private func present(behind seen: Int64) -> Int64? {
+        guard !planted.contains(.keepFastClock) else { return nil }
         // The caller's time may just be old.
         let present = clock.microsecondsSinceEpoch()
         guard seen &- present > Self.leadMax else { return nil }

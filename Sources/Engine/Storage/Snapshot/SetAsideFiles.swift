@@ -41,7 +41,8 @@ extension SnapshotFacts {
     package var dueTime: Int64? {
         guard name.hasPrefix(SetAsideFiles.prefix) else { return nil }
         let parts = name.dropFirst(SetAsideFiles.prefix.count).split(separator: "-", maxSplits: 2)
-        guard parts.count == 3, Int64(parts[1]) != nil, folder.split(separator: "/").dropLast(2).last?.hasPrefix(parts[2] + "-") == true
+        guard parts.count == 3, Int64(parts[1]) != nil,
+            folder.split(separator: "/").dropLast(2).last?.hasPrefix(parts[2] + "-") == true
         else { return nil }
         return Int64(parts[0])
     }

@@ -260,7 +260,7 @@ final class QueryStream: FoldableStream {
     ) -> any DocumentStream {
         var stream: any DocumentStream = plan.nearest == nil ? inSnapshot(stream, isSorted: plan.isSorted) : stream
         // Under a sort by other fields than `_id`, a newer version might be out of order.
-        let readsAhead: Bool = stream is IDLookup || stream is PlanTrial && query.sort == nil
+        let readsAhead: Bool = stream is IDLookup || query.sort == nil && stream is PlanTrial
         if readsAhead, fold == nil, plan.nearest == nil, !operation.isWrite { stream = ReadAhead(stream, scan) }
         guard case .union = plan.access else {
             let index: Collection.Index = plan.indexScan.flatMap { collection.index(named: $0.index.name) } ?? collection.indexes[0]

@@ -31,7 +31,9 @@ struct StatementRunner {
         } catch {
             return try refusing(documents.count, statementsWith: error)
         }
-        var first = operation.service.newObjectID(count: documents.count)
+        // An id takes two readings of the clock, which cost less than to search a batch.
+        let mayNeedIDs = documents.count > 1 || documents.first?.field("_id") == nil
+        var first = mayNeedIDs ? operation.service.newObjectID(count: documents.count) : ObjectID(seconds: 0, rest: 0)
         // A retry must give its documents the same ids.
         if let attempt = attempt(0), documents.contains(where: { $0.field("_id") == nil }) {
             first = try await Pins(attempt, operation).firstID(proposing: first, in: collection)

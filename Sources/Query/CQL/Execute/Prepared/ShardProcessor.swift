@@ -111,7 +111,7 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
     ) throws(CQLError) -> Bool {
         guard plan.plainKey != nil else { return false }
         let parameters = request.parameters
-        guard !processor.stampsByRows(given: parameters.defaultTimestamp, at: arrival) else { return false }
+        if parameters.defaultTimestamp == nil, clock.isSetBack(at: arrival), processor.stampsByRows(given: nil) { return false }
         // The general path counts the copies of long values.
         guard parameters.values.bytes.count < 256 << 10 else { return false }
         let level = parameters.consistency

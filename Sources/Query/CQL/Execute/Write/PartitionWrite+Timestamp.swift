@@ -86,7 +86,7 @@ extension QueryProcessor {
     /// Whether a plain write must look at the rows that it overwrites, because this node stamps it and its clock was set back.
     ///
     /// - Parameter timestamp: the client's, if it has sent one.
-    func stampsByRows(given timestamp: Int64?, at time: Int64? = nil) -> Bool {
-        timestamp == nil && clock.isSetBack(at: time) && proxy.isAlone
+    func stampsByRows(given timestamp: Int64?) -> Bool {
+        timestamp == nil && clock.isSetBack() && proxy.isAlone
     }
 }
