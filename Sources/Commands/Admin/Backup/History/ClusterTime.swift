@@ -20,13 +20,33 @@ enum ClusterTime {
     @Sendable static func parse(_ text: String) throws -> Int64 {
         let words = text.split { $0.isWhitespace }.map(String.init)
         let relative = seconds(ago: text.lowercased()).map { SystemClock().microsecondsSinceEpoch() - $0 * 1_000_000 }
-        guard let time = relative ?? absolute(reordering(words) ?? words), time >= 0 else {
+        let ordered = reordering(words) ?? words
+        try requireOneMeaning(ordered)
+        guard let time = relative ?? absolute(ordered), time >= 0 else {
             throw ValidationError(
                 "expected a date, a time and a zone that has one meaning, such as 2026-03-06T14:01:00Z, 2026-03-06T15:01:00+01:00 or "
                     + "'2026-03-06 15:01 Europe/Oslo'; or the output of date; or '10 minutes ago'"
             )
         }
         return time
+    }
+
+    /// Refuses a local time that a change of its zone's clocks skips or repeats.
+    private static func requireOneMeaning(_ words: [String]) throws {
+        let local = words.prefix { $0.first?.isNumber == true }
+        let zone = words.dropFirst(local.count).joined(separator: " ")
+        guard let time = absolute(Array(local) + ["UTC"]), localOffset(named: zone, near: time / 1_000_000) == nil else { return }
+        func offset(after seconds: Int) -> Int {
+            TimeZoneNames.shared.offset(of: zone, atLocalSecond: Int(time / 1_000_000) + seconds) ?? 0
+        }
+        let shift = offset(after: 86_400) - offset(after: -86_400)
+        // Such times get the offset from before the change. An abbreviation such as CEST says which of two is meant.
+        guard offset(after: 0) != offset(after: abs(shift)), shift > 0 || zone.wholeMatch(of: /[A-Z]{2,3}T/) == nil else { return }
+        let choices = [offset(after: 0), offset(after: abs(shift))].map { text(time - Int64($0) * 1_000_000) }.sorted()
+        throw ValidationError(
+            "that time \(shift > 0 ? "does not occur" : "occurs twice") in \(zone), because the clocks change; "
+                + "pass \(choices.joined(separator: " or "))"
+        )
     }
 
     /// Reads `10 minutes ago`, `an hour ago` and `1h30m ago`.
