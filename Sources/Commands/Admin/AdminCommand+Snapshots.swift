@@ -73,11 +73,13 @@ extension AdminCommand {
             abstract: "Restore a snapshot of this node, or of the whole cluster.",
             discussion: """
                 It checks all files and tables first, and changes nothing if it finds a problem. Missing tables are \
-                created; their keyspace must exist. Newer writes and deletions win. In a cluster, pass --cluster.
+                created; their keyspace must exist. A table that has changed since needs --replace or --merge. \
+                In a cluster, pass --cluster.
 
                 EXAMPLES
                   tholos admin listsnapshots
                   tholos admin restoresnapshot -t dropped-1764139117000-orders
+                  tholos admin restoresnapshot -t before-upgrade --replace shop
                 """
         )
 
@@ -86,6 +88,12 @@ extension AdminCommand {
 
         @Flag(help: "Only check the files and tables, and print the plan.")
         var dryRun: Bool = false
+
+        @Flag(help: "Replace existing tables, all at once when their rows are restored. It implies --cluster.")
+        var replace: Bool = false
+
+        @Flag(help: "Restore into tables that have changed since. Later writes, deletions and definitions win.")
+        var merge: Bool = false
 
         @Flag(help: "Go on although rows may be missing, or deleted ones may return.")
         var allowInexact: Bool = false
@@ -102,6 +110,8 @@ extension AdminCommand {
         var request: AdminRequest {
             var request = AdminRequest(command: "restoresnapshot", arguments: ["name": .text(tag)])
             if allowInexact { request.arguments["allow_inexact"] = .flag(true) }
+            if replace { request.arguments["replace"] = .flag(true) }
+            if merge { request.arguments["merge"] = .flag(true) }
             if dryRun { request.arguments["dry_run"] = .flag(true) }
             if !keyspaces.isEmpty { request.arguments["keyspaces"] = .texts(keyspaces) }
             if cluster { request.arguments["cluster"] = .flag(true) }

@@ -2,7 +2,7 @@
 
 internal import Bytes
 internal import Environment
-internal import Model
+package import Model
 package import Storage
 
 /// Why a snapshot wasn't put back.
@@ -70,6 +70,15 @@ extension Node {
                 }
             }
         }
+    }
+
+    /// Keeps repairs from freeing a table's tombstones for a week: other nodes may yet restore the rows that they hide.
+    package func keepRestoredTombstones(of table: TableSchema) async throws(RestoreError) {
+        guard let member, table.purging.isByRepair else { return }
+        let error: FileError? = await withCheckedContinuation { continuation in
+            member.forgetProofs(of: table, pause: 7 * 86_400_000_000) { continuation.resume(returning: $0) }
+        }
+        if let error { throw .storage(.file(error)) }
     }
 
     /// Makes the table of a snapshot if there is none of its name, with the same ids of columns and indexes: the files go by

@@ -2,17 +2,23 @@
 
 /// Tells one cluster from another.
 package struct ClusterIdentity: Codable, Sendable, Equatable {
-    /// It tells a copy of a data folder, which has the same ids, from its original.
     package let name: String
     /// The cluster's id, which outlasts its nodes, and their host ids, which stay when a lone node becomes a cluster.
     package let ids: [String]
+    /// A fingerprint of each node's data folder, by host id. A copy has the same ids, but other fingerprints.
+    package let folders: [String: String]?
 
-    package init(name: String, ids: [String]) {
+    package init(name: String, ids: [String], folders: [String: String]) {
         self.name = name
         self.ids = ids
+        self.folders = folders
     }
 
-    package func isSame(as other: ClusterIdentity) -> Bool { name == other.name && ids.contains(where: other.ids.contains) }
+    /// One folder that has stayed is enough, so nodes can move to other disks one at a time.
+    package func isSame(as other: ClusterIdentity) -> Bool {
+        let stayed = (folders ?? [:]).compactMap { host, folder in other.folders?[host].map { $0 == folder } }
+        return name == other.name && ids.contains(where: other.ids.contains) && (stayed.isEmpty || stayed.contains(true))
+    }
 }
 
 /// The answer to `backupschema`.

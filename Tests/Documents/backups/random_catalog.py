@@ -34,7 +34,9 @@ CQL_CHANGES = [
     ["DROP MATERIALIZED VIEW IF EXISTS shop.{t}_by_v"],
 ]
 # The refusals that the manual describes.
-REFUSALS = "was truncated at|had columns dropped|is not among the restored|lacks the saved fields|is covered only before"
+REFUSALS = (
+    "was truncated at|had columns dropped|is not among the restored|lacks the saved fields|is covered only before|Pass --replace"
+)
 
 
 @contextlib.contextmanager
@@ -156,7 +158,7 @@ class Shop:
         wanted = before | expected
         different = {name: (after.get(name), wanted.get(name)) for name in after | wanted if after.get(name) != wanted.get(name)}
         assert not different, (arguments, different, json.loads(done.stdout)["warnings"])
-        for view in expected.keys() & {"t_by_v", "u_by_v"}:
+        for view in after.keys() & {"t_by_v", "u_by_v"}:
             rows = sorted(self.cql(f"SELECT k, v FROM {keyspace}.{view[0]} WHERE v >= 0 ALLOW FILTERING"))
             wait_for(
                 lambda view=view, rows=rows: sorted(self.cql(f"SELECT k, v FROM {keyspace}.{view}")) == rows, "the view's rows"
@@ -175,7 +177,10 @@ class Shop:
                 self.restore(kind, expected, keyspace, "restore", *source, "shop", *options)
                 self.cql("DROP KEYSPACE IF EXISTS copy")
         for number, (_, expected) in enumerate(self.states):
+            tables = {name: value for name, value in expected.items() if not name.endswith("_by_v")}
+            self.work(3)
+            for options in [], ["--replace"], []:
+                self.restore("snapshot", tables, "shop", "restoresnapshot", "--cluster", "-t", number, *options)
             self.cql("DROP KEYSPACE shop")
             self.cql(self.keyspace)
-            tables = {name: value for name, value in expected.items() if not name.endswith("_by_v")}
             self.restore("snapshot", tables, "shop", "restoresnapshot", "--cluster", "-t", number)

@@ -56,7 +56,7 @@ def following(command, folder):
 
 
 @contextlib.contextmanager
-def intercepting(node, path, step_in):
+def intercepting(node, path, step_in=lambda: None, edit=lambda answer: answer):
     """Yields the port of a proxy for the admin port, which calls `step_in` after the node has answered a request for `path`."""
 
     class Proxy(http.server.BaseHTTPRequestHandler):
@@ -68,6 +68,7 @@ def intercepting(node, path, step_in):
                 answer = response.read()
             if self.path == f"/v1/{path}":
                 step_in()
+                answer = edit(answer)
             with contextlib.suppress(ConnectionError):
                 self.send_response(response.status)
                 self.send_header("Content-Length", str(len(answer)))

@@ -10,7 +10,7 @@ import pytest
 from command_line import Tools
 from nodes import BINARY, wait_for
 from pymongo.errors import OperationFailure
-from recovery import admin, covered_until, following, kill_after, now
+from recovery import admin, covered_until, following, intercepting, kill_after, now
 
 
 def follow_until_now(node, db, folder):
@@ -31,6 +31,18 @@ def test_backups_of_another_cluster_or_behind_a_link_are_left_alone(node, db, ne
     (series / "link").symlink_to(tmp_path / "archive")
     report = admin(staging, "backup", "--incremental", "--keep", 1, series / "staging", db.name)
     assert "base" not in report and report["deleted"] == [] and "another cluster" in report["warnings"][-1]
+
+
+def test_a_backup_that_names_no_cluster_is_recognized_after_a_truncate(node, db, table_tools, tmp_path):
+    db.a.insert_one({})
+    table_tools.query("CREATE TABLE t (k int PRIMARY KEY); INSERT INTO t (k) VALUES (1)")
+    db.a.drop()
+    # Releases before 0.4.0 did not name their cluster.
+    with intercepting(node, "backupschema", edit=lambda answer: answer.replace(b'"cluster"', b'"unknown"')) as port:
+        admin(None, "--port", port, "backup", tmp_path / "series/old", db.name)
+    table_tools.query("TRUNCATE t")
+    report = admin(node, "backup", "--incremental", "--full-every", 1, "--keep", 1, tmp_path / "series/new", db.name)
+    assert report["deleted"] == [str(tmp_path / "series/old")]
 
 
 def test_older_rows_need_consent(node, db, table_tools, tmp_path):
@@ -112,6 +124,15 @@ def test_times_are_read_as_people_type_them(node, db):
     for text in "2020-03-06 15:01 Europe/Oslo", "Fri Mar  6 15:01:00 CET 2020", "Fri, 06 Mar 2020 12:01:00 PM -0200":
         assert "not 2020-03-06T14:01:00Z" in refusal(text)
     assert "not 2020-03-06T14:01:00Z" in refusal("Fri Mar  6 22:01:00 CST 2020", "CST-8")
+    assert "2020-10-25T00:30:00Z or 2020-10-25T01:30:00Z" in refusal("2020-10-25 02:30 Europe/Oslo", code=2)
+    assert "does not occur" in refusal("2020-03-29 02:00 Europe/Oslo", code=2)
+    for text, utc in (
+        ("01:59 Europe/Oslo", "23:59"),
+        ("03:00 Europe/Oslo", "02:00"),
+        ("02:30 CEST", "00:30"),
+        ("02:30 CET", "01:30"),
+    ):
+        assert f"T{utc}:00Z" in refusal(f"2020-10-25 {text}").split()[-1]
     understood = [refusal(text).split()[-1] for text in ["a day ago", "1h 30m ago", "89 minutes ago"]]
     assert understood == sorted(understood)
     for text in "Fri Mar  6 22:01:00 CST 2020", "Fri Mar  6 22:01:00 2020", "2 months ago":
@@ -132,12 +153,59 @@ def test_a_snapshot_names_the_columns_and_files_that_it_cannot_give(node, db, ta
     assert table_tools.query("SELECT v FROM t; ALTER TABLE t DROP other; ALTER TABLE t DROP v; ALTER TABLE t ADD v int") == [
         {"v": 2}
     ]
-    assert "dropped its column v" in node.admin("restoresnapshot", "-t", "tuesday", "--dry-run")
+    assert "dropped its column v" in admin(node, "restoresnapshot", "-t", "tuesday", code=1)
+    assert "dropped its column v" in node.admin("restoresnapshot", "-t", "tuesday", "--merge", "--dry-run")
     for file in node.data.glob(f"data/{db.name}/a-*/*.sst"):
         file.unlink()
     assert "were missing" in node.admin("snapshot", "-t", "partial", db.name)
     assert "--allow-inexact" in admin(node, "restoresnapshot", "-t", "partial", code=1)
-    assert "were missing" in node.admin("restoresnapshot", "-t", "partial", "--allow-inexact", "--dry-run")
+    assert "were missing" in node.admin("restoresnapshot", "-t", "partial", "--allow-inexact", "--merge", "--dry-run")
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "DELETE FROM t WHERE k = 1",
+        "DELETE FROM t WHERE k = 1 AND c > 1",
+        "UPDATE t SET v = null WHERE k = 1 AND c = 2",
+        "INSERT INTO t (k, c) VALUES (2, 2) USING TIMESTAMP 1",
+        "ALTER TABLE t ADD w int; UPDATE t SET w = 1 WHERE k = 1 AND c = 2",
+        "DROP INDEX by_v",
+    ],
+)
+def test_a_later_change_needs_replace_or_merge(node, db, table_tools, change):
+    db.a.insert_one({})
+    table_tools.query(
+        "CREATE TABLE t (k int, c int, v int, PRIMARY KEY (k, c)); CREATE INDEX by_v ON t (v);"
+        "INSERT INTO t (k, c, v) VALUES (1, 2, 3)"
+    )
+    admin(node, "snapshot", "-t", "before", db.name)
+    restore = ["restoresnapshot", "-t", "before", db.name]
+    changed = table_tools.query(f"{change}; SELECT * FROM t")
+    assert "--replace" in admin(node, *restore, code=1)
+    assert 'no keyspace "typo"' in admin(node, *restore, "typo", "--replace", code=2).replace("\\", "")
+    admin(node, *restore, "--merge")
+    assert table_tools.query("SELECT * FROM t") == changed
+    admin(node, *restore, "--replace")
+    assert table_tools.query("SELECT * FROM t WHERE v = 3; DELETE FROM t WHERE k = 9") == [{"k": 1, "c": 2, "v": 3}]
+    assert admin(node, *restore)["warnings"] == []
+
+
+def test_snapshots_of_different_moments_are_restored_node_by_node(cluster, tmp_path):
+    tools = Tools(tmp_path, "staggered", cluster[0])
+    keyspace = "CREATE KEYSPACE staggered WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}"
+    tools.shell("-e", f"{keyspace}; CREATE TABLE staggered.t (k int PRIMARY KEY)")
+    for key, node in enumerate(cluster):
+        tools.shell("-e", f"CONSISTENCY ALL; INSERT INTO staggered.t (k) VALUES ({key})")
+        admin(node, "snapshot", "-t", "staggered", "staggered")
+    tools.query("TRUNCATE t")
+    for node in reversed(cluster):
+        admin(node, "restoresnapshot", "-t", "staggered")
+    tools.query("DELETE FROM t WHERE k = 0")
+    assert "--replace" in admin(cluster[1], "restoresnapshot", "-t", "staggered", code=1)
+    wait_for(lambda: "it rises" not in cluster[0].admin("status"), "the feature level")
+    admin(cluster[0], "restoresnapshot", "-t", "staggered", "--replace")
+    assert len(tools.query("SELECT k FROM t; DROP KEYSPACE staggered")) == 3
 
 
 def test_a_snapshot_is_not_mixed_with_another_or_left_to_expire(node, db):
@@ -157,11 +225,15 @@ def test_a_restore_keeps_later_masks(node, db, table_tools, tmp_path):
     db.a.insert_one({})
     table_tools.query("CREATE TABLE t (k int, ssn text, PRIMARY KEY (k, ssn)); INSERT INTO t (k, ssn) VALUES (1, '123')")
     admin(node, "backup", tmp_path / "b", db.name)
-    table_tools.query("ALTER TABLE t RENAME ssn TO tax; ALTER TABLE t ALTER tax MASKED WITH DEFAULT")
+    admin(node, "snapshot", "-t", "unmasked", db.name)
+    table_tools.query("ALTER TABLE t RENAME ssn TO tax; ALTER TABLE t ALTER tax MASKED WITH DEFAULT; TRUNCATE t")
     admin(node, "restore", tmp_path / "b", f"{db.name}.t", "--as", f"{db.name}.copy")
     admin(node, "restore", tmp_path / "b", f"{db.name}.t", "--replace")
+    table_tools.query("DROP TABLE t")
+    admin(node, "restore", tmp_path / "b", f"{db.name}.t", "--as", f"{db.name}.late")
+    admin(node, "restoresnapshot", "-t", "unmasked")
     masks = table_tools.query(f"SELECT table_name, column_name FROM system_schema.column_masks WHERE keyspace_name = '{db.name}'")
-    assert masks == [{"table_name": name, "column_name": "ssn"} for name in ("copy", "t")]
+    assert masks == [{"table_name": name, "column_name": "ssn"} for name in ("copy", "late", "t")]
 
 
 def test_stored_definitions_and_origins_are_read(node, client):
@@ -216,9 +288,12 @@ def test_a_lost_automatic_snapshot_needs_consent_but_a_copied_old_one_does_not(n
     [folder] = cluster[1].data.glob("data/copied/t-*/snapshots/own")
     shutil.copytree(folder, cluster[0].data / folder.relative_to(cluster[1].data), ignore=shutil.ignore_patterns("origin.bin"))
     tools.query(f"DROP TABLE t; {table}")
+    wait_for(lambda: "it rises" not in cluster[0].admin("status"), "the feature level")
+    # Such leftovers are left to the snapshot of their owner, as long as it has one.
+    admin(cluster[0], "restoresnapshot", "-t", "own")
+    admin(cluster[1], "clearsnapshot", "-t", "own")
     assert "--allow-inexact" in admin(cluster[0], "restoresnapshot", "-t", "own", code=1)
 
-    wait_for(lambda: "it rises" not in cluster[0].admin("status"), "the feature level")
     [folder] = cluster[0].data.glob("data/copied/t-*/snapshots/dropped-*")
     restore = ["restoresnapshot", "--cluster", "-t", folder.name]
     assert admin(cluster[0], *restore, "--dry-run")["warnings"] == []

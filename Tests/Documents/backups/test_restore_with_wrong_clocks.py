@@ -94,6 +94,10 @@ def test_a_follower_resumes_after_a_restart_but_not_on_a_copy(new_node, tmp_path
         moment = wall_time()
         follow(node, client.bank, folder)
         assert "another cluster" in admin(staging.start(), "backup", "--follow", folder, code=1)
+        admin(node, "backup", tmp_path / "series/production")
+        assert "another cluster" in admin(staging, "backup", "--follow", tmp_path / "series/production", code=1)
+        report = admin(staging, "backup", "--incremental", "--keep", 1, tmp_path / "series/staging")
+        assert "base" not in report and report["deleted"] == []
         client.bank.a.drop()
         follow(node, client.bank, folder)
         assert restored(node, client.bank, "--at", moment, folder) == [1, 2]

@@ -105,9 +105,11 @@ struct BackupCommand: ConnectedCommand {
         let output: BackupFolder = BackupFolder(store: try BackupLocation.open(folder))
         let selection = Set(keyspaces).sorted()
         if follow, try await prepareToFollow(output, selection, client) { return nil }
-        let present = incremental ? try await client.schema(of: keyspaces) : nil
-        let series = try present.map {
-            try BackupSeries(beside: output.store, of: selection, in: BackupOrigin($0.answer.cluster, $0.schema))
+        var series: BackupSeries?
+        if incremental {
+            let present = try await client.schema(of: keyspaces)
+            let origin = BackupOrigin(present.answer.cluster, present.schema)
+            series = try await BackupSeries(beside: output.store, of: selection, in: origin, client)
         }
         var notes = series?.warnings ?? []
         let base = series?.base(chainLength: fullEvery ?? 7, warnings: &notes)
@@ -128,7 +130,8 @@ struct BackupCommand: ConnectedCommand {
         if let keep {
             var deleted: [String] = []
             do {
-                let complete = try BackupSeries(beside: output.store, of: selection, in: BackupOrigin(manifest.cluster, schema))
+                let origin = BackupOrigin(manifest.cluster, schema)
+                let complete = try await BackupSeries(beside: output.store, of: selection, in: origin, client)
                 if !incremental { report.warnings += complete.warnings }
                 try complete.prune(keeping: keep, from: manifest, deleted: &deleted)
             } catch {

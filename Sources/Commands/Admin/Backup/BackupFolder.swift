@@ -305,7 +305,8 @@ extension AdminError {
                 .refused(
                     AdminFailure(
                         .failed,
-                        "the backup in \(path) is of another cluster, or has writes that this one lacks; check --host, or name a new folder"
+                        "the backup in \(path) is of another cluster or data folder, or has writes that this one lacks; "
+                            + "check --host, or name a new folder"
                     )
                 )
             case let failure as AdminFailure: .refused(failure)

@@ -28,7 +28,7 @@ struct BackupSeries {
     let warnings: [String]
 
     /// Reads the manifests of the backups beside one.
-    init(beside store: any BackupStore, of keyspaces: [String], in cluster: BackupOrigin) throws {
+    init(beside store: any BackupStore, of keyspaces: [String], in origin: BackupOrigin, _ client: AdminClient) async throws {
         var all: [Member] = []
         var problems: [String] = []
         for folder in try (store.parent.list() == nil ? [] : store.parent.folders()).map(BackupFolder.init) {
@@ -49,18 +49,28 @@ struct BackupSeries {
         }
         all.sort { $0.order > $1.order }
         var own: [Member] = []
-        var foreign: [String] = []
+        var foreign: [Member] = []
+        var unknown: [Member] = []
+        var cluster = origin
+        if all.contains(where: { $0.origin.cluster == nil }) { await cluster.addFormerTables(from: client) }
         for member in all where member.manifest.keyspaces == keyspaces && !member.folder.store.isLink {
-            if ([cluster] + own.map(\.origin)).contains(where: member.origin.matches) {
+            let isBase = own.contains { $0.manifest.base?.id == member.manifest.id }
+            // A copy of a data folder has the storage ids of its original, so both match a backup that names no cluster.
+            let isDisputed = member.origin.cluster == nil && foreign.map(\.origin).contains(where: member.origin.matches)
+            if isBase || !isDisputed && ([cluster] + own.map(\.origin)).contains(where: member.origin.matches) {
                 own.append(member)
+            } else if member.origin.cluster == nil {
+                unknown.append(member)
             } else {
-                foreign.append(member.folder.store.path)
+                foreign.append(member)
             }
         }
         members = own
         others = all.filter { member in !own.contains { $0.folder.store === member.folder.store } }
-        warnings =
-            foreign.isEmpty ? [] : ["backups of another cluster are neither built on nor deleted: \(AnswerText.list(foreign))"]
+        let kinds = [("of another cluster or data folder", foreign), ("from before 0.4.0 whose cluster is unknown", unknown)]
+        warnings = kinds.filter { !$0.1.isEmpty }.map { kind, backups in
+            "backups \(kind) are neither built on nor deleted: \(AnswerText.list(backups.map(\.folder.store.path)))"
+        }
         self.problems = problems
     }
 

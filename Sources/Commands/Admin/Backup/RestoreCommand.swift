@@ -150,9 +150,10 @@ struct RestoreCommand: ConnectedCommand {
         var common: [String: AdminRequest.Value] = ["id": .text(mark(of: backup, at: cut))]
         if replace { common["replace"] = .flag(true) }
         let identity = common.merging(["schema": .encoded { $0.append(selection.restored.encoded) }]) { $1 }
-        func begin(isDryRun: Bool) async throws -> RestoreStep {
+        func begin(isDryRun: Bool, sendsOriginal: Bool = false) async throws -> RestoreStep {
             var arguments = identity.merging(["merge": .flag(merge), "dry_run": .flag(isDryRun)]) { $1 }
             if newName != nil { arguments["renamed"] = .flag(true) }
+            if sendsOriginal { arguments["original"] = .encoded { $0.append(selection.saved.encoded) } }
             return try await client.call("restoreschema", arguments)
         }
         // Conflicts are found in a moment, while checksums can take an hour.
@@ -172,7 +173,8 @@ struct RestoreCommand: ConnectedCommand {
         if backup != nil { try await source.forEachBlock(of: tables, progress: { progress.value = "Verifying \($0)" }) { _, _ in } }
         var violations: [String] = []
         if !dryRun {
-            step = try await begin(isDryRun: false)
+            // A node from before release 0.4.0 lists no existing tables, and would refuse the argument.
+            step = try await begin(isDryRun: false, sendsOriginal: newName != nil && step.existing != nil)
             state = "The restore is incomplete\(replace ? ", and has replaced nothing" : ""). \(again) to complete it."
             let loaded = try await load(selection, from: source, common, client, progress)
             step.warnings += loaded.warnings

@@ -42,6 +42,8 @@ extension NodeCommand {
             [
                 .init("name", .text, "The snapshot's name."), keyspaces, onCluster, .init("dry_run", .flag, "Only check."),
                 .init("allow_inexact", .flag, "Go on although rows may be missing, or deleted ones may return."),
+                .init("merge", .flag, "Let later writes, deletions and definitions win."),
+                .init("replace", .flag, "Replace the existing tables, on every node."),
             ],
             needs: restoring
         ) { (arguments, context) throws(AdminFailure) in try await restore(arguments, context) },
@@ -179,9 +181,16 @@ extension NodeCommand {
         let keyspaces = Set(arguments.texts("keyspaces"))
         var request = SnapshotRestore.Request(name: name, keyspaces: keyspaces, isDryRun: arguments.flag("dry_run", default: false))
         request.allowsInexact = arguments.flag("allow_inexact", default: false)
+        request.merges = arguments.flag("merge", default: false)
+        let replaces = arguments.flag("replace", default: false)
+        if replaces, request.merges { throw AdminFailure(.badRequest, "--merge and --replace exclude each other") }
+        let random = context.node.environment.random
+        if replaces { request.stagingMark = Model.UUID(random: random.next(), random.next()).digits }
+        request.isClusterWide = replaces || arguments.flag("cluster", default: false)
         var restored =
-            arguments.flag("cluster", default: false)
-            ? try await ClusterSnapshots(context).restore(request) : try await SnapshotRestore(request, context).run()
+            request.isClusterWide
+            ? try await ClusterSnapshots(context, replaces: replaces).restore(request)
+            : try await SnapshotRestore(request, context).run()
         guard !restored.tables.isEmpty else { try await refuse(name, keyspaces, context) }
         restored.milliseconds = context.millisecondsSince(begin)
         return restored

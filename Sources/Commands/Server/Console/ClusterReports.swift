@@ -30,6 +30,7 @@ final class ClusterReports: Sendable {
         /// Of the backups through this node; nil if there was none.
         let backupAgeSeconds: Int64?
         let followerLagSeconds: Int64?
+        let folderFingerprint: String?
         let latest: NodeHistory.Sample?
         let history: [NodeHistory.Sample]
     }
@@ -172,6 +173,7 @@ final class ClusterReports: Sendable {
                 diskFreeBytes: try? context.node.environment.fileSystem.freeSpace(context.node.options.dataDirectory),
                 backupAgeSeconds: context.lastBackup.age,
                 followerLagSeconds: context.followedBackup.age,
+                folderFingerprint: context.folderFingerprint,
                 latest: history.latest,
                 history: history.samples(seconds: seconds)
             )
@@ -187,6 +189,12 @@ final class ClusterReports: Sendable {
     /// Starts a job on its nodes unless they have it, and returns how far those that answer are, by host id.
     static func outcomes(of job: SnapshotJobs.Job, _ node: Node) async -> [String: SnapshotJobs.Outcome] {
         await ask(.snapshot(job: job), for: SnapshotJobs.Outcome.self, node).nodes.reduce(into: [:]) { $0[$1.hostId] = $1.report }
+    }
+
+    /// The fingerprints of the data folders of the members that answer, by host id.
+    static func folders(_ node: Node) async -> [String: String] {
+        let members = await ask(.node(seconds: 0), for: NodeReport.self, node).nodes
+        return members.reduce(into: [:]) { $0[$1.hostId] = $1.report?.folderFingerprint }
     }
 
     private static func json(_ value: some Encodable) -> [UInt8]? { try? Array(JSONEncoder().encode(value)) }

@@ -38,7 +38,7 @@ extension Doctor {
                 .warning,
                 "The snapshot \(name) has rows of ranges that this node has given up, which their new owners may not have received.",
                 "If no rows are missing, run 'tholos admin clearsnapshot -t \(name)'. Otherwise first run"
-                    + " 'tholos admin restoresnapshot -t \(name)', which can also bring deleted rows back."
+                    + " 'tholos admin restoresnapshot -t \(name) --merge', which can also bring deleted rows back."
             )
         }
     }

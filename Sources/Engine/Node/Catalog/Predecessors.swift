@@ -26,6 +26,11 @@ final class Predecessors: Sendable {
 
     func lastDropped(namedAs table: TableSchema) -> Dropped? { last { $0.keyspace == table.keyspace && $0.name == table.name } }
 
+    /// The oldest first.
+    func all(namedAs table: TableSchema) -> [TableSchema] {
+        dropped.withLock { $0 }.map(\.table).filter { $0.keyspace == table.keyspace && $0.name == table.name }
+    }
+
     func encode(to writer: inout ByteWriter) {
         writer.append(UInt8(1))
         for (table, epoch) in dropped.withLock({ $0 }) {

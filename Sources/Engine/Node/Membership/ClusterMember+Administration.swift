@@ -287,10 +287,10 @@ extension ClusterMember {
 
     /// Rows of a table are about to come back from a snapshot. On any thread; `done` is called when no deletion of them will be
     /// purged for what repairs have proven before, or with the reason why one might be after a restart.
-    func forgetProofs(of table: TableSchema, done: @escaping @Sendable (FileError?) -> Void) {
+    func forgetProofs(of table: TableSchema, pause: Int64 = 0, done: @escaping @Sendable (FileError?) -> Void) {
         control.execute { [self] in
             do throws(FileError) {
-                try proofs.forget(table, self)
+                try proofs.forget(table, pause: pause, self)
                 done(nil)
             } catch {
                 done(error)

@@ -163,9 +163,11 @@ final class RepairProofs: @unchecked Sendable {  // Owner: the member's control 
     /// Rows of before are about to come back to this node, for which nothing is proven: what is deleted in them may still be in
     /// those that come back to others.
     ///
+    /// - Parameter pause: for how many microseconds new repairs prove nothing either.
     /// - Throws: if a restart would find the old proofs; then the rows mustn't come.
-    func forget(_ table: TableSchema, _ member: ClusterMember) throws(FileError) {
-        kept.restored[table.id] = member.node.environment.clock.microsecondsSinceEpoch()
+    func forget(_ table: TableSchema, pause: Int64, _ member: ClusterMember) throws(FileError) {
+        let end = member.node.environment.clock.microsecondsSinceEpoch() + pause
+        kept.restored[table.id] = max(kept.restored[table.id] ?? end, end)
         kept.proven.forget(table.id)
         (isSaved, isOutdated) = (false, true)
         let failure = save(member)

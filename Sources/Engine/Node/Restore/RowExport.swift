@@ -23,6 +23,9 @@ package struct RowExport: Sendable {
     private static let bytesMax: Int = 256 << 10
     private static let workMax: Int = 4096
 
+    /// Whether pages have the tombstones that may be purged, which still hide rows until they are.
+    var includesPurgeable: Bool = false
+
     private let node: Node
     private let table: TableSchema
     private let level: Consistency
@@ -61,7 +64,7 @@ package struct RowExport: Sendable {
             rowsMax: Self.workMax,
             bytesMax: Self.bytesMax,
             workMax: Self.workMax,
-            now: node.environment.clock.secondsSinceEpoch(),
+            now: includesPurgeable ? 0 : node.environment.clock.secondsSinceEpoch(),
             timeout: (node.coordinator?.options.rangeTimeout ?? 0) / 1000
         )
         shard.executor.execute {

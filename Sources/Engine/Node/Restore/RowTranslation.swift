@@ -17,7 +17,7 @@ package struct RowTranslation: Sendable {
     /// Target ids by source id.
     ///
     /// Cells of other columns are of dropped ones.
-    private(set) var columnIDs: [UInt32: UInt32] = [:]
+    package private(set) var columnIDs: [UInt32: UInt32] = [:]
 
     /// Matches columns by name.
     ///
@@ -48,6 +48,19 @@ package struct RowTranslation: Sendable {
             }
             columnIDs[old.id] = new.id
         }
+    }
+
+    private init(source: TableSchema, target: TableSchema) {
+        self.source = source
+        self.target = target
+    }
+
+    /// From the target to the source. Columns that the source lacks get ids that it has never used.
+    var reversed: RowTranslation {
+        var back = RowTranslation(source: target, target: source)
+        for column in target.columns { back.columnIDs[column.id] = source.nextColumnID + column.id }
+        for (old, new) in columnIDs { back.columnIDs[new] = old }
+        return back
     }
 
     /// The saved columns whose values the target does not take.

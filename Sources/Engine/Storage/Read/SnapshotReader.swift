@@ -34,15 +34,6 @@ package final class SnapshotReader: @unchecked Sendable {  // Owner: the restore
         for (path, _) in contents.files { try SSTableReader.open(fileSystem: fileSystem, path: path).checkBlocks() }
     }
 
-    /// Whether the files have neither rows nor tombstones of some tokens.
-    package static func isEmpty(
-        _ contents: SnapshotContents,
-        tokens: [TokenRange],
-        fileSystem: any FileSystem
-    ) throws(StorageError) -> Bool {
-        try !SnapshotReader(contents, tokens: tokens, fileSystem: fileSystem).cursor.next()
-    }
-
     /// The next mutation; nil after the last.
     package func next() throws(StorageError) -> [UInt8]? {
         if isAtEnd { return nil }

@@ -234,7 +234,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         guard let repairHorizon, schema.purging.isByRepair else {
             return PurgeHorizon(schema.purging.graceHorizon(now: now))
         }
-        if schema.purging.mode == .repair { return repairHorizon }
+        // As in the other modes, a read as of time 0 gets every tombstone.
+        if schema.purging.mode == .repair { return now == 0 ? .never : repairHorizon }
         return repairHorizon.limited(to: schema.purging.graceHorizon(now: now))
     }
 

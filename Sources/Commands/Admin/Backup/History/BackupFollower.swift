@@ -72,7 +72,8 @@ final class BackupFollower {
     ) async throws -> BackupOrigin {
         let keyspaces = backup.manifest.keyspaces ?? []
         let schema = try await client.existingSchema(of: keyspaces, hidden: true).schema
-        let present = BackupOrigin(try await client.closedTime(of: keyspaces).cluster, schema)
+        var present = BackupOrigin(try await client.closedTime(of: keyspaces).cluster, schema)
+        if origin.cluster == nil { await present.addFormerTables(from: client) }
         guard origin.matches(present) else { throw BackupError.otherCluster(backup.folder.store.path) }
         guard let write, present.cluster != nil,
             let table = schema.tables.first(where: { $0.storageID.description == write.storageID })

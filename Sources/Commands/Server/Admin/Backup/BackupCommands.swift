@@ -64,6 +64,7 @@ enum BackupCommands {
             [
                 schema, id, Argument("merge", .flag, "Accept tables that contain data."), Argument("dry_run", .flag, "Only check."),
                 Argument("renamed", .flag, "The names are new, so check them too."), replace,
+                Argument("original", .text, "The schema under its saved names, whose later masks the new tables get."),
             ],
             needs: NodeCommand.restoring
         ) { (arguments, context) throws(AdminFailure) in
@@ -136,7 +137,7 @@ enum BackupCommands {
             schema: Data(encoded.array).base64EncodedString(),
             statements: statements.map { $0 + "\n\n" }.joined()
         )
-        answer.cluster = await context.clusterIdentity()
+        if !includesHidden { answer.cluster = await context.clusterIdentity() }
         answer.histories = context.documents.databasesWithHistory(among: names)
         // Whoever has a password's verifier can guess the password offline.
         if names.isEmpty, context.node.privileges(of: arguments.principal).isSuperuser {
@@ -233,7 +234,11 @@ enum BackupCommands {
 
 extension AdminContext {
     func clusterIdentity() async -> ClusterIdentity {
-        ClusterIdentity(name: system.clusterName, ids: await node.clusterIDs().map(\.description))
+        ClusterIdentity(
+            name: system.clusterName,
+            ids: await node.clusterIDs().map(\.description),
+            folders: await ClusterReports.folders(node)
+        )
     }
 }
 
@@ -246,9 +251,9 @@ extension AdminArguments {
         return Array(data)
     }
 
-    /// The argument `schema`.
-    func savedSchema() throws(AdminFailure) -> Schema {
-        try decoded("schema") { (reader: inout ByteReader) throws(MalformedBytes) in
+    /// An argument with encoded schema edits.
+    func savedSchema(_ name: String = "schema") throws(AdminFailure) -> Schema {
+        try decoded(name) { (reader: inout ByteReader) throws(MalformedBytes) in
             var edits: [SchemaEdit] = []
             while !reader.isAtEnd { edits.append(try SchemaEdit(from: &reader)) }
             return Schema(edits: edits, epoch: 0, version: Model.UUID(high: 0, low: 0))

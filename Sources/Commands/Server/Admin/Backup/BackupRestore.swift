@@ -26,19 +26,25 @@ struct BackupRestore: Sendable {
     private var node: Node { target.context.node }
 
     init(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) {
-        var schema: Schema = try arguments.savedSchema()
+        var schema = try arguments.savedSchema()
+        let originals = try arguments.text("original") == nil ? schema : arguments.savedSchema("original")
+        for table in schema.tables where table.view == nil {
+            // With --as, only its storage id still names the original.
+            let masks = context.node.masks(restoring: originals.table(storageID: table.storageID) ?? table)
+            if masks != table.masks { schema.apply(.putTable(table.changing(masks: masks)), version: schema.version) }
+        }
+        try self.init(schema, mark: Self.mark(arguments), replaces: arguments.flag("replace", default: false), context)
+    }
+
+    init(_ schema: Schema, mark: String, replaces: Bool, _ context: AdminContext) throws(AdminFailure) {
+        var schema = schema
         for table in schema.tables where table.collection != nil {
             schema.apply(.putTable(CollectionTables.renewingCollations(of: table)), version: schema.version)
         }
-        for table in schema.tables {
-            // With --as, only its storage id still names the original.
-            guard let present = context.node.schema.table(storageID: table.storageID), !present.masks.isEmpty else { continue }
-            schema.apply(.putTable(table.changing(masks: table.masks(adding: present))), version: schema.version)
-        }
         saved = schema
-        mark = try Self.mark(arguments)
+        self.mark = mark
         target = RestoreTarget(context: context)
-        replacement = arguments.flag("replace", default: false) ? Replacement(saved: schema, target: target) : nil
+        replacement = replaces ? Replacement(saved: schema, target: target) : nil
         guard replacement == nil || context.node.proxy.isEnabled(.restoreEvents) else {
             throw AdminFailure(
                 .failed,
@@ -177,7 +183,7 @@ struct BackupRestore: Sendable {
         }
     }
 
-    private static func markedTable(
+    static func markedTable(
         for source: TableSchema,
         _ mark: String,
         isStaged: Bool,

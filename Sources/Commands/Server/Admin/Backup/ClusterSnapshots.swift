@@ -5,6 +5,7 @@ internal import Cluster
 internal import Environment
 import Model
 internal import Node
+import Storage
 
 /// Takes, restores and deletes a snapshot on all nodes, through the connections between them.
 struct ClusterSnapshots: Sendable {
@@ -18,17 +19,21 @@ struct ClusterSnapshots: Sendable {
     private let addresses: [String: String]
 
     /// Throws unless all nodes can take part.
-    init(_ context: AdminContext) throws(AdminFailure) {
+    init(_ context: AdminContext, replaces: Bool = false) throws(AdminFailure) {
+        let advice =
+            replaces
+            ? "drop the tables, and restore on each node without --replace, which implies --cluster"
+            : "run the command on each node without --cluster"
         self.context = context
         let node = context.node
         let peers = node.coordinator?.view.nodes.filter { $0.state != .left && $0.id.uuid != node.hostID } ?? []
         guard peers.isEmpty || node.proxy.isEnabled(.exactRestores) else {
-            throw AdminFailure(.failed, "--cluster needs feature level 5; until then, run the command on each node")
+            throw AdminFailure(.failed, "--cluster needs feature level 5; until then, \(advice)")
         }
         if let down = peers.first(where: { node.coordinator?.isReachable($0.id) == false }) {
             throw AdminFailure(
                 .failed,
-                "the node \(down.address) is down; start it, or run the command on each node without --cluster"
+                "the node \(down.address) is down; start it, or \(advice)"
             )
         }
         addresses = Dictionary(
@@ -51,6 +56,16 @@ struct ClusterSnapshots: Sendable {
         return SnapshotList(snapshots: outcomes.flatMap { $0.outcome.cleared?.snapshots ?? [] })
     }
 
+    /// Whether each token is in the same snapshot of a node that owns it now.
+    func ownersHave(_ tokens: Set<Int64>, inSnapshotLike facts: SnapshotFacts) async throws(AdminFailure) -> Bool {
+        let step = SnapshotJobs.Step.lookUp(
+            tokens: tokens,
+            name: facts.isAutomatic ? nil : facts.name,
+            tableFolder: facts.tableFolderName
+        )
+        return try await tokens.isSubset(of: run(step, state: "").flatMap(\.outcome.found))
+    }
+
     /// All nodes check their part before any restores it.
     func restore(_ asked: SnapshotRestore.Request) async throws(AdminFailure) -> SnapshotRestored {
         let unchanged = "No node has restored anything."
@@ -60,6 +75,8 @@ struct ClusterSnapshots: Sendable {
         var outcomes = try await run(.restore(request), state: unchanged).filter { !$0.outcome.parts.isEmpty }
         let tables = Dictionary(grouping: outcomes.flatMap(\.outcome.parts), by: \.table).sorted { $0.key < $1.key }
         var restored = SnapshotRestored(tables: tables.map(\.key), sstables: 0, milliseconds: 0)
+        guard !tables.isEmpty else { return restored }
+        try request.requireKeyspaces(among: restored.tables, in: context.node.schema)
         // The nodes may have taken it at different times, of which the plan shows the earliest.
         let lines = Dictionary(outcomes.flatMap { $0.outcome.restored?.plan ?? [] }.map { ($0.table, $0) }) {
             $0.definition <= $1.definition ? $0 : $1
@@ -82,14 +99,25 @@ struct ClusterSnapshots: Sendable {
         guard partial.isEmpty || request.allowsInexact else {
             throw AdminFailure(.conflicts(partial.map { "\($0); pass --allow-inexact to accept that" }))
         }
+        var replacement: SnapshotReplacement?
+        if let mark = request.stagingMark {
+            replacement = try SnapshotReplacement(tables.flatMap(\.value).map(\.definition), mark: mark, context)
+        }
+        var notes = try await replacement?.begin(isDryRun: asked.isDryRun) ?? []
         request.isDryRun = asked.isDryRun
+        // The rows were compared before any node added its own.
+        request.merges = true
         // One at a time, since each may change the schema and rebuild unique indexes.
         for index in outcomes.indices where !asked.isDryRun {
-            let state = "The restore may be incomplete. Run the command again to complete it."
+            let state =
+                replacement == nil
+                ? "The restore may be incomplete. Run the command again with --merge to complete it."
+                : "Nothing was replaced. Run the command again."
             outcomes[index] = try await run(.restore(request), on: [outcomes[index].host], state: state)[0]
             restored.sstables += outcomes[index].outcome.restored?.sstables ?? 0
         }
-        restored.warnings = partial + warnings(of: outcomes) { $0.restored?.warnings }
+        if let replacement, !asked.isDryRun { notes += try await replacement.finish() }
+        restored.warnings = partial + notes + warnings(of: outcomes) { $0.restored?.warnings }
         return restored
     }
 

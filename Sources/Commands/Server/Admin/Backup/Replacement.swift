@@ -21,7 +21,7 @@ struct Replacement: Sendable {
         for table in saved.tables {
             let name = TableSchema.stagingName(for: table.name)
             let indexes = table.indexes.map { $0.definition == nil ? $0.renamed("\(name)_\($0.id)") : $0 }
-            let masks = table.masks(adding: target.context.node.schema.table(table.keyspace, table.name))
+            let masks = target.context.node.masks(restoring: table)
             let copy = table.changing(name: name, indexes: indexes, masks: masks)
             schema.apply(.putTable(copy), version: saved.version)
         }
@@ -82,7 +82,9 @@ struct Replacement: Sendable {
             let indexes = filled.indexes.map { index in
                 index.definition == nil ? index.renamed(table.indexes.first { $0.id == index.id }?.name ?? index.name) : index
             }
-            let new = filled.changing(name: table.name, indexes: indexes).replacing(types)
+            var options = filled.options
+            options.tombstoneGC = table.options.tombstoneGC
+            let new = filled.changing(name: table.name, options: options, indexes: indexes).replacing(types)
             edits += [.dropTable(keyspace: filled.keyspace, name: filled.name), .putTable(new)]
             events.append(RestoreEvent(new, schema.table(table.keyspace, table.name) == nil ? .created : .replaced))
             for view in saved.keyspaces[table.keyspace]?.views(of: table) ?? [] {
@@ -106,22 +108,6 @@ struct Replacement: Sendable {
 
     private func droppingOldTables(in schema: Schema) -> [SchemaEdit] {
         tables.compactMap { schema.table($0.keyspace, $0.name) }.flatMap { Self.dropping($0, in: schema) }
-    }
-}
-
-extension TableSchema {
-    /// The masks of a saved table and those of its present form: a restore must not show what was masked since.
-    func masks(adding present: TableSchema?) -> ColumnMasks {
-        guard let present, !present.masks.isEmpty else { return masks }
-        var merged = masks
-        merged.secret = present.masks.secret
-        // The columns of a primary key may have been renamed.
-        let keys = Array(zip(partitionKey + clustering, present.partitionKey + present.clustering))
-        let namesakes = columns.compactMap { column in present.column(column.name).map { (column, $0) } }
-        for (column, known) in keys + namesakes where known.type == column.type {
-            if let mask = present.masks.byColumn[known.id] { merged.byColumn[column.id] = mask }
-        }
-        return merged
     }
 }
 

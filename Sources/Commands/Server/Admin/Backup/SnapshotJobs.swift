@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import Bytes
 import Model
 internal import Node
 import Storage
@@ -20,6 +21,8 @@ final class SnapshotJobs: Sendable {
 
     enum Step: Codable, Sendable {
         case find(name: String)
+        /// Without a name, the automatic snapshot in the table's folder is meant.
+        case lookUp(tokens: Set<Int64>, name: String?, tableFolder: String)
         case take(name: String, keyspaces: [String], tables: [String])
         case clear(name: String?, keyspaces: Set<String>)
         case restore(SnapshotRestore.Request)
@@ -29,6 +32,8 @@ final class SnapshotJobs: Sendable {
         /// A table's snapshot on one node.
         struct Part: Codable, Sendable {
             let table: String
+            /// The encoded table, for `--replace`.
+            let definition: [UInt8]
             let nodeCount: Int
             let tokens: [ClosedRange<Int64>]
         }
@@ -37,6 +42,8 @@ final class SnapshotJobs: Sendable {
         var failure: AdminFailure?
         /// Of `find`: the folders of the tables that have this automatic snapshot.
         var automatic: [String] = []
+        /// Of `lookUp`: the tokens that the node owns, and has in that snapshot.
+        var found: Set<Int64> = []
         var made: SnapshotMade?
         var cleared: SnapshotList?
         var restored: SnapshotRestored?
@@ -73,6 +80,17 @@ final class SnapshotJobs: Sendable {
         switch step {
         case .find(let name):
             outcome.automatic = try await context.snapshots().filter { $0.name == name && $0.isAutomatic }.map(\.tableFolderName)
+        case .lookUp(let tokens, let name, let folder):
+            let facts = try await context.snapshots().last {
+                $0.tableFolderName == folder && (name == nil ? $0.isAutomatic : $0.name == name)
+            }
+            guard let facts, let first = tokens.min(), let last = tokens.max() else { return }
+            let contents = try await context.onSnapshots { (store) throws(SnapshotError) in try store.contents(of: facts) }
+            let owned = context.node.snapshotOrigin(of: facts.keyspace).owned.common(with: [TokenRange(Token(first), Token(last))])
+            try await context.scanTokens(of: contents, in: owned) {
+                outcome.found.formUnion($0.intersection(tokens))
+                return true
+            }
         case .take(let name, let keyspaces, let tables):
             guard Snapshots.isName(name) else { throw AdminFailure(.badRequest, "the snapshot's name is not valid") }
             outcome.made = try await NodeCommand.takeSnapshot(name, keyspaces, tables, context)
@@ -80,10 +98,16 @@ final class SnapshotJobs: Sendable {
         case .restore(let request):
             let restore = try await SnapshotRestore(request, context)
             outcome.restored = try await restore.run()
-            outcome.parts = restore.snapshots.map { _, contents in
-                let origin = contents.origin ?? context.node.snapshotOrigin(of: contents.table.keyspace)
-                let tokens = origin.owned.filter { $0.first <= $0.last }.map { $0.first.value...$0.last.value }
-                return Outcome.Part(table: contents.table.qualifiedName, nodeCount: origin.nodeCount, tokens: tokens)
+            outcome.parts = restore.snapshots.map { saved in
+                let origin = saved.contents.origin ?? context.node.snapshotOrigin(of: saved.table.keyspace)
+                var definition = ByteWriter()
+                if request.stagingMark != nil { saved.table.encode(to: &definition) }
+                return Outcome.Part(
+                    table: saved.table.qualifiedName,
+                    definition: definition.array,
+                    nodeCount: origin.nodeCount,
+                    tokens: origin.owned.filter { $0.first <= $0.last }.map { $0.first.value...$0.last.value }
+                )
             }
         }
     }

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import Bytes
+internal import Environment
+import Model
+internal import Node
+import Storage
+
+/// One table's verified snapshot on this node, and the ranges that a restore takes from it.
+struct SavedTable: Sendable {
+    let facts: SnapshotFacts
+    let contents: SnapshotContents
+    /// When the table was truncated or dropped afterwards, if an automatic snapshot shows it.
+    let emptiedAt: Int64?
+    private(set) var tokens: [TokenRange]
+    private(set) var warnings: [String] = []
+    /// The warnings that need `--allow-inexact`.
+    private(set) var risks: [String]
+
+    var table: TableSchema { contents.table }
+
+    static func all(for request: SnapshotRestore.Request, _ context: AdminContext) async throws(AdminFailure) -> [SavedTable] {
+        let listed = try await context.snapshots()
+        let named = listed.filter(request.includes)
+        // A table that was truncated since may have another of that name: the last one is meant.
+        let latest = Dictionary(named.map { ("\($0.keyspace).\($0.table)", $0) }) {
+            $0.createdAt ?? 0 < $1.createdAt ?? 0 ? $1 : $0
+        }
+        var all: [SavedTable] = []
+        for (_, facts) in latest.sorted(by: { $0.key < $1.key }) {
+            let contents = try await context.onSnapshots { (store) throws(SnapshotError) in try store.contents(of: facts) }
+            if contents.table.view != nil {
+                // A scrub may have kept it beside its table.
+                if latest.count > 1 { continue }
+                throw AdminFailure(.ofView(contents.table.qualifiedName))
+            }
+            let damage: StorageError? = try await context.onSnapshots { [fileSystem = context.node.environment.fileSystem] _ in
+                do throws(StorageError) { try SnapshotReader.verify(contents, fileSystem: fileSystem) } catch { return error }
+                return nil
+            }
+            if let damage {
+                throw AdminFailure(
+                    .conflicts(["\(damage); copy it again, or replace it with the output of tholos sstable salvage"])
+                )
+            }
+            let automatic = listed.last { $0.isAutomatic && $0.tableFolderName == facts.tableFolderName && $0 != facts }
+            var saved = SavedTable(
+                facts: facts,
+                contents: contents,
+                emptiedAt: automatic?.createdAt,
+                tokens: (contents.origin ?? context.node.snapshotOrigin(of: contents.table.keyspace)).owned,
+                risks: [contents.missingFilesWarning].compactMap { $0 }
+            )
+            if contents.origin == nil { try await saved.judgeForeignRows(context) }
+            all.append(saved)
+        }
+        return all
+    }
+
+    /// Snapshots from before release 0.4.0 do not tell whether rows of other nodes' ranges were this node's then, or stale leftovers.
+    ///
+    /// They can be left out if the snapshots of their present owners have the same partitions.
+    private mutating func judgeForeignRows(_ context: AdminContext) async throws(AdminFailure) {
+        let foreign = TokenRange.subtract([.all], tokens)
+        let present = context.node.schema.table(table.keyspace, table.name)
+        let isRecreated = present != nil && present?.id != table.id
+        // This node's ranges say nothing about a snapshot of another cluster.
+        let isCopied = isRecreated && context.isCopiedSinceStart(facts) && !context.node.remembers(table)
+        var isSettled = true
+        try await context.scanTokens(of: contents, in: foreign) { [facts] tokens in
+            isSettled = await (try? ClusterSnapshots(context).ownersHave(tokens, inSnapshotLike: facts)) == true && !isCopied
+            return isSettled
+        }
+        if isSettled { return }
+        if isRecreated { tokens = [.all] }
+        let text =
+            "the snapshot of \(table.qualifiedName) does not record its ranges, and has rows that are not this node's now; "
+            + (isRecreated
+                ? "they are restored, and may include rows that were deleted before the snapshot"
+                : "they may be stale, and are left out; to restore them too, drop the table and create it anew first")
+        if isCopied { warnings.append(text) } else { risks.append(text) }
+    }
+}
+
+extension AdminContext {
+    /// Passes the tokens of a snapshot's rows and tombstones in batches, until `body` returns false.
+    func scanTokens(
+        of contents: SnapshotContents,
+        in ranges: [TokenRange],
+        _ body: (Set<Int64>) async -> Bool
+    ) async throws(AdminFailure) {
+        do {
+            let reader = try await onSnapshots { [fileSystem = node.environment.fileSystem] _ in
+                Result { try SnapshotReader(contents, tokens: ranges, fileSystem: fileSystem) }
+            }.get()
+            while let page = try await onSnapshots({ _ in Result { try reader.next() } }).get() {
+                var tokens: Set<Int64> = []
+                try MutationReader.forEachEntry(of: page) { _, key, _ in tokens.insert(Key.token(of: key).value) }
+                if !tokens.isEmpty, await !body(tokens) { return }
+            }
+        } catch {
+            throw AdminFailure(.failed, "cannot read the snapshot of \(contents.table.qualifiedName): \(error)")
+        }
+    }
+}
+
+extension SnapshotFacts {
+    /// `TABLE-STORAGEID`, which is the same on all nodes.
+    var tableFolderName: String { folder.split(separator: "/").dropLast(2).last.map(String.init) ?? "" }
+}
+
+extension SnapshotContents {
+    var missingFilesWarning: String? {
+        guard let count = origin?.missingFiles, count > 0 else { return nil }
+        return
+            "the snapshot of \(table.qualifiedName) lacks rows, since \(count) of the table's SSTables were missing when it was taken"
+    }
+}
