@@ -149,6 +149,7 @@ extension ShardStore {
         // What is lost was no write, and the next repair must look at it all the same.
         table.changes.forget()
         table.segmentCounts = nil
+        table.tombstoneRuns.removeAll()
         publishIndexes(table)
         startCompaction(table)
         guard let report = file.report else { return }

@@ -27,6 +27,8 @@ package struct ReplicaRead: ~Copyable {
         package var now: Int64
         /// Whether live rows are left out, so that only deletions are read.
         package var omitsLive = false
+        /// Whether tombstones and expired rows count only for the digest, if the run is of one partition. Such a result cannot be merged.
+        package var omitsTombstones: Bool = false
         /// Whether the mutation gets its rows in one form, and the digest is one hash of it, which is much cheaper.
         ///
         /// It differs from the other digest, and is not for views or `omitsLive`.
@@ -66,6 +68,8 @@ package struct ReplicaRead: ~Copyable {
         package var digest: (UInt64, UInt64)
         package var cost: ReadCost
         package var usage: ReadUsage = ReadUsage()
+        /// With `omitsTombstones`: a key shortly before the end of the first long run of them.
+        package var checkpoint: [UInt8]?
     }
 
     private let run: Run
@@ -112,6 +116,9 @@ package struct ReplicaRead: ~Copyable {
         if run.wantsStatic {
             try reader.takeStatic(of: table)
             reader.staticSize = reader.writer.bytes.count
+        }
+        if run.omitsTombstones, TableStore.commonPartitionLength(run.bounds.lower, run.bounds.upper) != nil {
+            return try checked(reader.readLiveRows(of: table), run, table)
         }
         let cursor = try table.cursor(
             lower: run.bounds.lower,
@@ -212,22 +219,84 @@ package struct ReplicaRead: ~Copyable {
             } catch {
                 throw cursor.malformedEntry(error)
             }
-            let isFull = rowCount >= run.rowsMax || writer.bytes.count - staticSize >= run.bytesMax
             if isFull || cursor.cost.work >= run.workMax {
                 horizon = cursor.key.array
                 break
             }
         }
         if open != nil { close(at: end(horizon)) }
+        return result(horizon: horizon, cost: cursor.cost)
+    }
+
+    /// Reads with `omitsTombstones`. Each jump over a known run of them takes a new cursor.
+    private mutating func readLiveRows(of table: TableStore) throws(StorageError) -> Result {
+        purge.graceHorizon = horizon.time(of: run.bounds.lower.withView { Key.token(of: $0) })
+        var tombstones = TombstoneDigest(run, of: table, purge: purge)
+        var cost = ReadCost()
+        var last: [UInt8]?
+        var rest: KeyBounds? = run.bounds
+        var isAtStart = true
+        while let bounds = rest.take(), bounds.lower != bounds.upper {
+            let cursor = try table.cursor(lower: bounds.lower, upper: bounds.upper, isReversed: run.isReversed, emitsDeletions: true)
+            cursor.cost = cost
+            cursor.workMax = run.workMax
+            var hasEntry = try cursor.next()
+            if isAtStart { tombstones.addAtStart(partition: cursor.deletionsAtStart.partition, range: cursor.deletionsAtStart.range) }
+            isAtStart = false
+            while hasEntry {
+                if let bound = tombstones.jump(at: cursor.key, work: cursor.cost.work) {
+                    rest = run.isReversed ? KeyBounds(lower: bounds.lower, upper: bound) : KeyBounds(lower: bound, upper: bounds.upper)
+                    break
+                }
+                do throws(MalformedBytes) {
+                    try take(cursor, or: &tombstones)
+                } catch {
+                    throw cursor.malformedEntry(error)
+                }
+                if isFull || cursor.cost.work >= run.workMax {
+                    last = cursor.key.array
+                    break
+                }
+                hasEntry = try cursor.next()
+            }
+            if cursor.isPaused {
+                last = cursor.resumeKey
+                if cursor.key[cursor.partitionLength] == Key.clustered { tombstones.extend(through: cursor.key) }
+            }
+            cost = cursor.cost
+        }
+        tombstones.endRun(work: cost.work)
+        for segment in tombstones.found { table.tombstoneRuns.insert(segment) }
+        var result = result(horizon: last, cost: cost)
+        result.digest.0 &+= tombstones.sum.x
+        result.digest.1 &+= tombstones.sum.y
+        result.checkpoint = tombstones.checkpoint
+        return result
+    }
+
+    private mutating func take(_ cursor: MergeCursor, or tombstones: inout TombstoneDigest) throws(MalformedBytes) {
+        let value = cursor.value
+        let isDeadRow = SSTableCursor.isDeletedRow(value, at: run.now) && !cursor.isStaticRow
+        if isDeadRow { deadRowCount += 1 }
+        if isDeadRow || !value.isEmpty && value[0] & EntryHeader.marker != 0 {
+            return try tombstones.add(cursor.key, value, work: cursor.cost.work)
+        }
+        tombstones.endRun(work: cursor.cost.work)
+        try take(cursor)
+    }
+
+    private var isFull: Bool { rowCount >= run.rowsMax || writer.bytes.count - staticSize >= run.bytesMax }
+
+    private func result(horizon: [UInt8]?, cost: ReadCost) -> Result {
         var usage: ReadUsage = ReadUsage()
         usage.rowsRead = rowCount
-        usage.tombstones = cursor.cost.tombstones + deadRowCount
+        usage.tombstones = cost.tombstones + deadRowCount
         return Result(
             horizon: horizon,
             rowCount: rowCount,
             mutation: isEmpty || run.wantsDigest ? [] : writer.bytes.array,
             digest: run.hashesMutation ? Checksum.xxh3Words(writer.bytes.view) : digest,
-            cost: cursor.cost,
+            cost: cost,
             usage: usage
         )
     }

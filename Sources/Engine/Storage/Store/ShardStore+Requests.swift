@@ -205,6 +205,7 @@ extension ShardStore {
                     // If the tokens come back to this node, a repair has to bring their rows.
                     table.changes.forget()
                     table.segmentCounts = nil
+                    table.tombstoneRuns.removeAll()
                     publishIndexes(table)
                 }
                 startRequests()

@@ -62,6 +62,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
             guard schema !== oldValue else { return }
             compaction = CompactionSettings(schema.options)
             rowAnswers = nil
+            tombstoneRuns.removeAll()
             termReaders = [:]
             firstTerms.removeAll()
             deadTerms.removeAll()
@@ -130,6 +131,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     package var changes: TableChanges
     /// Nil until the rows are counted. Reset it when rows arrive or vanish other than by writes.
     var segmentCounts: SegmentCounts?
+    /// Clear it, too, when rows arrive or vanish other than by writes.
+    var tombstoneRuns: TombstoneRuns = TombstoneRuns()
     /// When one of the last 16 writes came, on the monotonic clock.
     var recentWriteTime: UInt64?
     /// When the last write of a collection came, on the monotonic clock; 0 if none has since the start.
@@ -301,6 +304,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         _ value: ByteView,
         at position: CommitLogPosition?
     ) throws(MalformedBytes) -> (added: Int, isDone: Bool) {
+        tombstoneRuns.noteWrite(key, value)
         guard let active, active.hasRoom(keyCount: key.count, valueCount: value.count) else { return (0, false) }
         let before = active.byteCount
         let oldest = active.minTimestamps
@@ -419,5 +423,6 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         sstables = (sstables + new).sorted { $0.number > $1.number }
         deadTerms.removeAll()
         segmentCounts = nil
+        tombstoneRuns.removeAll()
     }
 }
