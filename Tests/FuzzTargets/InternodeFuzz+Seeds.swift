@@ -48,6 +48,8 @@ extension InternodeFuzz {
         )
         read.conditions = [RowCondition(table.indexes[0], terms: [[1, 2]], ranges: [KeyBounds(lower: [1], upper: [2])])]
         read.parts = [KeyBounds(range)]
+        read.omittedColumns = ColumnSet(of: table, except: [])
+        read.timestampsFrom = 7
         // One row: it is answered from where the request stands.
         let partition = [UInt8](0..<12) + [0]
         let key = partition + [Key.clustered, 0, 0, 0, 7, Key.endRow]

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 package import Model
 
 /// One read of a run of keys that all have the same replicas: the coordinator's part, without clock or
@@ -62,7 +63,7 @@ package struct ReadOperation: Sendable {
     }
 
     private let rule: ConsistencyRule
-    private let candidates: [Replica]
+    private var candidates: [Replica]
     /// Those without whose answers nothing is enough.
     private let needed: [NodeID]
     /// Those that will own the rows and are alive.
@@ -108,6 +109,20 @@ package struct ReadOperation: Sendable {
         self.candidates = ordered
         self.needed = needed
         answers = Array(repeating: .unasked, count: self.candidates.count)
+    }
+
+    /// A new operation over the same replicas, which first asks those that have answered this one, and `last`.
+    package func repeated(afterAnswerOf last: NodeID, comparesDigests: Bool) -> ReadOperation {
+        invariant(phase == .comparing, "a read is repeated only while it compares digests")
+        var next = self
+        let answered = zip(candidates, answers).filter { $0.id == last || $1.digest != nil }.map(\.0.id)
+        Self.putFirst(answered, in: &next.candidates)
+        Self.putFirst(needed, in: &next.candidates)
+        next.candidates = Self.order(next.candidates, rule)
+        next.answers = answers.map { _ in .unasked }
+        next.failures = []
+        if !comparesDigests { next.phase = .reconciling }
+        return next
     }
 
     private static func putFirst(_ ids: some BidirectionalCollection<NodeID>, in candidates: inout [Replica]) {

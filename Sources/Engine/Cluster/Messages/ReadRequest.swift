@@ -8,6 +8,8 @@ package import Model
 ///
 ///     body = flags (1) timeout (varint) now (zigzag varint) storage-id (16) rows bytes work (varints)
 ///            lower upper (length-prefixed) [ count (varint) condition* ] [ count (varint) { lower upper } ]
+///            [ omissions (1) [ columns (length-prefixed) ] [ timestamps-from (zigzag varint) ] ]
+///     omissions = 01 tombstones, 02 columns, 04 all but the latest timestamp; they need `ClusterFeature.trimmedReads`
 ///
 /// The flags say whether a digest is enough, whether the run is read from its end, whether the static row is wanted,
 /// whether there are conditions and parts, and (64) whether the usage is wanted. 32 marks a `FoldRequest`,
@@ -43,6 +45,12 @@ package struct ReadRequest: MessageBody, Hashable {
     package var parts: [KeyBounds]
     /// Whether the answer should have the replica's `usage`. Nodes that don't gossip `StateKey.readUsage` refuse such a request.
     package var wantsUsage: Bool = false
+    /// Whether tombstones and expired rows count only for the digest. It is for a plain read of one partition.
+    package var omitsTombstones: Bool = false
+    /// The columns whose values need not be sent. The digest still covers them.
+    package var omittedColumns: ColumnSet = ColumnSet()
+    /// If set, a promise of Paxos has only the run's `latestTimestamp`, and only if that is not before this one.
+    package var timestampsFrom: Int64?
 
     package init(
         storageID: UUID,
@@ -86,6 +94,18 @@ package struct ReadRequest: MessageBody, Hashable {
 
     /// Whether it says where it begins, backward where it ends: with a token at least.
     package var hasStart: Bool { bounds.lower.count >= 8 && (!isReversed || bounds.upper.count >= 8) }
+
+    /// Whether the answer may lack something that a read repair needs.
+    package var isTrimmed: Bool { omitsTombstones || !omittedColumns.isEmpty || timestampsFrom != nil }
+
+    /// The same request for all entries and columns.
+    package var untrimmed: ReadRequest {
+        var whole = self
+        whole.omitsTombstones = false
+        whole.omittedColumns = ColumnSet()
+        whole.timestampsFrom = nil
+        return whole
+    }
 
     /// The same when some nanoseconds of its time are over.
     package func after(_ nanoseconds: UInt64) -> ReadRequest {
@@ -132,6 +152,11 @@ package struct ReadRequest: MessageBody, Hashable {
             for condition in conditions { condition.append(to: &writer) }
         }
         if !parts.isEmpty { parts.append(to: &writer) }
+        let hasColumns = !wantsDigest && !omittedColumns.isEmpty
+        let omissions: UInt8 = (omitsTombstones ? 1 : 0) | (hasColumns ? 2 : 0) | (timestampsFrom == nil ? 0 : 4)
+        if omissions != 0 { writer.append(omissions) }
+        if hasColumns { omittedColumns.bits.withView { writer.appendLengthPrefixed($0) } }
+        if let timestampsFrom { writer.appendSignedVarint(timestampsFrom) }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -155,6 +180,14 @@ package struct ReadRequest: MessageBody, Hashable {
             }
         }
         if head.flags & 16 != 0 { parts = try [KeyBounds](from: &reader, countMax: Self.partsMax) }
+        guard !reader.isAtEnd else { return }
+        let omissions = try reader.readByte()
+        guard (1...7).contains(omissions), omissions & 2 == 0 || !wantsDigest else {
+            throw MalformedBytes(offset: reader.offset - 1, expected: "the omissions of a read")
+        }
+        omitsTombstones = omissions & 1 != 0
+        if omissions & 2 != 0 { omittedColumns = ColumnSet(bits: try reader.readLengthPrefixed().array) }
+        if omissions & 4 != 0 { timestampsFrom = try reader.readSignedVarint() }
     }
 }
 
@@ -168,6 +201,9 @@ extension ReadRequest {
 
     /// Throws if an answer goes no further than where the run begins: who goes on behind it would ask for the same for ever.
     package func check(_ answer: ReadAnswer) throws(MalformedBytes) {
+        if let key = answer.checkpoint, key.lexicographicallyPrecedes(bounds.lower) || !key.lexicographicallyPrecedes(bounds.upper) {
+            throw MalformedBytes(offset: 0, expected: "a checkpoint in the run of keys")
+        }
         guard let horizon = answer.data?.horizon else { return }
         let start = isReversed ? bounds.upper : bounds.lower
         let order = horizon.withView { end in start.withView { end.compare($0) } }
@@ -208,7 +244,9 @@ extension ReadRequest.Head {
 
 /// What a replica has of a run of keys.
 ///
-///     body = flags (1) digest (16) [ usage ] [ horizon (length-prefixed) rows work (varints) mutation ]
+///     body = [ extras (1) [ checkpoint (length-prefixed) ] [ latest-timestamp (zigzag varint) ] ]
+///            flags (1) digest (16) [ usage ] [ horizon (length-prefixed) rows work (varints) mutation ]
+///     extras = 10 lacks columns, 20 has a checkpoint, 40 has a timestamp; only for a request with omissions
 ///
 /// The usage is there if it was asked for. The last part is left out when only a digest was asked for, and the work when it
 /// isn't told.
@@ -254,6 +292,12 @@ package struct ReadAnswer: MessageBody, Hashable {
     package var data: Data?
     /// What the replica has used for the answer, if that was asked for.
     package var usage: ReadUsage?
+    /// Whether `ReadRequest.omittedColumns` were left out.
+    package var lacksColumns: Bool = false
+    /// A key shortly before the end of the first long run of omitted tombstones. Replicas likely agree up to there.
+    package var checkpoint: [UInt8]?
+    /// The answer to `ReadRequest.timestampsFrom`.
+    package var latestTimestamp: Int64?
 
     package init(digest: Digest, data: Data?, usage: ReadUsage? = nil) {
         self.digest = digest
@@ -262,6 +306,10 @@ package struct ReadAnswer: MessageBody, Hashable {
     }
 
     package func append(to writer: inout ByteWriter) {
+        let extras: UInt8 = (lacksColumns ? 0x10 : 0) | (checkpoint == nil ? 0 : 0x20) | (latestTimestamp == nil ? 0 : 0x40)
+        if extras != 0 { writer.append(extras) }
+        checkpoint?.withView { writer.appendLengthPrefixed($0) }
+        if let latestTimestamp { writer.appendSignedVarint(latestTimestamp) }
         guard let data else { return ReadAnswer.append(digest, usage: usage, to: &writer) }
         (data.horizon ?? []).withView { horizon in
             ReadAnswer.begin(
@@ -302,7 +350,13 @@ package struct ReadAnswer: MessageBody, Hashable {
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        let flags = try reader.readByte()
+        var flags = try reader.readByte()
+        if flags != 0, flags & ~0x70 == 0 {
+            lacksColumns = flags & 0x10 != 0
+            if flags & 0x20 != 0 { checkpoint = try reader.readLengthPrefixed().array }
+            if flags & 0x40 != 0 { latestTimestamp = try reader.readSignedVarint() }
+            flags = try reader.readByte()
+        }
         guard flags < 16, flags & 7 == 0 || flags & 1 != 0 else {
             throw MalformedBytes(offset: 0, expected: "known flags of a read's answer")
         }

@@ -46,6 +46,7 @@ package enum ClusterFeature: String, Sendable {
     case firstReplicas = "giving replicas to a keyspace that has none"
     case lostReceipts = "records of dropped databases whose receipts are lost"
     case readDigests = "digests of index pages and of versions"
+    case trimmedReads = "answers without tombstones and unselected columns"
     case keyLists = "reads of many keys in one message"
     case writeMarks = "asking other nodes whether a collection has changed"
     case writeIntents = "write intents of open transactions on other nodes"
@@ -69,6 +70,7 @@ package enum ClusterFeature: String, Sendable {
         case .historyDeltas: .majorities
         case .paxosSurveys, .mixedBatches, .turns: .majorities
         case .chainedRounds, .readDigests: .replicationChanges
+        case .trimmedReads: .safeguards
         case .keyLists, .replicaScans: .majorities
         case .firstReplicas: .safeguards
         case .clockOffsets, .restoreEvents: .majorities

@@ -90,14 +90,18 @@ package struct Overwritten {
             }
             if rest != nil { unreadRanges.append(bounds) }
         case .answers(let answers, let reads):
-            guard let (answer, _) = zip(answers, reads).first(where: { $1.bounds == bounds }), answer.horizon == nil else {
+            guard let (answer, _) = zip(answers, reads).first(where: { $1.bounds == bounds }) else {
                 return unreadRanges.append(bounds)
             }
+            if answer.horizon != nil { unreadRanges.append(bounds) }
+            add(answer.latestTimestamp)
+            // Below `ClusterFeature.trimmedReads`, replicas send the entries instead.
             let memtable = try answer.memtable
             let sources: [SourceCursor] = [.memtable(MemtableCursor(memtable), memtable)]
             let cursor = MergeCursor(sources: sources, lower: lower, upper: upper, emitsDeletions: true)
             while try cursor.next() { add(try? EntryHeader.latestTimestamp(key: cursor.key, value: cursor.value)) }
-        case .overlay, .fragments: unreadRanges.append(bounds)
+        case .overlay: unreadRanges.append(bounds)
+        case .fragments: break
         }
     }
 
@@ -122,7 +126,7 @@ package struct Overwritten {
             case .overlay(let base, let earlier):
                 try addRow(key, written: written, in: base)
                 try earlier.fragment(at: key, of: table, stored: nil)?.withView { add($0, under: written) }
-            case .fragments: unreadRows.append(key)
+            case .fragments(let fragments): fragments[key]?.withView { add($0, under: written) }
             }
         }
     }

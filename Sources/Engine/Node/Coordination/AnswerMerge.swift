@@ -28,12 +28,20 @@ package struct MergedAnswers: Sendable {
         case merged(Memtable)
     }
 
+    /// What the rows in the promises of Paxos can tell. The values of the requested columns are always right.
+    package enum Omission: Comparable, Sendable {
+        case nothing
+        case columns
+        /// The replicas also differ. So it is unknown whether a row exists by its other columns, and no replica is repaired.
+        case existence
+    }
+
     /// All entries of all answers, as far as all of them go.
     package let entries: Entries
     /// How far that is; nil for all of the run.
     package private(set) var horizon: [UInt8]?
     /// What each replica lacks of it, as a mutation; those that lack nothing are left out.
-    let repairs: [(id: NodeID, mutation: [UInt8])]
+    private(set) var repairs: [(id: NodeID, mutation: [UInt8])]
     /// The bytes of other nodes' answers that were merged; 0 if digests were enough.
     var receivedCount = 0
     /// Of a read by conditions: the runs of keys on which the replicas differ (`CandidateMerge`).
@@ -44,6 +52,9 @@ package struct MergedAnswers: Sendable {
     var nearTime: UInt64 = 0
     /// Of each answer, digests included, if the request had `wantsUsage`.
     package internal(set) var usages: [ReplicaUsage] = []
+    private(set) var omission: Omission = .nothing
+    /// The answer to `ReadRequest.timestampsFrom`.
+    private(set) var latestTimestamp: Int64?
 
     init(
         entries: Entries,
@@ -53,6 +64,14 @@ package struct MergedAnswers: Sendable {
         self.entries = entries
         self.horizon = horizon
         self.repairs = repairs
+    }
+
+    /// Notes what the merged answers have left out.
+    mutating func noteOmissions(of answers: some Collection<ReadAnswer>) {
+        latestTimestamp = answers.lazy.compactMap { $0.latestTimestamp }.max()
+        guard let trimmed = answers.first(where: { $0.lacksColumns }) else { return }
+        omission = answers.allSatisfy { $0.digest == trimmed.digest } ? .columns : .existence
+        repairs = []
     }
 
     /// The same of a run that was cut there.

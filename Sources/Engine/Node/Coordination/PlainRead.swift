@@ -32,6 +32,7 @@ final class PlainRead: @unchecked Sendable {  // Owner: the shard's executor.
     /// What all that have answered say.
     private var digest: ReadAnswer.Digest?
     private var data: ReadAnswer.Data?
+    private var checkpoint: [UInt8]?
     private var usages: [ReplicaUsage] = []
     /// What has taken over.
     private var driver: ReadDriver?
@@ -133,6 +134,7 @@ final class PlainRead: @unchecked Sendable {  // Owner: the shard's executor.
     private func note(_ answer: ReadAnswer, from index: Int) {
         answered |= 1 << UInt64(index)
         digest = answer.digest
+        checkpoint = answer.checkpoint
         if index == 0 { data = answer.data }
         if request.wantsUsage, let usage = ReplicaUsage(answer, of: candidates[index].id) { usages.append(usage) }
     }
@@ -152,6 +154,7 @@ final class PlainRead: @unchecked Sendable {  // Owner: the shard's executor.
         }
         var answers: MergedAnswers = MergedAnswers(entries: .answer(data.mutation), horizon: data.horizon)
         answers.usages = usages
+        answers.work = data.work
         completion(.success(answers))
     }
 
@@ -198,7 +201,9 @@ final class PlainRead: @unchecked Sendable {  // Owner: the shard's executor.
         driver.goOn(with: number, since: startedAt, asked: waiting.map { asked[$0] })
         guard let digest else { return driver }
         for index in asked.indices where hasAnswered(index) {
-            driver.take(ReadAnswer(digest: digest, data: index == 0 ? data : nil), from: asked[index])
+            var answer = ReadAnswer(digest: digest, data: index == 0 ? data : nil)
+            answer.checkpoint = checkpoint
+            driver.take(answer, from: asked[index])
         }
         return driver
     }

@@ -34,6 +34,10 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private var asked: [(id: NodeID, at: UInt64)] = []
     private var merged: MergedAnswers?
     var usages: [ReplicaUsage] = []
+    /// The first answer to a trimmed request.
+    private var firstAnswer: ReadAnswer?
+    /// Whether the request has been cut at a checkpoint already.
+    private var isCut: Bool = false
 
     init(
         operation: ReadOperation,
@@ -193,11 +197,46 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     func take(_ answer: ReadAnswer, from id: NodeID) {
         if let usage = ReplicaUsage(answer, of: id) { usages.append(usage) }
+        if request.isTrimmed, request.conditions.isEmpty, operation.awaits(id), !operation.isOver, !hasRestarted {
+            let first = firstAnswer ?? answer
+            firstAnswer = first
+            guard first.digest == answer.digest else { return reread(after: [first, answer], lastFrom: id) }
+        }
         if let data = answer.data, operation.awaits(id) {
             answers.removeAll { $0.id == id }
             answers.append((id, data))
         }
         perform(operation.answered(by: id, digest: answer.digest, hasData: answer.data != nil))
+    }
+
+    /// Hands the read to a new driver, since trimmed answers differ and cannot be merged.
+    ///
+    /// Replicas of a queue mostly differ only at its head. So the run of tombstones before that is first compared by itself.
+    private func reread(after answers: [ReadAnswer], lastFrom id: NodeID) {
+        hasRestarted = true
+        abandon()
+        requests.remove(number)
+        let checkpoints = answers.compactMap(\.checkpoint)
+        let cut = isCut || checkpoints.count < answers.count ? nil : AnswerMerge.nearest(checkpoints, isReversed: request.isReversed)
+        var next = (cut == nil ? request.untrimmed : request).after(statistics.now - startedAt)
+        next.bounds = AnswerMerge.cut(ReplicaRead.Run(request), to: cut).bounds
+        let driver = ReadDriver(
+            operation: operation.repeated(afterAnswerOf: id, comparesDigests: cut != nil),
+            request: next,
+            table: table,
+            view: view,
+            requests: requests,
+            statistics: statistics,
+            coordinator: coordinator,
+            owner: owner,
+            restart: restart,
+            isForClient: isForClient
+        ) { [completion] result in
+            completion(result.map { merged in cut.map { merged.ending(at: $0) } ?? merged })
+        }
+        driver.usages = usages
+        driver.isCut = cut != nil
+        driver.start()
     }
 
     private func perform(_ actions: [ReadOperation.Action]) {
@@ -303,6 +342,7 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
             var only = MergedAnswers(entries: .answer(data.mutation), horizon: data.horizon)
             only.nearTime = nearTime
             only.usages = usages
+            only.work = data.work
             completion(.success(only))
         } catch {
             refuse(id, error)

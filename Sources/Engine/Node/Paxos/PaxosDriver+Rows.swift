@@ -14,8 +14,7 @@ extension PaxosDriver {
             merged = equal
             return true
         }
-        var answers: [[(id: NodeID, data: ReadAnswer.Data)]] = operation.reads.map { _ in [] }
-        var usages: [[ReplicaUsage]] = operation.reads.map { _ in [] }
+        var answers: [[(id: NodeID, answer: ReadAnswer)]] = operation.reads.map { _ in [] }
         var current = view.local
         do throws(MalformedBytes) {
             for read in reads {
@@ -28,21 +27,21 @@ extension PaxosDriver {
                 answers.removeLast(max(answers.count - own.count, 0))
                 for (index, answer) in zip(answers.indices, own) {
                     try operation.reads[index].check(answer)
-                    if let data = answer.data { answers[index].append((read.replica, data)) }
-                    if let usage = ReplicaUsage(answer, of: read.replica) { usages[index].append(usage) }
+                    answers[index].append((read.replica, answer))
                 }
             }
             merged = []
             for (request, answers) in zip(operation.reads, answers) {
-                merged.append(
-                    try AnswerMerge.merge(
-                        try lastLock(in: request, answers).map { [(view.local, $0)] } ?? answers,
-                        ReplicaRead.Run(request).unlimited,
-                        operation.table(of: request)
-                    )
+                let data = answers.compactMap { id, answer in answer.data.map { (id: id, data: $0) } }
+                var rows = try AnswerMerge.merge(
+                    try lastLock(in: request, data).map { [(view.local, $0)] } ?? data,
+                    ReplicaRead.Run(request).unlimited,
+                    operation.table(of: request)
                 )
+                rows.usages = answers.compactMap { ReplicaUsage($0.answer, of: $0.id) }
+                rows.noteOmissions(of: answers.lazy.map { $0.answer })
+                merged.append(rows)
             }
-            for index in merged.indices { merged[index].usages = usages[index] }
             return true
         } catch {
             end()
@@ -60,7 +59,9 @@ extension PaxosDriver {
         for (read, answer) in zip(operation.reads, try own.answers()) {
             guard answer.usage == nil, var data = answer.data else { return nil }
             if operation.onPromises != nil, let lock = try lastLock(in: read, [(own.replica, data)]) { data = lock }
-            merged.append(MergedAnswers(entries: .answer(data.mutation), horizon: data.horizon))
+            var rows = MergedAnswers(entries: .answer(data.mutation), horizon: data.horizon)
+            rows.noteOmissions(of: CollectionOfOne(answer))
+            merged.append(rows)
         }
         return merged
     }
@@ -159,7 +160,7 @@ extension PaxosDriver {
         // They stand in for those that can't write.
         let others = route.participants.filter { replica in !answers.contains { $0.id == replica.id } }
         let rule = ConsistencyRule(.all, ReplicationFactors(total: readers.count), localDataCenter: view.localDataCenter)
-        var request = run
+        var request = run.untrimmed
         request.timeout = UInt64(max(deadline - moment.now, 1))
         let statistics = coordinator.statistics[owner.index]
         let driver = ReadDriver(

@@ -310,7 +310,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         var reads: [ReadRequest] = []
         var timeout = UInt64(max(deadline - moment.now, 1))
         switch request {
-        case .prepare: reads = operation.reads
+        case .prepare: reads = view.featureLevel >= ClusterFeature.trimmedReads.level ? operation.reads : operation.reads.map(\.untrimmed)
         case .propose, .inquire: break
         // Replicas are to have it, whoever still waits for that.
         case .commit: timeout = operation.timeout / 1000

@@ -206,19 +206,28 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         answers.reserveCapacity(tables.count)
         var byteCount = 0
         for (read, table) in zip(message.reads, tables) where byteCount < bytesMax {
-            if let answer = Self.row(read, of: table) {
-                byteCount += answer.data?.mutation.count ?? 0
-                answers.append(answer)
-                continue
-            }
-            let run = ReplicaRead.Run(read).forOneTurn(of: sharers)
-            let result = try ReplicaRead.read(run, of: table)
-            byteCount += result.mutation.count
-            var answer: ReadAnswer = ReadAnswer(result)
-            if read.wantsUsage { answer.usage = result.usage }
-            answers.append(answer)
+            let answer = try Self.answer(to: read, of: table, sharers: sharers)
+            byteCount += answer.data?.mutation.count ?? 0
+            answers.append(answer.omitting(read.omittedColumns, keepsTimestamps: true))
         }
         return answers
+    }
+
+    private static func answer(to read: ReadRequest, of table: TableStore, sharers: Int) throws(StorageError) -> ReadAnswer {
+        if let answer = row(read, of: table) { return answer }
+        let run = ReplicaRead.Run(read).forOneTurn(of: sharers)
+        if let start = read.timestampsFrom {
+            var answer = ReadAnswer(digest: ReadAnswer.Digest(high: 0, low: 0), data: nil, usage: read.wantsUsage ? ReadUsage() : nil)
+            let rest = try table.forEachEntry(writtenFrom: start, lower: run.bounds.lower, upper: run.bounds.upper, workMax: run.workMax) {
+                answer.latestTimestamp = max(answer.latestTimestamp ?? .min, $1)
+            }
+            answer.data = ReadAnswer.Data(horizon: rest, rowCount: 0, mutation: [])
+            return answer
+        }
+        let result = try ReplicaRead.read(run, of: table)
+        var answer = ReadAnswer(result)
+        if read.wantsUsage { answer.usage = result.usage }
+        return answer
     }
 
     /// The answer to a read of one row, if it needs no cursor.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import Cluster
+package import Cluster
 package import Model
 internal import Storage
 
@@ -9,8 +9,11 @@ internal import Storage
 package struct RowKey: Sendable {
     package let table: TableSchema
     package let key: [UInt8]
+    /// The columns of which an update needs only the timestamps. See `RowLookup.omission`.
+    package var omittedColumns: ColumnSet
 
-    package init(_ table: TableSchema, _ key: [UInt8]) {
+    package init(_ table: TableSchema, _ key: [UInt8], omitting omittedColumns: ColumnSet = ColumnSet()) {
+        self.omittedColumns = omittedColumns
         self.table = table
         self.key = key
     }

@@ -151,10 +151,16 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
         var reads: [ReadRequest] = rows.map { row in
             var read: ReadRequest = ReadRequest(row: row.key, of: row.table, now: now, timeout: timeout)
             read.wantsUsage = wantsUsage
+            read.omittedColumns = row.omittedColumns
             return read
         }
         if !update.ranges.isEmpty {
-            reads += Overwritten.reads(of: update.ranges, in: update.table, now: now, timeout: timeout)
+            let earliest = proxy.node.clock.limiting(clock.microsecondsSinceEpoch()) - WriteClock.leadMax
+            for var read in Overwritten.reads(of: update.ranges, in: update.table, now: now, timeout: timeout) {
+                read.wantsUsage = wantsUsage
+                read.timestampsFrom = earliest
+                reads.append(read)
+            }
             reads.sort { $0.bounds.lower.lexicographicallyPrecedes($1.bounds.lower) }
         }
         capture = tracked.flatMap { ChangeCapture(update, in: $0, of: proxy.node) }
@@ -218,7 +224,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     }
 
     private func captureReads(_ capture: ChangeCapture, besides reads: [ReadRequest], timeout: UInt64) -> [ReadRequest] {
-        let known: Set<KeyBounds> = Set(reads.filter { $0.storageID == update.table.storageID }.map(\.bounds))
+        let known: Set<KeyBounds> = Set(reads.filter { $0.storageID == update.table.storageID && !$0.isTrimmed }.map(\.bounds))
         return (capture.expectedSpans(of: update) + unread.joined()).filter { !known.contains($0.bounds) }.map {
             capture.request(for: $0, timeout: timeout)
         }

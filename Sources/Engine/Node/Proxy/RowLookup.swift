@@ -41,6 +41,20 @@ package enum RowLookup {
         }
     }
 
+    /// What is unknown of a row because of its `RowKey.omittedColumns`.
+    package func omission(at key: [UInt8], of table: TableSchema) -> MergedAnswers.Omission {
+        switch self {
+        case .shard, .fragments: return .nothing
+        case .overlay(let base, let written):
+            let stored = base.omission(at: key, of: table)
+            // An earlier update may have deleted the cell that stands for the omitted ones.
+            return stored == .columns && written.contains(key, of: table) ? .existence : stored
+        case .answers(let answers, let reads):
+            guard let place = Self.place(of: key, in: table, among: reads), place < answers.count else { return .nothing }
+            return answers[place].omission
+        }
+    }
+
     /// The index of a row's read.
     static func place(of key: [UInt8], in table: TableSchema, among reads: [ReadRequest]) -> Int? {
         // There may be thousands: no row is looked for in the answers for others.

@@ -31,7 +31,8 @@ extension ReplicaService {
             }) { [self] result in
                 // The last block may have come from the disk.
                 if let failure = staleness(of: terms) { return done(.failure(failure)) }
-                done(result.map { ReadAnswer($0, $0.horizon ?? border, withUsage: request.wantsUsage) })
+                let answer = result.map { ReadAnswer($0, $0.horizon ?? border, withUsage: request.wantsUsage) }
+                done(answer.map { $0.omitting(request.omittedColumns) })
             }
         }
     }

@@ -115,7 +115,7 @@ final class ReplicaService: Sendable {
                 count(asked.request, terms(asked.timeout)) { $0.tell(as: .readAnswer, answer) }
             case .read:
                 let request = try ReadRequest(decoding: message.body)
-                read(request, terms(request.timeout), wasLookedUp: true) { $0.tell(as: .readAnswer, answer) }
+                read(request, terms(request.timeout), wasLookedUp: !request.isTrimmed) { $0.tell(as: .readAnswer, answer) }
             case .orderedRead:
                 let request = try OrderedReadRequest(decoding: message.body)
                 let program: IndexProgram? = node.scanPrograms.loadForIndex(request.program, isReversed: request.isReversed)
@@ -332,7 +332,9 @@ final class ReplicaService: Sendable {
     ) {
         if let failure = staleness(of: terms) { return done(.failure(failure)) }
         if isExpired(terms) { return }
-        if looksUp, let answer = ReplicaService.readRow(request, on: shard) { return done(.success(answer)) }
+        if looksUp, let answer = ReplicaService.readRow(request, on: shard) {
+            return done(.success(answer.omitting(request.omittedColumns)))
+        }
         let measured = shard.store.beginRead(of: shard.store.table(storageID: request.storageID))
         shard.store.read { () throws(RequestFailure) -> ReadAnswer? in
             // It may have waited for one block of the disk after the other.
@@ -366,6 +368,7 @@ final class ReplicaService: Sendable {
             run.hashesMutation = level >= ClusterFeature.readDigests.level
         }
         run.wantsDigest = request.wantsDigest
+        run.omitsTombstones = request.omitsTombstones
         let border = Self.cut(&run, at: token, to: shard)
         let result: ReplicaRead.Result
         do throws(StorageError) {
@@ -377,7 +380,9 @@ final class ReplicaService: Sendable {
         }
         var answer: ReadAnswer = ReadAnswer(result, border: border, wantsDigest: request.wantsDigest)
         if request.wantsUsage { answer.usage = result.usage }
-        return answer
+        if run.omitsTombstones { answer.data?.work = result.usage.tombstones }
+        answer.checkpoint = result.checkpoint
+        return answer.omitting(request.omittedColumns)
     }
 
     /// Cuts a run that begins at `token` to what a shard has of it; returns where it was cut, nil if it wasn't.

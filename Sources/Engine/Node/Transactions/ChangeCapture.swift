@@ -283,7 +283,7 @@ private struct StoredRows {
     init(_ lookup: RowLookup, table: TableSchema, now: Int64) {
         (self.lookup, self.table, self.now) = (lookup, table, now)
         guard case .answers(_, let reads) = lookup else { return }
-        for (index, read) in reads.enumerated() where read.storageID == table.storageID {
+        for (index, read) in reads.enumerated() where read.storageID == table.storageID && !read.isTrimmed {
             if read.bounds.upper == read.bounds.lower + [0] { ofRows[read.bounds.lower] = index } else { ofRuns.append(index) }
         }
     }

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Cluster
 internal import Model
 
 /// Something that a SELECT computes from a row.
@@ -120,6 +121,8 @@ final class SelectPlan: Sendable {
     let table: TableSchema
     /// The columns that are decoded from a row, by slot.
     let slots: [ColumnSchema]
+    /// The other columns, which replicas need not send.
+    let omittedColumns: ColumnSet
     /// Whether cells' timestamps and times to live are wanted.
     let needsTimes: Bool
     let selectors: [Selector]
@@ -174,6 +177,7 @@ final class SelectPlan: Sendable {
     ) {
         self.table = table
         self.slots = slots
+        omittedColumns = ColumnSet(of: table, except: slots)
         self.needsTimes = needsTimes
         self.selectors = selectors
         self.aggregates = aggregates

@@ -79,6 +79,9 @@ package struct ReplicaSource: Sendable {
                 guard case .finished(.read, let rows) = result, !rows.isEmpty else {
                     return completion(.failure(ProxyError(result)))
                 }
+                guard rows.allSatisfy({ $0.omission < .existence }) else {
+                    return readSerially(requests.map(\.untrimmed), of: table, timeout: timeout, completion: completion)
+                }
                 completion(.success(rows))
             }
         }

@@ -38,8 +38,19 @@ struct CombinedUpdate<MemberValue: Sendable>: PartitionUpdate {
     func failure(_ error: ProxyError) -> ProxyError { error }
 
     func rowKeys() throws(ProxyError) -> [RowKey] {
-        var seen: Set<TablePartition> = []
-        return members.count == 1 ? rows : rows.filter { seen.insert(TablePartition($0.table.storageID, $0.key)).inserted }
+        guard members.count > 1 else { return rows }
+        var places: [TablePartition: Int] = [:]
+        var distinct: [RowKey] = []
+        for row in rows {
+            let name = TablePartition(row.table.storageID, row.key)
+            if let place = places[name] {
+                distinct[place].omittedColumns = distinct[place].omittedColumns.intersection(row.omittedColumns)
+            } else {
+                places[name] = distinct.count
+                distinct.append(row)
+            }
+        }
+        return distinct
     }
 
     /// A write of a collection raises its timestamp above its rows by itself.

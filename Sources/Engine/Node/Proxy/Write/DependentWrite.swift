@@ -17,7 +17,7 @@ package struct DependentWrite: Sendable {
     fileprivate let token: Token
     fileprivate let level: Consistency
     private let expiryTime: Int64?
-    private let keys: @Sendable () throws -> [[UInt8]]
+    private let keys: @Sendable () throws -> [RowKey]
     private let makeMutation: @Sendable (RowLookup) throws -> [UInt8]
 
     /// What the functions throw comes back as `ProxyError.caller`.
@@ -32,7 +32,7 @@ package struct DependentWrite: Sendable {
         token: Token,
         at level: Consistency,
         expiryTime: Int64?,
-        keys: @escaping @Sendable () throws -> [[UInt8]],
+        keys: @escaping @Sendable () throws -> [RowKey],
         mutation: @escaping @Sendable (RowLookup) throws -> [UInt8]
     ) {
         self.table = table
@@ -60,9 +60,10 @@ package struct DependentWrite: Sendable {
         let now: Int64 = expiryTime ?? source.coordinator.node.environment.clock.secondsSinceEpoch()
         let reads: [ReadRequest]
         do {
-            reads = try keys().map { key in
-                var read: ReadRequest = ReadRequest(row: key, of: table, now: now, timeout: source.options.casTimeout)
+            reads = try keys().map { row in
+                var read: ReadRequest = ReadRequest(row: row.key, of: table, now: now, timeout: source.options.casTimeout)
                 read.wantsUsage = source.reportsUsage
+                read.omittedColumns = row.omittedColumns
                 return read
             }
         } catch {

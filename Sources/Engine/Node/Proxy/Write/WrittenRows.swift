@@ -42,6 +42,8 @@ package struct WrittenRows: Sendable {
         return writer.bytes.array
     }
 
+    func contains(_ key: [UInt8], of table: TableSchema) -> Bool { fragments[TablePartition(table.storageID, key)] != nil }
+
     /// The fragment of a row after the writes; nil if they leave it as it is stored.
     func fragment(at key: [UInt8], of table: TableSchema, stored: ByteView?) throws(StorageError) -> [UInt8]? {
         guard let written = fragments[TablePartition(table.storageID, key)] else { return nil }

@@ -202,7 +202,7 @@ struct BatchExecution: Sendable {
             parts.contains { $0.statement.isConditional },
             nowInSeconds,
             request.serialConsistency,
-            keys: { () throws(CQLError) in try ConditionalWrite.keys(bound(timestamp), partition: partition.key, processor) },
+            keys: { () throws(CQLError) in try ConditionalWrite.reads(bound(timestamp), partition: partition.key, processor) },
             evaluate: { (rows, ownTime) throws(CQLError) in
                 let writes: BoundWrites = bound(ownTime ?? timestamp)
                 return try ConditionalWrite.evaluate(writes, partition: partition.key, rows, processor, isBatch: true, random: random)
@@ -256,7 +256,7 @@ struct BatchExecution: Sendable {
             parameters.serialConsistency,
             keys: { () throws(CQLError) in
                 try processor.bind(statement, parameters) { (bindings) throws(CQLError) in
-                    try ConditionalWrite.keys(bound(bindings), partition: partition.key, processor)
+                    try ConditionalWrite.reads(bound(bindings), partition: partition.key, processor)
                 }
             },
             evaluate: { (rows, ownTime) throws(CQLError) in
@@ -338,7 +338,7 @@ struct BatchExecution: Sendable {
         _ isConditional: Bool,
         _ nowInSeconds: Int32?,
         _ serialConsistency: Consistency?,
-        keys: @escaping @Sendable () throws(CQLError) -> [[UInt8]],
+        keys: @escaping @Sendable () throws(CQLError) -> [RowKey],
         evaluate: @escaping @Sendable (RowLookup, Int64?) throws(CQLError) -> ConditionalWrite
     ) {
         PartitionWrite(

@@ -173,13 +173,14 @@ final class ReplicaPointRead: @unchecked Sendable {  // Owner: the shard's execu
                 return fail(error)
             }
         }
-        let read = ReadRequest(
+        var read = ReadRequest(
             storageID: table.storageID,
             bounds: KeyBounds(lower: key, upper: key + [0]),
             rowsMax: 1,
             now: request.now,
             timeout: coordinator.options.readTimeout / 1000
         )
+        read.omittedColumns = reader.omittedColumns
         coordinator.read(
             read,
             of: table,

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Node
@@ -21,6 +22,7 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
     private let decoder: RowDecoder
     /// The columns that a row's value cells are looked at for, ascending; nil when elements of collections are.
     let wanted: [UInt32]?
+    let omittedColumns: ColumnSet
     /// Whether reads that ask the same may have one answer.
     let isShareable: Bool
     /// A row of more bytes than this is refused.
@@ -51,6 +53,7 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
             slots: plan.slots,
             keepsTimes: plan.needsTimes
         )
+        omittedColumns = ColumnSet(of: plan.table, except: plan.slots)
         isShareable = plan.isShareable
         let regular = plan.slots.filter { $0.kind == .regular }
         wanted = regular.contains { $0.type.isMultiCell } ? nil : regular.map(\.id).sorted()

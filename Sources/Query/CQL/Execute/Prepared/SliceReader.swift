@@ -21,6 +21,7 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
     private let decoder: RowDecoder
     private let storageID: UUID
     let table: TableSchema
+    private let omittedColumns: ColumnSet
     private let seed: UInt64
     private let isReversed: Bool
     private let hasStatics: Bool
@@ -49,6 +50,7 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
         decoder = RowDecoder(table: plan.table, slots: plan.slots, keepsTimes: plan.needsTimes)
         storageID = plan.table.storageID
         table = plan.table
+        omittedColumns = ColumnSet(of: plan.table, except: plan.slots)
         seed = plan.pagingSeed
         isReversed = plan.isReversed
         hasStatics = !plan.table.statics.isEmpty
@@ -91,6 +93,8 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
             timeout: source.options.readTimeout / 1000
         )
         read.wantsUsage = source.reportsUsage
+        read.omittedColumns = omittedColumns
+        read.omitsTombstones = true
         return read
     }
 
@@ -98,7 +102,8 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
     func read(_ request: borrowing SliceRequest, from answers: MergedAnswers, into rows: inout RowsResult) -> Bool {
         guard case .answer(let mutation) = answers.entries else { return false }
         let isRead: Bool = makePage(request, into: &rows) { evaluator in
-            try mutation.withView { try readRows(request, answer: $0, &evaluator) }
+            cost.tombstones = answers.work
+            return try mutation.withView { try readRows(request, answer: $0, &evaluator) }
                 && (answers.horizon == nil || pagingState != nil || rowCount == request.remaining)
         }
         figures = answers.usages.isEmpty ? nil : ReadFigures()

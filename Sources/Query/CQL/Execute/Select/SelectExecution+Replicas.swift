@@ -163,6 +163,8 @@ extension SelectExecution {
             timeout: timeout / 1000
         )
         request.conditions = conditions
+        request.omittedColumns = plan.omittedColumns
+        request.omitsTombstones = piece.partition != nil && !piece.isRow && conditions.isEmpty && !source.level.isSerial
         request.wantsUsage = source.reportsUsage
         if isBegun { stretchCount += 1 }
         return request
@@ -212,7 +214,7 @@ extension SelectExecution {
             if asked.count > 1, let horizon = merged.horizon, let last = asked.firstIndex(where: { $0.holds(horizon) }) {
                 stretchPiecesEnd = last + 1
             }
-            cost.fragments += merged.work
+            if rowConditions.isEmpty { cost.tombstones += merged.work } else { cost.fragments += merged.work }
             step(nil)
         }
     }

@@ -139,7 +139,7 @@ struct ConditionRefusal: Sendable {
 
     /// What replicas are asked for. A few rows, since some may be deleted on others.
     func firstRowRequest(timeout: UInt64) -> ReadRequest {
-        ReadRequest(
+        var request = ReadRequest(
             storageID: table.storageID,
             bounds: bounds,
             rowsMax: 16,
@@ -147,6 +147,8 @@ struct ConditionRefusal: Sendable {
             now: now,
             timeout: timeout
         )
+        request.omittedColumns = ColumnSet(of: table, except: columns)
+        return request
     }
 
     private func firstRow(_ cursor: MergeCursor) throws(StorageError) -> Row? {

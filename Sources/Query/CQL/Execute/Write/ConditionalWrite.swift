@@ -19,6 +19,8 @@ struct ConditionalWrite {
     var timestamp: Int64?
     /// If set, nothing was decided: the write must begin again and read these too.
     var unread: (rows: [[UInt8]], ranges: [KeyBounds])?
+    /// If true, nothing was decided: the write must begin again and read whole rows.
+    var lacksColumns: Bool = false
 
     /// The units of `Work` that one evaluation may take. It cannot yield, since nothing may come between its read and its write.
     private static let workMax = 1 << 25
@@ -32,17 +34,18 @@ struct ConditionalWrite {
         )
     }
 
-    /// The keys of the rows that `evaluate` may look at.
+    /// The keys of the rows that `evaluate` may look at, or of those that the chosen statements name.
     static func keys(
         _ writes: BoundWrites,
         partition: [UInt8],
-        _ processor: QueryProcessor
+        _ processor: QueryProcessor,
+        of isChosen: (WritePlan) -> Bool = { $0.readsRows }
     ) throws(CQLError) -> [[UInt8]] {
         let builder = WriteBuilder(processor.node)
         var keys: [[UInt8]] = []
         try writes.forEach { (plan, bindings) throws(CQLError) in
             if !plan.table.statics.isEmpty { keys.append(partition + [Key.staticRow]) }
-            guard plan.readsRows, !isOfStaticsOnly(plan) else { return }
+            guard isChosen(plan), !isOfStaticsOnly(plan) else { return }
             for ending in try builder.endings(plan, bindings) {
                 try charge(64 + (partition.count + ending.count) / 8)
                 keys.append(partition + [Key.clustered] + ending)
@@ -77,6 +80,9 @@ struct ConditionalWrite {
                 if try !holds(plan.condition, image, &images, bindings) { isApplied = false }
                 tested.append((plan, image))
             }
+        }
+        if needsAllColumns(writes.plans, isApplied: isApplied, omission: images.omission) {
+            return ConditionalWrite(mutation: nil, answer: nil, lacksColumns: true)
         }
         let hasConditions = writes.plans.contains(where: \.condition.isConditional)
         guard isApplied else {
@@ -180,6 +186,8 @@ struct ConditionalWrite {
     private struct RowImages {
         private let rows: RowLookup
         private let partition: [UInt8]
+        /// The most that is unknown of any row so far.
+        private(set) var omission: MergedAnswers.Omission = .nothing
         private var decoded: [[UInt8]?: RowImage] = [:]
         /// The values that conditions have tested, by ending and column: each is put together once.
         private var tested: [[UInt8]?: [UInt32: TestedValue]] = [:]
@@ -214,6 +222,7 @@ struct ConditionalWrite {
             let key = ending.map { partition + [Key.clustered] + $0 } ?? partition + [Key.staticRow]
             let image = try rows.row(key, partitionLength: partition.count, of: table, now: now)
             decoded[ending] = image
+            omission = max(omission, rows.omission(at: key, of: table))
             return image
         }
     }

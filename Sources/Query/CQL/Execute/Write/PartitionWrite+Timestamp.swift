@@ -22,7 +22,7 @@ extension PartitionWrite {
             proposed > now + WriteClock.leadMax && !table.options.isTransactional && !planted.contains(.stampByBallot)
         var timestamp = isAhead ? now : proposed
         let stored = try overwritten(by: mutation, in: rows, among: timestamp...max(timestamp, .max - 1))
-        if !stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty, isAhead || storesTimestamp(after: now + WriteClock.leadMax) {
+        if !stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty, !table.options.isTransactional {
             let unread = (rows: stored.unreadRows, ranges: stored.unreadRanges)
             if !readsWrittenRows, (try? reading(unread).rowKeys()) != nil {
                 return ConditionalWrite(mutation: nil, answer: nil, unread: unread)
@@ -58,15 +58,12 @@ extension PartitionWrite {
         var write = self
         write.readsWrittenRows = true
         write.ranges = unread.ranges
-        write.keys = { [keys] () throws(CQLError) in Set(try keys() + unread.rows).sorted { $0.lexicographicallyPrecedes($1) } }
+        write.keys = { [keys, table] () throws(CQLError) in
+            let rows = try keys()
+            let added = Set(unread.rows).subtracting(rows.map(\.key)).map { RowKey(table, $0) }
+            return (rows + added).sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        }
         return write
-    }
-
-    /// Whether this node's shard of the partition has a later timestamp anywhere in the table.
-    private func storesTimestamp(after time: Int64) -> Bool {
-        let shard = processor.node.shard(of: partition.withView { Key.token(of: $0) })
-        guard !table.options.isTransactional, shard.executor.isCurrent else { return false }
-        return shard.store.table(storageID: table.storageID)?.maxTimestamp ?? .min > time
     }
 
     private func overwritten(

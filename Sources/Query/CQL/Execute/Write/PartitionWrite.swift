@@ -64,13 +64,13 @@ struct PartitionWrite: Sendable {
     let serialConsistency: Consistency
     let type: CQLError.WriteType
     var completion: QueryProcessor.Completion
-    /// The keys of all rows that the evaluation may look at.
-    var keys: @Sendable () throws(CQLError) -> [[UInt8]]
+    /// All rows that the evaluation may look at, in key order.
+    var keys: @Sendable () throws(CQLError) -> [RowKey]
     /// Looks at the rows and makes the mutation, with a timestamp if one is given: always for conditions.
     var evaluate: @Sendable (RowLookup, Int64?) throws(CQLError) -> ConditionalWrite
     /// What `QueryProcessor.stampsByRows` has said of the request.
     var stampsByRows: Bool = false
-    /// Whether `keys` also has the rows that it only writes.
+    /// Whether it has begun again to read what it overwrites.
     var readsWrittenRows: Bool = false
     /// The ranges that it deletes, once `readsWrittenRows` is set.
     var ranges: [KeyBounds] = []
@@ -146,10 +146,17 @@ struct PartitionWrite: Sendable {
     func finish(_ outcome: Result<ConditionalWrite, CQLError>) {
         if case .success(let write) = outcome, let refusal = write.unanswered { return answer(refusal) }
         if case .success(let write) = outcome, let unread = write.unread { return reading(unread).compareAndSet() }
+        if case .success(let write) = outcome, write.lacksColumns { return readingAllColumns().compareAndSet() }
         let kind: StatementKind = isConditional ? .conditionalWrite : .write
         processor.node.commitWait(for: try? outcome.get().timestamp) { [completion] in
             completion(StatementOutcome(outcome.map { write in write.answer.map { .rows($0) } ?? .void }, kind: kind))
         }
+    }
+
+    private func readingAllColumns() -> PartitionWrite {
+        var write = self
+        write.keys = { [keys] () throws(CQLError) in try keys().map { RowKey($0.table, $0.key) } }
+        return write
     }
 
     /// Reads the partition's first row for the answer to a refusal. Others may have written in between: the row is shown, and
@@ -174,12 +181,14 @@ extension PartitionWrite: PartitionUpdate {
     func rowKeys() throws(CQLError) -> [RowKey] {
         let keys = try keys()
         try Self.check(rowCount: keys.count + ranges.count, of: table)
-        return keys.map { RowKey(table, $0) }
+        return keys
     }
 
+    /// The lock, the version and the intent are rows too.
+    static func rowsMax(of table: TableSchema) -> Int { PaxosMessage.readsMax - (table.options.isTracked ? 3 : 0) }
+
     static func check(rowCount: Int, of table: TableSchema) throws(CQLError) {
-        // The lock, the version and the intent are rows too.
-        let limit: Int = PaxosMessage.readsMax - (table.options.isTracked ? 3 : 0)
+        let limit: Int = rowsMax(of: table)
         guard rowCount <= limit else { throw .invalid("a conditional batch reads at most \(limit) rows, not \(rowCount); split the batch") }
     }
 
@@ -233,7 +242,7 @@ extension PartitionWrite {
             keys: { () throws(CQLError) in
                 try part.bind(processor, timestamp: timestamp, nowInSeconds: nowInSeconds) {
                     (bindings) throws(CQLError) in
-                    try ConditionalWrite.keys(BoundWrites([(plan, bindings.at(begun))]), partition: partition, processor)
+                    try ConditionalWrite.reads(BoundWrites([(plan, bindings.at(begun))]), partition: partition, processor)
                 }
             },
             evaluate: { (rows, ownTime) throws(CQLError) in
