@@ -94,11 +94,7 @@ extension Coordinator {
     /// - Parameter timeout: in nanoseconds.
     func readClock(_ message: ClockMessage, of id: NodeID, timeout: UInt64, done: @escaping @Sendable (Int64?) -> Void) {
         let owner: Shard = node.shards.first { $0.executor.isCurrent } ?? node.shards[0]
-        let round: Round = Round(of: [id], view, self, owner: owner) { answers in
-            guard let answer = answers[id]?.message, answer.kind == .clockAnswer else { return done(nil) }
-            done(try? ClockAnswer(decoding: answer.body).clock)
-        }
-        round.ask(.clock, message.bytes, timeout: timeout)
+        ask([id], message, in: view, owner: owner, timeout: timeout) { done($0[id]?.clock) }
     }
 }
 

@@ -189,13 +189,11 @@ final class RepairRun: @unchecked Sendable {  // Owner: the member's control exe
         done: @escaping @Sendable ([NodeID: RepairAnswer]) -> Void
     ) {
         let (control, coordinator) = (member.control, member.coordinator)
-        Round(of: attempt.replicas, attempt.view, coordinator, owner: coordinator.node.shards[0]) { answers in
-            let own = answers.compactMapValues { answer -> RepairAnswer? in
-                guard answer.message.kind == .repairAnswer else { return nil }
-                return try? RepairAnswer(decoding: answer.message.body)
-            }
-            control.execute { done(own) }
-        }.ask(.repair, attempt.message.with(step).bytes, timeout: coordinator.options.writeTimeout)
+        let message = attempt.message.with(step)
+        let timeout = coordinator.options.writeTimeout
+        coordinator.ask(attempt.replicas, message, in: attempt.view, owner: coordinator.node.shards[0], timeout: timeout) { answers in
+            control.execute { done(answers) }
+        }
     }
 
     /// - Parameter attempt: nil if nothing can be proven.

@@ -122,17 +122,14 @@ extension ClusterMember {
             for key in keys.suffix(4) {
                 let bounds = KeyBounds(lower: key, upper: key + [0])
                 guard try await readLocally(bounds, of: table, rowsMax: 1)?.rowCount == 1 else { continue }
-                let body = request(bounds, of: table, rowsMax: 1).bytes
-                let answers: [NodeID: Round.Answer] = await completion {
-                    Round(of: replicas, view, coordinator, owner: node.shards[0], done: $0)
-                        .ask(.read, body, timeout: coordinator.options.rangeTimeout)
-                }
-                let rows = try answers.values.filter { $0.message.kind == .readAnswer }.map {
-                    try ReadAnswer(decoding: $0.message.body)
+                let read = request(bounds, of: table, rowsMax: 1)
+                let timeout = coordinator.options.rangeTimeout
+                let rows: [NodeID: ReadAnswer] = await completion {
+                    coordinator.ask(replicas, read, in: view, owner: node.shards[0], timeout: timeout, done: $0)
                 }
                 guard rows.count == replicas.count else { throw RequestFailure(.unknown, "a replica does not respond") }
                 sampled += 1
-                if rows.contains(where: { $0.data?.mutation.isEmpty == true }) { missing += 1 }
+                if rows.values.contains(where: { $0.data?.mutation.isEmpty == true }) { missing += 1 }
             }
         }
         return missing > 0 && missing * 4 >= sampled

@@ -47,13 +47,9 @@ extension Coordinator {
         let others: [NodeID] = view.nodes.filter { $0.state.ownsTokens && $0.id != local && !lost.contains($0.id) }.map(\.id)
         guard !others.isEmpty else { return node.clock.now() }
         return await withUnsafeContinuation { done in
-            let round: Round = Round(of: others, view, self, owner: node.shards[0]) { answers in
-                let clocks: [Int64] = answers.values.filter { $0.message.kind == .clockAnswer }.compactMap {
-                    try? ClockAnswer(decoding: $0.message.body).clock
-                }
-                done.resume(returning: clocks.count == others.count ? clocks.max() : nil)
+            ask(others, ClockMessage.read, in: view, owner: node.shards[0], timeout: StorageProxy.closeTimeout) { answers in
+                done.resume(returning: answers.count == others.count ? answers.values.map(\.clock).max() : nil)
             }
-            round.ask(.clock, ClockMessage.read.bytes, timeout: StorageProxy.closeTimeout)
         }
     }
 }

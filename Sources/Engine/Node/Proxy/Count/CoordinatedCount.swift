@@ -61,14 +61,11 @@ struct CoordinatedCount: Sendable {
             var part: RowCountRequest = request
             part.ranges = ranges
             part.options = request.options.union(.digest).subtracting(.durable)
-            Round(of: [id], view, coordinator, owner: owner) { replies in
-                if let message = replies[id]?.message, message.kind == .readAnswer,
-                    let tallies = try? RowCountAnswer(decoding: message.body).tallies, tallies.count == ranges.count
-                {
-                    answers.change { $0[id] = tallies }
-                }
+            let message = RowCountMessage(timeout: timeout / 1000, request: part)
+            coordinator.ask([id], message, in: view, owner: owner, timeout: timeout) { replies in
+                if let tallies = replies[id]?.tallies, tallies.count == ranges.count { answers.change { $0[id] = tallies } }
                 gate.finish()
-            }.ask(.read, RowCountMessage(timeout: timeout / 1000, request: part).bytes, timeout: timeout)
+            }
         }
     }
 
