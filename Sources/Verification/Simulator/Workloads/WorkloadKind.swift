@@ -7,6 +7,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case list
     case register
     case set
+    case queue
     case batch
     case schema
     case hints
@@ -46,7 +47,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .missedChange: [.write]
         case .counterReset: [.read, .write]
         case .commitRetry: [.transaction]
-        case .writeOrder: [.read, .write]
+        case .writeOrder, .queue: [.read, .write]
         case .append: [.write, .transaction]
         case .bank, .cqlAppend: [.read, .write, .transaction]
         case .session: [.write, .event]
@@ -61,6 +62,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .list: ListWorkload(context)
         case .register: RegisterWorkload(context)
         case .set: SetWorkload(context)
+        case .queue: QueueWorkload(context)
         case .batch: BatchWorkload(context)
         case .schema: SchemaWorkload(context)
         case .hints: HintWorkload(context)
