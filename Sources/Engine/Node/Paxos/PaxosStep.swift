@@ -215,7 +215,9 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
 
     private static func answer(to read: ReadRequest, of table: TableStore, sharers: Int) throws(StorageError) -> ReadAnswer {
         if let answer = row(read, of: table) { return answer }
-        let run = ReplicaRead.Run(read).forOneTurn(of: sharers)
+        var run = ReplicaRead.Run(read).forOneTurn(of: sharers)
+        // A tombstone from the future hides a write until a compaction has purged it.
+        if table.schema.collection == nil { run.keptFrom = Int64(UInt32(clamping: read.now)) * 1_000_000 }
         if let start = read.timestampsFrom {
             var answer = ReadAnswer(digest: ReadAnswer.Digest(high: 0, low: 0), data: nil, usage: read.wantsUsage ? ReadUsage() : nil)
             let rest = try table.forEachEntry(writtenFrom: start, lower: run.bounds.lower, upper: run.bounds.upper, workMax: run.workMax) {

@@ -33,6 +33,8 @@ package struct ReplicaRead: ~Copyable {
         ///
         /// It differs from the other digest, and is not for views or `omitsLive`.
         package var hashesMutation: Bool = false
+        /// Tombstones from this timestamp on are read even if they may be purged.
+        package var keptFrom: Int64 = .max
         /// Whether the result needs no mutation.
         package var wantsDigest: Bool = false
         /// The most bytes that all of it may come to: a row alone may have many more than are enough. Whoever merges the answers
@@ -374,7 +376,7 @@ package struct ReplicaRead: ~Copyable {
 
     private mutating func isPurgeable(_ deletion: Deletion, at key: ByteView) -> Bool {
         setHorizon(at: key)
-        return purge.canDrop(deletion, olderThan: .max)
+        return purge.canDrop(deletion, olderThan: run.keptFrom)
     }
 
     private mutating func setHorizon(at key: ByteView) {
@@ -388,7 +390,7 @@ package struct ReplicaRead: ~Copyable {
             scratch.removeAll()
             scratch.reserve(value.count)
             setHorizon(at: key)
-            try purge.purge(value, olderThan: .max, into: &scratch)
+            try purge.purge(value, olderThan: MinTimestamps(write: run.keptFrom, liveness: .max), into: &scratch)
             if RowMerge.isEmpty(scratch.view) { return false }
             value = scratch.view
         } else if run.hashesMutation, value.count < RowMerge.largeSizeMin,
