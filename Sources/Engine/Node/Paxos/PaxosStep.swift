@@ -219,8 +219,17 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         // A tombstone from the future hides a write until a compaction has purged it.
         if table.schema.collection == nil { run.keptFrom = Int64(UInt32(clamping: read.now)) * 1_000_000 }
         if let start = read.timestampsFrom {
-            var answer = ReadAnswer(digest: ReadAnswer.Digest(high: 0, low: 0), data: nil, usage: read.wantsUsage ? ReadUsage() : nil)
-            let rest = try table.forEachEntry(writtenFrom: start, lower: run.bounds.lower, upper: run.bounds.upper, workMax: run.workMax) {
+            var answer = ReadAnswer(
+                digest: ReadAnswer.Digest(high: 0, low: 0),
+                data: nil,
+                usage: read.wantsUsage ? ReadUsage() : nil
+            )
+            let rest = try table.forEachEntry(
+                writtenFrom: start,
+                lower: run.bounds.lower,
+                upper: run.bounds.upper,
+                workMax: run.workMax
+            ) {
                 answer.latestTimestamp = max(answer.latestTimestamp ?? .min, $1)
             }
             answer.data = ReadAnswer.Data(horizon: rest, rowCount: 0, mutation: [])

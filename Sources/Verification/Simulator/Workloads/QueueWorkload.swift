@@ -67,7 +67,13 @@ final class QueueWorkload: Workload {
         write("\(change) WHERE q = \(session) AND \(Self.naming(ids))", version, to: ids, of: session, done)
     }
 
-    private func write(_ statement: ClientStatement, _ version: Int64?, to ids: [Int], of session: Int, _ done: @escaping () -> Void) {
+    private func write(
+        _ statement: ClientStatement,
+        _ version: Int64?,
+        to ids: [Int],
+        of session: Int,
+        _ done: @escaping () -> Void
+    ) {
         for id in ids { queues[session].jobs[id].insert(version) }
         context.send(ClientRequest(statement, timestamp: context.timestamp())) { [self] outcome in
             for id in ids where outcome.answer != nil { queues[session].jobs[id] = [version] }
@@ -80,7 +86,8 @@ final class QueueWorkload: Workload {
         let isReversed = context.random.chance(0.3)
         let order = isReversed ? "DESC" : "ASC"
         let limit = context.random.pick(1...12)
-        let query: ClientStatement = "SELECT \(columns) FROM simulation.jobs WHERE q = \(session) ORDER BY id \(order) LIMIT \(limit)"
+        let query: ClientStatement =
+            "SELECT \(columns) FROM simulation.jobs WHERE q = \(session) ORDER BY id \(order) LIMIT \(limit)"
         context.send(ClientRequest(query, consistency: context.quorum())) { [self] outcome in
             if let answer = outcome.answer { check(answer, of: session, isReversed: isReversed, limit: limit) }
             done()
