@@ -246,7 +246,7 @@ def test_views_and_system_tables_need_select(root, user):
         user.execute(f"SELECT * FROM {table}")
     role, can_login, is_superuser, _, hashed = user.execute("SELECT * FROM system_auth.roles WHERE role = 'nobody'").one()
     assert (role, can_login, is_superuser) == ("nobody", True, False) and hashed.startswith("SCRAM-SHA-256$")
-    refuse(root, "UPDATE system_auth.roles SET is_superuser = true WHERE role = 'nobody'")
+    refuse(root, "UPDATE system_auth.roles SET is_superuser = true WHERE role = 'nobody'", words="use GRANT")
 
 
 def test_inheritance_and_listings(root, user):

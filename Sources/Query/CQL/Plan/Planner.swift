@@ -227,9 +227,10 @@ extension Schema {
     func writable(_ name: QualifiedName, _ current: String?) throws(CQLError) -> TableSchema {
         let table = try resolve(name, current)
         guard !SchemaText.systemKeyspaces.contains(table.keyspace) else {
+            let advice = table.keyspace == "system_auth" ? "; use GRANT, REVOKE, CREATE ROLE, ALTER ROLE or DROP ROLE" : ""
             throw CQLError(
                 .unauthorized,
-                "system table \(table.keyspace).\(table.name) can't be written to"
+                "system table \(table.keyspace).\(table.name) can't be written to\(advice)"
             )
         }
         guard table.view == nil else { throw .invalid("Cannot directly modify a materialized view") }
