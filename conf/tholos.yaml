@@ -107,7 +107,7 @@
 # Values: a duration from 10ms to 10m.
 # read_request_timeout: 5s
 
-# The time limit of a scan or aggregate without USING TIMEOUT. A page ends after half of this time.
+# The default time limit of a scan, or of each step of an aggregate. A page ends after half of it.
 # Values: a duration from 10ms to 10m.
 # range_request_timeout: 10s
 

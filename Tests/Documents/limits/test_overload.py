@@ -12,7 +12,7 @@ from cassandra.auth import PlainTextAuthProvider
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
 from cassandra.policies import FallthroughRetryPolicy
 from cassandra.protocol import ConfigurationException, OverloadedErrorMessage
-from cassandra.query import BatchStatement
+from cassandra.query import BatchStatement, SimpleStatement
 from cassandra.util import Duration
 from nodes import Node, wait_for
 from pymongo.errors import ExecutionTimeout, OperationFailure
@@ -279,10 +279,18 @@ def test_requests_have_a_default_deadline(new_node):
         run("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
         run("CREATE TABLE k.big (p int, c int, v int, PRIMARY KEY (p, c))")
         run("UPDATE k.big SET v = 1 WHERE p = 0 AND c IN (" + ", ".join(map(str, range(5000))) + ")")
-        total = "SELECT " + ", ".join(["sum(v * v)"] * 5) + " FROM k.big"
+        squares = "SELECT " + ", ".join(["v * v"] * 5) + " FROM k.big"
         with pytest.raises(ReadTimeout, match="range_request_timeout"):
-            run(total, timeout=60)
-        assert run(total + " USING TIMEOUT 1m", timeout=60).one()[0] == 5000
+            run(SimpleStatement(squares, fetch_size=None), timeout=60)
+        assert len(run(SimpleStatement(squares + " USING TIMEOUT 1m", fetch_size=None), timeout=60).all()) == 5000
+        # An aggregate has the limit for each step, and a page of groups ends early.
+        total = "SELECT " + ", ".join(["sum(v)"] * 20) + " FROM k.big"
+        assert run(total, timeout=60).one() == (5000,) * 20
+        with pytest.raises(ReadTimeout, match="USING TIMEOUT"):
+            run(total + " USING TIMEOUT 1ms", timeout=60)
+        groups = run("SELECT c, count(*) FROM k.big GROUP BY p, c", timeout=60)
+        assert 0 < len(groups.current_rows) < 5000
+        assert list(groups) == [(c, 1) for c in range(5000)]
         client.d.command("insert", "c", documents=[{}], maxTimeMS=0)
         with pytest.raises(ExecutionTimeout, match="document_request_timeout"):
             client.d.c.find_one(SLOW_FILTER)

@@ -164,7 +164,7 @@ extension Setting {
                     "range_request_timeout",
                     \.rangeRequestTimeout,
                     .milliseconds(10)...(.seconds(600)),
-                    "The time limit of a scan or aggregate without USING TIMEOUT. A page ends after half of this time."
+                    "The default time limit of a scan, or of each step of an aggregate. A page ends after half of it."
                 ),
                 .duration(
                     "write_request_timeout",

@@ -19,6 +19,8 @@ final class RunningStatement: RunningRequest {
     private let admission: AdmissionControl
     private let completion: QueryProcessor.Completion
     private let start: UInt64
+    /// When the time limit began: at the start, or with the last inner page of an aggregate.
+    private let limitStart: Atomic<UInt64>
     private let isAnswered: Atomic<Bool> = Atomic(false)
     /// When it last asked replicas for rows; `.max` if it never has.
     private let lastFetch: Atomic<UInt64> = Atomic(.max)
@@ -39,7 +41,9 @@ final class RunningStatement: RunningRequest {
         self.caller = caller
         self.admission = admission
         self.completion = completion
-        start = admission.clock.monotonicNanoseconds()
+        let now = admission.clock.monotonicNanoseconds()
+        start = now
+        limitStart = Atomic(now)
     }
 
     var summary: RequestSummary {
@@ -90,7 +94,15 @@ final class RunningStatement: RunningRequest {
 
     /// For a read between two steps: stops it if its time is up, and returns whether its client has an answer.
     func isOver() -> Bool {
-        if let limit = timeLimit, admission.clock.monotonicNanoseconds() - start >= limit { stop(.timedOut) }
+        let since = limitStart.load(ordering: .relaxed)
+        if let limit = timeLimit, admission.clock.monotonicNanoseconds() >= since + limit { stop(.timedOut) }
+        return isAnswered.load(ordering: .relaxed)
+    }
+
+    /// The same after an inner page, with which the default limit starts again. `USING TIMEOUT` bounds the whole request.
+    func isOverAfterInnerPage() -> Bool {
+        guard timeout == nil else { return isOver() }
+        limitStart.store(admission.clock.monotonicNanoseconds(), ordering: .relaxed)
         return isAnswered.load(ordering: .relaxed)
     }
 

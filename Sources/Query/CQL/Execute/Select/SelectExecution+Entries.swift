@@ -210,7 +210,7 @@ extension SelectExecution {
     /// Whether another row would be one too many for the page.
     var isPageFull: Bool {
         guard hasPages else { return false }
-        return rowCount == pageSize || cells.count >= limits.pageBytesMax || isShortOfSpace
+        return rowCount == pageSize || cells.count >= limits.pageBytesMax || isShortOfSpace || endsWithGroup && rowCount > 0
     }
 
     /// Gives out the decoder's row.

@@ -45,14 +45,29 @@ extension SelectExecution {
     }
 
     /// Whether the page has to end now, since its client won't wait for much longer. What is late stays so until the next step.
+    ///
+    /// A late page of groups goes on to the end of its open group.
     func isLate() -> Bool {
-        guard endsEarly else { return false }
+        guard hasPages else { return false }
         let time = node.environment.clock.monotonicNanoseconds()
         guard let since = waitingSince else {
             waitingSince = time
             return false
         }
+        guard !plan.isGrouped else {
+            endsWithGroup = time - since >= limits.pageTimeMax
+            return false
+        }
         return time - since >= (rowCount > 0 || mayBeEmpty ? limits.pageTimeMax : running?.timeout ?? 2 * limits.pageTimeMax)
+    }
+
+    /// After a step: whether the read has timed out or was cancelled.
+    ///
+    /// An aggregate cannot answer before its last row, so each step is an inner page with the whole time limit. That takes a client
+    /// that can stop it by closing its connection.
+    func isStopped() -> Bool {
+        guard let running else { return false }
+        return (plan.isAggregate || plan.isGrouped) && abandoned != nil ? running.isOverAfterInnerPage() : running.isOver()
     }
 
     /// Whether the page may end without a row: who follows its paging state misses nothing, and gets on where an error would have

@@ -99,6 +99,8 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     /// Since when the client waits, more or less: nil until the first step has ended or waits for the disk. Most reads have no
     /// other step, and look at no clock.
     var waitingSince: UInt64?
+    /// Whether a page of groups is late, and so ends with the open group.
+    var endsWithGroup: Bool = false
 
     // Progress.
     var pieceIndex = 0
@@ -372,7 +374,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     /// Whether it isn't worth to go on. Most pages end soon by themselves, and some clients close their side as soon as they have
     /// asked.
     private var isForNobody: Bool {
-        if running?.isOver() == true, followers.isEmpty { return true }
+        if isStopped(), followers.isEmpty { return true }
         let endsSoon = endsEarly && (rowCount > 0 || cost.work < limits.pageWorkMax)
         return followers.isEmpty && abandoned?.isSet == true && (!endsSoon || hasComputedLong)
     }
