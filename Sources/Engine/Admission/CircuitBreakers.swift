@@ -12,6 +12,8 @@ package struct StatementShape: Hashable, Sendable {
     /// As `keyspace.table`.
     package let table: String
     package let text: String
+    /// Those of the partitions that it names, so that a costly partition opens no breaker for others. Empty for a scan.
+    package let tokens: [Int64]
     /// The client's own time limit in milliseconds, rounded up to a power of two: a short one opens no breaker for a longer one.
     package let timeLimit: UInt64?
     fileprivate let tableVersion: UInt64
@@ -19,7 +21,8 @@ package struct StatementShape: Hashable, Sendable {
     private let textHash: Int
 
     /// The time limit is in nanoseconds.
-    package init(_ text: String, on table: TableSchema, role: String?, timeLimit: UInt64?) {
+    package init(_ text: String, on table: TableSchema, tokens: [Int64] = [], role: String?, timeLimit: UInt64?) {
+        self.tokens = tokens
         self.role = role
         self.table = "\(table.keyspace).\(table.name)"
         self.text = Self.shortened(text)
@@ -112,8 +115,10 @@ package final class CircuitBreakers: Sendable {
             return nil
         }
         guard let open, let probeAt = open.probeAt else { return }
+        let scope = shape.tokens.isEmpty ? "" : shape.tokens.count == 1 ? "this partition of " : "these partitions of "
         let message: String =
-            "the circuit breaker for this statement on \(shape.table) is open: it \(open.reason.rawValue) \(open.failures) times"
+            "the circuit breaker for this statement on \(scope)\(shape.table) is open:"
+            + " it \(open.reason.rawValue) \(open.failures) times"
             + " in a row (circuit_breaker_failures = \(failuresMax)); retry in \((probeAt - now) / 1_000_000 + 1) ms,"
             + " or ask for less at once"
         throw Refusal(limit: .breaker, table: shape.table, message: message)

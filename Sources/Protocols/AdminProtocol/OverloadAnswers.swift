@@ -44,6 +44,8 @@ package struct BreakerList: Codable, Sendable, Equatable {
         package var role: String?
         package let table: String
         package let statement: String
+        /// The tokens of the partitions that the statement names, as text since JSON readers round such numbers.
+        package var tokens: [String]?
         /// The client's own time limit, rounded up to a power of two.
         package var timeoutMilliseconds: Int?
         /// `closed`, `open` or `probing`.

@@ -238,6 +238,28 @@ def test_a_breaker_refuses_one_shape_of_one_role(server):
         server.app_cql.execute(slow.format(0))
 
 
+def test_a_breaker_refuses_only_the_costly_partition(server):
+    run = server.app_cql.execute
+    slow = "SELECT " + ", ".join(["sum(v * v)"] * 20) + " FROM k.big WHERE p = {} USING TIMEOUT 50ms"
+    prepared = server.app_cql.prepare(slow.format("?"))
+
+    def read_empty(partition):
+        # On a busy machine it may time out too, but it must not be refused.
+        with contextlib.suppress(ReadTimeout):
+            assert run(prepared, [partition]).one()[0] == 0
+
+    for other in [1, 2]:
+        with pytest.raises(ReadTimeout):
+            run(prepared, [0])
+        read_empty(other)
+    assert "this partition of k.big" in refusals(1, lambda: run(prepared, [0]))[0]
+    assert refusals(1, lambda: run(slow.format(0)))
+    token = str(run("SELECT token(p) FROM k.big LIMIT 1").one()[0])
+    assert [each["tokens"] for each in server.admin("listbreakers")["breakers"] if each["state"] == "open"] == [[token]]
+    assert token in server.admin("listbreakers", form=())
+    assert server.admin("resetbreakers") == {"closed": 1}
+
+
 def test_an_operator_lists_and_cancels_a_read(server):
     future = server.app_cql.execute_async(SLOW_SELECT)
     [request] = wait_for(lambda: server.admin("listrequests")["requests"], "the read to be listed")

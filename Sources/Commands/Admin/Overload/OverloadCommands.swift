@@ -92,7 +92,8 @@ enum OverloadCommands {
         func text(_ answer: BreakerList) -> String {
             let rows: [[String]] = answer.breakers.map {
                 let probe: String = $0.probeInMilliseconds.map { "in \($0) ms" } ?? "-"
-                return [$0.state, $0.role ?? "-", $0.table, "\($0.failures)", $0.reason, "\($0.refusals)", probe, $0.statement]
+                let statement = $0.statement + ($0.tokens.map { " -- tokens: \($0.joined(separator: ", "))" } ?? "")
+                return [$0.state, $0.role ?? "-", $0.table, "\($0.failures)", $0.reason, "\($0.refusals)", probe, statement]
             }
             let heading: [String] = ["State", "Role", "Table", "Failures", "Reason", "Refused", "Probe", "Statement"]
             return table(heading, rows, or: "All circuit breakers are closed.")

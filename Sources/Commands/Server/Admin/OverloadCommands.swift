@@ -73,6 +73,7 @@ enum OverloadCommands {
         let now: UInt64 = admission.clock.monotonicNanoseconds()
         let all: [BreakerList.Breaker] = admission.breakers.all.map { shape, state in
             var breaker: BreakerList.Breaker = .init(table: shape.table, statement: shape.text)
+            if !shape.tokens.isEmpty { breaker.tokens = shape.tokens.map { String($0) } }
             (breaker.role, breaker.timeoutMilliseconds) = (shape.role, shape.timeLimit.map { Int($0) })
             (breaker.failures, breaker.reason, breaker.refusals) = (state.failures, state.reason.rawValue, state.refusals)
             if let probeAt = state.probeAt {

@@ -14,6 +14,8 @@ final class RunningStatement: RunningRequest {
     private let statement: PreparedStatement
     /// `USING TIMEOUT`, in nanoseconds.
     let timeout: UInt64?
+    /// Finds the tokens of the partitions that a read names. Only breakers need them.
+    private let tokens: @Sendable () -> [Int64]
     private let consistency: Consistency
     private let caller: Caller
     private let admission: AdmissionControl
@@ -30,6 +32,7 @@ final class RunningStatement: RunningRequest {
     init(
         _ statement: PreparedStatement,
         timeout: UInt64?,
+        tokens: @escaping @Sendable () -> [Int64] = { [] },
         _ consistency: Consistency,
         _ caller: Caller,
         _ admission: AdmissionControl,
@@ -37,6 +40,7 @@ final class RunningStatement: RunningRequest {
     ) {
         self.statement = statement
         self.timeout = timeout
+        self.tokens = tokens
         self.consistency = consistency
         self.caller = caller
         self.admission = admission
@@ -127,7 +131,8 @@ final class RunningStatement: RunningRequest {
     }
 
     private func shape(_ table: TableSchema) -> StatementShape {
-        StatementShape(StatementText.shape(of: statement.text), on: table, role: caller.principal.name, timeLimit: timeout)
+        let text = StatementText.shape(of: statement.text)
+        return StatementShape(text, on: table, tokens: tokens(), role: caller.principal.name, timeLimit: timeout)
     }
 
     /// Only reads have breakers: the time of a write depends on the disk and the replicas, not on its shape.

@@ -55,6 +55,7 @@ struct StatementAdmission {
     /// `statement` stands for the request in lists. Throws if one of its partitions is over its limit.
     func start(
         _ statement: PreparedStatement?,
+        values: BoundValues? = nil,
         _ consistency: Consistency,
         _ completion: @escaping QueryProcessor.Completion,
         _ body: (StatementOrigin, @escaping QueryProcessor.Completion) throws(CQLError) -> Void
@@ -64,6 +65,7 @@ struct StatementAdmission {
         let running: RunningStatement = RunningStatement(
             statement,
             timeout: timeout,
+            tokens: { [processor] in values.map { processor.tokens(namedBy: statement, $0) } ?? [] },
             consistency,
             origin.caller,
             processor.admission,
@@ -111,6 +113,26 @@ struct StatementAdmission {
             throw .invalid("USING TIMEOUT takes hours, minutes, seconds and milliseconds, none negative; got \(duration)")
         }
         timeout = min(timeout ?? .max, UInt64(duration.nanoseconds))
+    }
+}
+
+extension QueryProcessor {
+    /// A read of more partitions is costly by its shape, and has one breaker as a scan does.
+    private static let breakerPartitionsMax: Int = 100
+
+    /// The tokens by which the breakers of a read are told apart.
+    fileprivate func tokens(namedBy statement: PreparedStatement, _ values: BoundValues) -> [Int64] {
+        guard case .select(let plan) = statement.plan, plan.restrictions.namesPartitions else { return [] }
+        func partitions() -> [[UInt8]] {
+            let keys = try? bind(statement, values, timestamp: nil, nowInSeconds: nil, time: clock.now()) {
+                (bindings) throws(CQLError) in try plan.restrictions.partitions(plan.table, bindings)
+            }
+            return keys ?? []
+        }
+        // The caller may be the read's own computation, whose time is up.
+        let keys = Work.unmetered { Work.limit(to: 100_000, partitions) } ?? []
+        guard keys.count <= Self.breakerPartitionsMax else { return [] }
+        return keys.map { $0.withView { Key.token(of: $0).value } }
     }
 }
 

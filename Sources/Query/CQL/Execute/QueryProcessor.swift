@@ -450,7 +450,8 @@ package final class QueryProcessor: Sendable {
         _ parameters: QueryParameters,
         _ completion: @escaping Completion
     ) throws(CQLError) {
-        try admitted.start(statement, parameters.consistency, completion) { (origin, completion) throws(CQLError) in
+        try admitted.start(statement, values: parameters.values, parameters.consistency, completion) {
+            (origin, completion) throws(CQLError) in
             guard let masking = gate.masking(statement, origin) else { return try run(statement, parameters, origin, completion) }
             try compute(origin, completion) { [self] (origin) throws(CQLError) in
                 try masking.adapt(statement, parameters, self, origin, completion)
