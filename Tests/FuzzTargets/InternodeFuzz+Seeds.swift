@@ -83,7 +83,9 @@ extension InternodeFuzz {
             .offer(table: table.storageID, ranges: [range], timeout: 5_000_000), .end(session: 1),
             .read(session: 1, file: 0, offset: 5, count: 9, timeout: 5_000_000),
         ]
+        let write = InternodeMessage(.write, epoch: 0, body: WriteRequest(timeout: 5_000_000, mutation: mutation).bytes)
         let single = [
+            message(.forward, ForwardedRequest(coordinator: NodeID(table.id), targets: [NodeID(table.id)], message: write)),
             message(.write, WriteRequest(timeout: 5_000_000, mutation: mutation)), message(.read, read), message(.read, row),
             message(.counter, IncrementRequest(timeout: 5_000_000, level: .quorum, mutation: mutation)),
             message(.survey, PaxosSurvey(timeout: 5_000_000, storageIDs: [table.storageID], start: key)),

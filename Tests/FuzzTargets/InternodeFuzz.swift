@@ -29,6 +29,7 @@ enum InternodeFuzz {
         switch message.kind {
         case .gossip: body.withView { gossip($0) }
         case .metadata: body.withView { metadata($0) }
+        case .forward: read(body, as: ForwardedRequest.self)
         case .write: read(body, as: WriteRequest.self)
         case .read where body.first == FoldRequest.flag: read(body, as: FoldRequest.self)
         case .read where body.first == FoldListRequest.flag: read(body, as: FoldListRequest.self)

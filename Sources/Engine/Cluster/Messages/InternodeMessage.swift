@@ -16,6 +16,8 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     case paxosAnswer = 9
     case counter = 10
     case counterAnswer = 11
+    /// `ForwardedRequest`.
+    case forward = 17
     /// `PaxosBatch`, which a `paxosAnswer` answers.
     case paxosBatch = 31
     /// The sender's shards have the schema of the message's epoch: told to all.

@@ -35,6 +35,7 @@ package enum ClusterFeature: String, Sendable {
     case chainedRounds = "chained rounds of Paxos"
     case mixedBatches = "batched rounds of Paxos for transactions, and commits without a copy"
     case turns = "taking turns at contended rows"
+    case forwardedWrites = "forwarding writes within a data center"
     case roles = "roles and users"
     case documentRoles = "SCRAM-SHA-1, custom roles and the roles clusterMonitor, clusterAdmin, backup and restore"
     case columnMasks = "column masks"
@@ -81,6 +82,7 @@ package enum ClusterFeature: String, Sendable {
         case .pendingIndexes, .writeIntents: .majorities
         case .exactRestores: .safeguards
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
+        case .forwardedWrites: .safeguards
         case .clusterSettings, .nodeReports: .replicationChanges
         case .replicationChanges, .deletionsOnFullDisks, .transactions: .replicationChanges
         case .cappedCollections, .collationRebuilds, .guessedInserts: .replicationChanges

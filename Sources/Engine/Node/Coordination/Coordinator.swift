@@ -440,6 +440,10 @@ package final class Coordinator: Sendable {
                 guard isAtEpoch else { return refuseBehind(message, from: address) }
                 serve(message, from: address)
             }
+        case .forward:
+            guard let request = try? ForwardedRequest(decoding: message.body) else { return }
+            if serves(request.message.epoch) { return serve(request, from: address, isAtEpoch: true) }
+            catchUp(request.message.epoch, address) { [self] in serve(request, from: address, isAtEpoch: $0) }
         case .report: serve(message, from: address)
         case .transfer, .proofs: if !isMistaken(by: address) { control(address, message) }
         case .gossip, .metadata, .adopted, .founding: control(address, message)
@@ -506,6 +510,18 @@ package final class Coordinator: Sendable {
         let text = "the request needs metadata epoch \(message.epoch), but this node is still at epoch"
             + " \(view.epoch) and cannot catch up yet"
         answer(message, from: address, under: view.epoch, .failure, RequestFailure(.behind, text).bytes)
+    }
+
+    /// Passes a request on to its targets, and serves it as if its coordinator had sent it here.
+    private func serve(_ request: ForwardedRequest, from sender: NodeAddress, isAtEpoch: Bool) {
+        let view = view
+        guard let origin = request.targets.isEmpty ? view.address(of: request.coordinator) : sender else { return }
+        guard isAtEpoch else { return refuseBehind(request.message, from: origin) }
+        if !request.targets.isEmpty, !isMistaken(by: origin) {
+            let body = ForwardedRequest(coordinator: request.coordinator, targets: [], message: request.message).bytes
+            for id in request.targets { send(InternodeMessage(.forward, epoch: view.epoch, body: body), to: id, view) }
+        }
+        serve(request.message, from: origin)
     }
 
     /// Does as a replica what another node's coordinator asks for.

@@ -45,6 +45,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
     /// What the others are sent. The mutation is its end, from `mutationStart` on.
     private var message = ByteWriter(capacity: 0)
     private var mutationStart = 0
+    private var forwarding: ForwardingDriver?
 
     /// - Parameter route: on which enough replicas are alive.
     init(
@@ -76,6 +77,9 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
             to: &message
         )
         mutationStart = message.count - mutation.count
+        if !route.forwardingGroups.isEmpty, let write = try? InternodeMessage(decoding: message.view) {
+            forwarding = ForwardingDriver(sending: write, to: route.forwardingGroups, route.view, coordinator, owner: owner)
+        }
         guard route.replicas.areAllAlive else { return perform(operation.start()) }
         for id in route.replicas.ids where !hasRestarted { send(to: id) }
     }
@@ -83,6 +87,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private var mutation: [UInt8] { message.view.dropFirst(mutationStart).array }
 
     private func hear(_ event: RequestEvent) {
+        forwarding?.hear(event)
         switch event {
         case .slow: break
         case .unreachable(let id): perform(operation.failed(ReplicaFailure(id, .unreachable)))
@@ -104,6 +109,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
             failure.reason == .staleEpoch || failure.reason == .incompatibleSchema && renewed != nil
         else { return false }
         hasRestarted = true
+        forwarding = nil
         requests.remove(number)
         return true
     }
@@ -150,7 +156,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     private func send(to id: NodeID) {
         if id == route.view.local { return writeHere() }
-        guard let address = route.address(of: id) else { return }
+        guard forwarding?.covers(id) != true, let address = route.address(of: id) else { return }
         coordinator.network.send(message.view, to: address)
     }
 

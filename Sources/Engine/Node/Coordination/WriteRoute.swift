@@ -9,11 +9,13 @@ package final class WriteRoute: Sendable {
     let replicas: WriteReplicas
     /// Where they are reached, in the order of their ids.
     let addresses: [NodeAddress?]
+    let forwardingGroups: [[NodeID]]
 
     init(_ replicas: WriteReplicas, in view: ClusterView) {
         self.replicas = replicas
         self.view = view
         addresses = replicas.ids.map { view.address(of: $0) }
+        forwardingGroups = view.forwardingGroups(of: replicas.all)
     }
 
     /// The replica that is reached at an address; nil if none is. There are so few that to look at each is faster than to hash.

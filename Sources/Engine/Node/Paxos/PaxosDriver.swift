@@ -45,6 +45,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private var isPerforming: Bool = false
     /// The ballot that the partner of a chain was asked to conclude, and whether it has applied the value.
     private var conclusion: (ballot: Ballot, partner: NodeID, isApplied: Bool)?
+    private var forwarding: ForwardingDriver?
 
     init(
         _ operation: PaxosOperation,
@@ -146,6 +147,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     private func hear(_ event: RequestEvent) {
+        forwarding?.hear(event)
         switch event {
         case .slow:
             slowAt = .max
@@ -258,7 +260,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
                 let ids: [NodeID] = rounds.recipients(of: request, among: all, isLock: isLock)
                 if case .commit(let vote) = request { note(vote, ids) }
                 operation.onSend?(request)
-                send(request, to: ids)
+                send(request, to: forward(request, to: ids))
             case .decide(let reads): decideInOrder(reads)
             case .finish(let outcome): finish(outcome)
             }
@@ -277,6 +279,19 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             rounds.hasVolatilePromise = false
             body()
         }
+    }
+
+    /// Sends the first commit to other data centers through relays, and returns the replicas that need the request directly.
+    private func forward(_ request: PaxosRequest, to ids: [NodeID]) -> [NodeID] {
+        guard !route.forwardingGroups.isEmpty, forwarding == nil, case .commit(let vote) = request, !vote.value.isEmpty else {
+            return ids
+        }
+        let groups = route.forwardingGroups.filter { $0.allSatisfy(ids.contains) }
+        guard !groups.isEmpty else { return ids }
+        let commit = InternodeMessage(.paxos, request: number, epoch: view.epoch, body: message(request).bytes)
+        let driver = ForwardingDriver(sending: commit, to: groups, view, coordinator, owner: owner)
+        forwarding = driver
+        return ids.filter { !driver.covers($0) }
     }
 
     private func send(_ request: PaxosRequest, to ids: [NodeID], concludes: Bool = false) {

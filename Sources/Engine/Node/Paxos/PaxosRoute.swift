@@ -21,6 +21,8 @@ final class PaxosRoute: Sendable {
     /// Those that decide.
     let participants: [Replica]
     let dead: [NodeID]
+    /// Of the data centers that only get commits.
+    let forwardingGroups: [[NodeID]]
     /// Without the times.
     let request: PaxosProposer.Request
     /// Whether a majority may be asked first: not while ranges move, or if other data centers take part.
@@ -43,6 +45,7 @@ final class PaxosRoute: Sendable {
         request.jointMajorities = Quorum.jointMajorities(of: participants)
         (self.view, self.participants, self.request) = (view, participants, request)
         dead = replicas.filter { !$0.isAlive }.map(\.id)
+        forwardingGroups = key.serial == .localSerial ? view.forwardingGroups(of: replicas) : []
         isThrifty = participants.allSatisfy { !$0.isPending && !$0.isJoint && $0.dataCenter == view.localDataCenter }
     }
 

@@ -34,6 +34,8 @@ package final class SimulatedNetwork {
     package private(set) var sentBytes = 0
     /// Gets each message that is sent.
     var observer: (([UInt8]) -> Void)?
+    /// The same with the indices of its sender and receiver.
+    var routeObserver: ((_ from: Int, _ to: Int, _ message: [UInt8]) -> Void)?
     private unowned let world: World
     private var random: SplitMix64
     /// By their index.
@@ -92,6 +94,7 @@ package final class SimulatedNetwork {
         observer?(message)
         sentBytes += message.count
         guard let receiver = machine(at: peer) else { return lose(message, sender) }
+        routeObserver?(sender.index, receiver.index, message)
         let isLost = random.chance(weather.loss)
         if isLost || !isOpen(from: sender.index, to: receiver.index) { return lose(message, sender) }
         let copies = random.chance(weather.duplication) ? 2 : 1
