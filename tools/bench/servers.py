@@ -118,19 +118,21 @@ class Mongo(Server):
 
 
 class Tholos(Server):
+    members: list[nodes.Node]
+
     def start(self) -> list[int]:
         settings = {"seeds": f"127.0.0.1:{self.ports[0]}", "auto_repair": "disabled"} if self.count > 1 else {}
-        members = [
+        self.members = [
             nodes.Node(self.folder / f"node{n}", self.binary, storage_port=port, **settings) for n, port in enumerate(self.ports)
         ]
-        for member in members:
+        for member in self.members:
             # New members join one after the other. Old ones may wait for a majority.
             is_new = not member.data.exists()
             member.launch()
             self.processes.append(member.started)
             if is_new:
                 member.wait_until_ready()
-        for member in members:
+        for member in self.members:
             member.wait_until_ready()
-        nodes.wait_for(lambda: all(each.admin("status").count("\nUN ") == self.count for each in members), "all nodes to be up")
-        return [member.port for member in members]
+        nodes.wait_for(lambda: all(each.admin("status").count("\nUN ") == self.count for each in self.members), "all nodes to be up")
+        return [member.port for member in self.members]
