@@ -154,7 +154,7 @@ class Inboxes(Workload):
 
 
 class Workflows(Workload):
-    """Each partition has a lease (row 0), a workflow with a large map (row 1), and tasks, of which the finished ones are deleted."""
+    """Each partition has a lease (row 0), a workflow with a large map (row 1), and tasks behind deleted ones."""
 
     definition = "(shard int, id int, version int, state text, activities map<int, text>, PRIMARY KEY (shard, id))"
     conditional_operations = ("advance",)

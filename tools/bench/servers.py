@@ -134,5 +134,7 @@ class Tholos(Server):
                 member.wait_until_ready()
         for member in self.members:
             member.wait_until_ready()
-        nodes.wait_for(lambda: all(each.admin("status").count("\nUN ") == self.count for each in self.members), "all nodes to be up")
+        nodes.wait_for(
+            lambda: all(each.admin("status").count("\nUN ") == self.count for each in self.members), "all nodes to be up"
+        )
         return [member.port for member in self.members]

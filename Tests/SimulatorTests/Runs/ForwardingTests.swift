@@ -56,7 +56,9 @@ import Testing
 
     /// A read at ONE asks only the node itself, and repairs nothing.
     private func haveAllRows(_ nodes: [Int]) throws -> Bool {
-        try nodes.allSatisfy { try cluster.execute("SELECT c FROM k.t WHERE p = 1", at: .one, on: world.machines[$0]).rows.count == row }
+        try nodes.allSatisfy {
+            try cluster.execute("SELECT c FROM k.t WHERE p = 1", at: .one, on: world.machines[$0]).rows.count == row
+        }
     }
 
     @Test(arguments: ["", "IF NOT EXISTS"])
