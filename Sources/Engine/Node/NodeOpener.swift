@@ -152,10 +152,14 @@ struct NodeOpener {
         try storing { () throws(FileError) in try sweep.run(files, &report) }
         let live = try openSSTables(sweep.tables, files, &report)
         files.resumeExpiry()
+        let isMember = try isMember()
+        for entry in live where isMember && diskFull == nil {
+            guard let statistics = entry.sstable?.reader.statistics else { continue }
+            try LostRows(fileSystem, root: root).noteIfSalvaged(entry.file, statistics, in: manifest)
+        }
         let shardMap = ShardMap(count: options.shardCount, ignoredBits: options.ignoredTokenBits)
         let shards = makeShards(schema, shardMap, files, live)
         for shard in shards { shard.store.otherLogs = shards.filter { $0 !== shard }.map(\.store.logHandle) }
-        let isMember = try isMember()
         if isMember { for shard in shards { shard.store.joinCluster() } }
         let replay = try checkCommitLogs(sweep)
         if diskFull == nil {

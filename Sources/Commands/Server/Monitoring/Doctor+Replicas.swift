@@ -28,6 +28,16 @@ extension Doctor {
         )
     }
 
+    mutating func checkLostRows(_ node: Node) {
+        guard LostRows(node.environment.fileSystem, root: node.options.dataDirectory).arePending else { return }
+        add(
+            "rows_lost",
+            .warning,
+            "This node may lack rows since 'tholos sstable salvage' or 'recover', and has not been repaired yet.",
+            "Automatic repair fetches them while all nodes are up. 'tholos admin repair --full' on this node does so at once."
+        )
+    }
+
     mutating func checkLastCopySnapshots(_ node: Node) async {
         let snapshots: [SnapshotFacts] = await withCheckedContinuation { continuation in
             node.environment.reading.execute { continuation.resume(returning: (try? node.snapshots.list()) ?? []) }

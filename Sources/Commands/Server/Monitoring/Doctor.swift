@@ -46,8 +46,11 @@ struct Doctor {
         doctor.checkCertificates(context.certificateExpiries, now: context.node.environment.clock.secondsSinceEpoch())
         await doctor.checkFutureRows(context.node, for: privileges)
         doctor.checkRestores(in: context.node.schema)
+        doctor.checkLostRows(context.node)
         await doctor.checkSchema(state, context)
         let featureLevel = await FeatureLevelFacts(context.node)
+        // Below that level, a new view would be no better.
+        if context.node.proxy.isEnabled(.tableLineage) { doctor.checkViews(in: context.node.schema) }
         return ProblemList(
             problems: doctor.problems.filter { $0.severity == .critical } + doctor.problems.filter { $0.severity != .critical },
             // A hold is no problem: scripts wait for a clean result between the nodes of a rolling upgrade.
@@ -121,6 +124,27 @@ struct Doctor {
                 "Table \(table.qualifiedName) belongs to a restore that is running or was interrupted.",
                 "If it was interrupted, run the same 'tholos admin restore' again"
                     + (TableSchema.isStaging(name: table.name) ? ", or drop this table." : ".")
+            )
+        }
+    }
+
+    private mutating func checkViews(in schema: Schema) {
+        for view in schema.tables {
+            guard let id = view.view?.base, let base = schema.table(id: id) else { continue }
+            var causes: [String] = []
+            if !view.options.lineage.padsKeys, view.partitionKey.contains(where: \.type.hasUserType) {
+                causes.append("a type in its partition key has gained a field")
+            }
+            if !view.options.lineage.ranksTies, ViewProjection(base: base, view: view)?.needsRanks == true {
+                causes.append("writes with TTLs have equal timestamps")
+            }
+            if causes.isEmpty { continue }
+            add(
+                "view_outdated",
+                .warning,
+                "View \(view.qualifiedName) was created below feature level 5, and can have wrong rows if "
+                    + causes.joined(separator: ", or if ") + ".",
+                "Save the output of DESCRIBE MATERIALIZED VIEW, drop the view, and run that output. The base table is not affected."
             )
         }
     }

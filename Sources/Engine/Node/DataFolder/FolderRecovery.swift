@@ -128,8 +128,9 @@ package struct FolderRecovery {
         if damagedKinds.contains(.commitLog) {
             report.caveats.append("The writes in the lost part of the commit log cannot be recovered.")
         }
-        if cluster != nil, !report.changes.isEmpty {
-            report.caveats.append("This node is in a cluster: run 'tholos admin repair --full' once it is up.")
+        if cluster != nil, !report.changes.isEmpty || !damagedKinds.isEmpty {
+            if !isDryRun { try LostRows(fileSystem, root: root).note() }
+            report.caveats.append("Automatic repair starts once this node is up; 'tholos admin repair --full' is faster.")
         }
         if !isDryRun { try stopRecord.remove() }
     }

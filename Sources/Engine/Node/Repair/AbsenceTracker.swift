@@ -29,6 +29,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     private static let saveInterval: Int64 = 600 * second
 
     private let file: CheckedFile
+    /// Set while a loss from before the start is unrepaired.
+    private var lostRows: LostRows?
     private(set) var absences: Absences = Absences()
     var purges: MissedPurges = MissedPurges()
     let startedAt: Int64
@@ -46,6 +48,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     init(_ node: Node, notice: (String) -> Void) {
         file = CheckedFile("\(node.options.dataDirectory)/cluster/absences", node.environment.fileSystem)
         startedAt = node.environment.clock.microsecondsSinceEpoch()
+        let lost = LostRows(node.environment.fileSystem, root: node.options.dataDirectory)
+        lostRows = lost.arePending ? lost : nil
         let failure = file.read { (reader: inout ByteReader) throws(MalformedBytes) in
             guard try reader.readByte() == 1 else { throw MalformedBytes(offset: 0, expected: "format 1") }
             absences = try Absences(from: &reader)
@@ -110,6 +114,10 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
 
     /// Call it once a second.
     func tick(_ member: ClusterMember) {
+        if lostRows != nil, knownLosses[member.id] == nil {
+            member.gossip.say(.lostRowsAt, String(startedAt))
+            observe(member)
+        }
         let now = member.wallTime
         let gaps = absences.gaps
         absences.keepOnly(Set(member.coordinator.view.replicaPeers), now: now)
@@ -118,7 +126,10 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         noteNewTables(member, isCurrent: isCurrent)
         tellShards(member)
         if isCurrent { absences.close(except: holds.values.reduce(into: []) { $0.formUnion($1.peers) }) }
-        if absences.gaps.isEmpty { member.gossip.say(.lostRowsAt, "") }
+        if absences.gaps.isEmpty {
+            member.gossip.say(.lostRowsAt, "")
+            try? lostRows.take()?.noteRepaired()
+        }
         member.gossip.say(.unrepairedSince, absences.gaps.values.map(\.start).min().map { String($0) } ?? "")
         if gaps != absences.gaps || abs(now - savedAt) > Self.saveInterval { save(member) }
     }
@@ -161,6 +172,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         let limit = heard.map { (now - $0 < Self.heartbeatAgeMax ? now + Self.heartbeatAgeMax : $0) / Self.second } ?? .max
         let isPlanted = member.node.environment.planted.contains(.purgeDespiteAbsence)
         var horizons: [UUID: PurgeHorizon] = [:]
+        var outnumbered: Set<UUID> = []
         var shared: [ReplicationStrategy: Hold] = [:]
         for table in tables ?? member.node.schema.tables {
             guard let map = view.placement(of: table.keyspace)?.map, !isPlanted else {
@@ -169,11 +181,30 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             }
             let hold = holds[table.id] ?? makeHold(of: table, map, local: view.local, shared: &shared)
             holds[table.id] = hold
+            if table.purging.isExplicit, isOutnumbered(grace: table.purging.grace, member) { outnumbered.insert(table.storageID) }
             // Reads are faster with one time for all tokens, which will do while the grace period lasts.
             let isInGrace = hold.earliest >= table.purging.graceHorizon(now: now / Self.second)
             horizons[table.storageID] = (isInGrace ? PurgeHorizon(hold.earliest) : hold.horizon).limited(to: limit)
         }
-        for shard in member.node.shards { shard.run { [horizons] in $0.store.note(absenceHorizons: horizons) } }
+        for shard in member.node.shards {
+            shard.run { [horizons, outnumbered] in $0.store.note(absenceHorizons: horizons, outnumbered: outnumbered) }
+        }
+    }
+
+    /// Whether this node is on the smaller side of a long partition, or was and has not been repaired since.
+    ///
+    /// It must not purge by timeout then, because the other side cannot be replaced. The lowest host id decides between equal sides.
+    private func isOutnumbered(grace: Int64, _ member: ClusterMember) -> Bool {
+        let now = member.wallTime
+        let long = grace * Self.second / 2
+        let peers = member.coordinator.view.replicaPeers
+        let far = peers.filter { peer in
+            if let gap = absences.gaps[peer], gap.missedSince < min(gap.end, now) - long { return true }
+            return now - (absences.lastHeard[peer] ?? now) > max(long, Self.heartbeatAgeMax)
+        }
+        let all = peers + [member.id]
+        guard 2 * far.count == all.count else { return 2 * far.count > all.count }
+        return far.min() == all.min() && far.contains { member.gossip.gossiper.state(of: $0)?.isShutdown != true }
     }
 
     /// - Parameter shared: the holds of tables without repairs, of which there may be thousands.

@@ -3,7 +3,9 @@
 package import Model
 
 extension TableStore {
-    fileprivate var purgesByTimeout: Bool { schema.purging.isExplicit && schema.purging.heedsAbsences && absenceHorizon != nil }
+    fileprivate var purgesByTimeout: Bool {
+        schema.purging.isExplicit && schema.purging.heedsAbsences && absenceHorizon != nil && !isOutnumbered
+    }
 
     /// Like `purgeHorizon`, which reads go by, but an explicit timeout waits for no replica.
     func compactionHorizon(now: Int64) -> PurgeHorizon {
@@ -12,7 +14,7 @@ extension TableStore {
 
     /// Estimates the bytes of tombstones and expired values that are kept only for a replica that was down.
     func heldTombstoneBytes(now: Int64) -> Int {
-        guard schema.purging.heedsAbsences, !schema.purging.isExplicit, let absenceHorizon else { return 0 }
+        guard schema.purging.heedsAbsences, !purgesByTimeout, let absenceHorizon else { return 0 }
         let graceHorizon = schema.purging.graceHorizon(now: now)
         return sstables.reduce(0) { sum, sstable in
             let statistics = sstable.reader.statistics
@@ -26,8 +28,11 @@ extension TableStore {
 
 extension ShardStore {
     /// Sets the times before which no replica has missed a tombstone by being down, by storage id.
-    package func note(absenceHorizons: [UUID: PurgeHorizon]) {
-        for (storageID, horizon) in absenceHorizons { table(storageID: storageID)?.absenceHorizon = horizon }
+    package func note(absenceHorizons: [UUID: PurgeHorizon], outnumbered: Set<UUID>) {
+        for (storageID, horizon) in absenceHorizons {
+            table(storageID: storageID)?.absenceHorizon = horizon
+            table(storageID: storageID)?.isOutnumbered = outnumbered.contains(storageID)
+        }
     }
 
     func reportTimeoutPurge(by plan: CompactionPlan, of table: TableStore) {

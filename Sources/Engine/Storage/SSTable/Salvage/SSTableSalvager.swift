@@ -148,7 +148,7 @@ package final class SSTableSalvager {
         var options = parts.donor.map { SSTableWriterOptions($0.table.options, level: 0) } ?? SSTableWriterOptions()
         options.identity = identity
         options.schema = parts.schema ?? []
-        options.createdBy = "tholos sstable salvage"
+        options.createdBy = SSTableStatistics.salvageTool
         if let statistics = parts.statistics {
             options.codec = statistics.codec
             options.blockCount = min(max(statistics.blockCount, 1), SSTableWriter.entryCountMax)

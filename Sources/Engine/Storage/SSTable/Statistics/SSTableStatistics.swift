@@ -118,6 +118,8 @@ package struct SSTableStatistics: Sendable, Equatable {
     /// Microseconds since 1970.
     package var createdAt: Int64 = 0
     package var createdBy = ""
+    /// The `createdBy` of a file that may lack rows of the one that it replaces.
+    package static let salvageTool: String = "tholos sstable salvage"
     /// The number that the writer named the file by.
     package var identity: UInt64 = 0
     /// What is said of its table, not of the file: how much of what was last merged into the largest level had replaced something
