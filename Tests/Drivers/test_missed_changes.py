@@ -4,22 +4,31 @@
 Nodes 1 to 3 are the data center east, and node 4 is west. They take turns in running, as if the link between them were down.
 """
 
+import subprocess
 import time
 
 import pytest
 from cassandra import ConsistencyLevel
 from cassandra.protocol import ConfigurationException
+from cassandra.query import SimpleStatement
 from processes import wait_for, wait_for_value
-from test_cluster import Nodes, admin
+from test_cluster import BINARY, Nodes, admin
 from test_decimal_keys import run
 
 KEYSPACE = "CREATE KEYSPACE {} WITH replication = {{'class': 'NetworkTopologyStrategy', {}}}"
 TABLE = "CREATE TABLE k.{} (k int, c int, v text, PRIMARY KEY (k, c))"
 COUNTS = "CREATE TABLE k.counts (k int PRIMARY KEY, n counter)"
+COUNTERS = ("truncated", "deleted")
+INCREMENT = "UPDATE spread.{} SET n = n + {} WHERE k = {}"
 
 
 def wait_until_all_are_up(nodes):
     wait_for(lambda: all(admin(nodes, number, "status").count("UN ") == 4 for number in (1, 2, 3, 4)))
+
+
+def doctor(nodes, number):
+    command = [BINARY, "admin", "--host", f"{nodes.net}.{number}", "doctor"]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 
 
 def rows(session, query):
@@ -65,7 +74,13 @@ def test_writes_after_a_missed_change_are_kept(nodes):
         "INSERT INTO k.dropped (k, c) VALUES (0, 0)",
         "DROP TABLE k.dropped",
         "CREATE TABLE east.hinted (k int PRIMARY KEY)",
+        "CREATE KEYSPACE spread WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 4}",
+        *(COUNTS.replace("k.counts", f"spread.{name}") for name in COUNTERS),
+        TABLE.format("timed") + " WITH gc_grace_seconds = 1 AND tombstone_gc = {'mode': 'timeout'}",
     )
+    run(nodes.connect(4, level=ConsistencyLevel.ALL), *(INCREMENT.format(name, 1000, 0) for name in COUNTERS))
+    for seconds in range(1, 40, 3):
+        east.execute(f"INSERT INTO k.ahead (k, c) VALUES (0, {seconds}) USING TIMESTAMP {int(time.time() + seconds) * 10**6}")
     with pymongo.MongoClient(f"{nodes.net}.1", 27017, directConnection=True) as client:
         for database in (client.k, client.west):
             database.orders.insert_one({})
@@ -78,13 +93,7 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     east = nodes.connect(1)
     # The driver does not watch node 4, and would wait for its schema.
     east.cluster.max_schema_agreement_wait = 0
-    stamped = "INSERT INTO k.ahead (k, c) VALUES (0, 0) USING TIMESTAMP {}"
-    soon = time.time_ns() // 1000 + 4_000_000
-    run(east, stamped.format(soon), "TRUNCATE k.ahead")
-    assert time.time_ns() // 1000 > soon
-    east.execute(stamped.format(soon + 3_600_000_000))
-    with pytest.raises(ConfigurationException, match="s ahead could return"):
-        east.execute("TRUNCATE k.ahead")
+    run(east, "TRUNCATE k.ahead", "TRUNCATE spread.truncated", "DELETE FROM spread.deleted WHERE k = 0")
     east.execute("DROP TABLE k.counts")
     with pytest.raises(ConfigurationException, match="recreate k.counts while a quorum"):
         east.execute(COUNTS)
@@ -102,23 +111,35 @@ def test_writes_after_a_missed_change_are_kept(nodes):
 
     nodes.run("start", 4)
     west = nodes.connect(4, level=ConsistencyLevel.LOCAL_QUORUM)
+    west.execute("DELETE FROM k.timed WHERE k = 0")
+    admin(nodes, 4, "flush", "k", "timed")
+    alone = nodes.connect(4, level=ConsistencyLevel.ONE)
+    run(alone, INCREMENT.format("truncated", 7, 1), "DELETE FROM spread.truncated WHERE k = 1")
+    run(alone, *(INCREMENT.format(name, 1, key) for name in COUNTERS for key in (0, 1) for _ in range(20)))
+    nodes.connect(4, level=ConsistencyLevel.ANY).execute("INSERT INTO east.hinted (k) VALUES (1)")
+    admin(nodes, 4, "disablehandoff")
     for name in changes:
         run(west, f"INSERT INTO k.{name} (k, c) VALUES (0, 0)", f"INSERT INTO k.{name} (k, c, v) VALUES (1, 0, 'west')")
         run(west, f"DELETE FROM k.{name} WHERE k = 3", f"DELETE FROM k.{name} WHERE k = 4 AND c >= 0")
-        for key, timestamp in ((5, 1), (6, 2**62)):
+        for key, timestamp in ((5, 1), (6, 2**62), (9, 1)):
             west.execute(f"INSERT INTO k.{name} (k, c, v) VALUES ({key}, 0, 'west') USING TIMESTAMP {timestamp}")
-    nodes.connect(4, level=ConsistencyLevel.ANY).execute("INSERT INTO east.hinted (k) VALUES (1)")
-    for number in (1, 2, 3):
+        conditional = f"INSERT INTO k.{name} (k, c, v) VALUES (7, 0, 'west') IF NOT EXISTS"
+        west.execute(SimpleStatement(conditional, serial_consistency_level=ConsistencyLevel.LOCAL_SERIAL))
+    wait_for(lambda: "tombstones in k.timed are kept" in doctor(nodes, 4))
+    nodes.run("kill", 4)
+    for number in (1, 2, 3, 4):
         nodes.run("start", number)
     wait_until_all_are_up(nodes)
 
     east = nodes.connect(1, level=ConsistencyLevel.ALL)
     wait_for_value(lambda: rows(east, "SELECT k FROM east.hinted"), [(1,)])
-    expected = [(0, None), (1, "west"), (2, "east"), (5, "west"), (6, "west")]
+    expected = [(0, None), (1, "west"), (2, "east"), (5, "west"), (6, "west"), (7, "west"), (9, "west")]
     for name in [*changes, "by_c"]:
         wait_for_value(lambda name=name: rows(east, f"SELECT k, v FROM k.{name}"), expected)
-    wait_for(lambda: "late-writes" not in admin(nodes, 4, "listsnapshots"))
-    assert rows(east, "SELECT k FROM k.dropped") == []
+    wait_for(lambda: not list(nodes.folder.rglob("cluster/writes-*")))
+    for name in COUNTERS:
+        wait_for_value(lambda name=name: rows(east, f"SELECT k, n FROM spread.{name}"), [(0, 20), (1, 20)])
+    assert rows(east, "SELECT k FROM k.dropped") == rows(east, "SELECT k FROM k.ahead") == []
     east.execute(COUNTS)
 
 

@@ -63,6 +63,7 @@ enum InternodeFuzz {
         case .repairAnswer: read(body, as: RepairAnswer.self)
         case .stream: read(body, as: StreamRequest.self)
         case .streamAnswer: read(body, as: StreamOffer.self)
+        case .lease: read(body, as: LeaseMessage.self)
         case .founding: read(body, as: FoundingMessage.self)
         case .transfer: read(body, as: TransferMessage.self)
         case .proofs: body.withView { RecordFuzz.read($0, RepairSchedule.init(from:)) { $0.encode(to: &$1) } }

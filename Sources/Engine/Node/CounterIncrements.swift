@@ -70,10 +70,10 @@ package enum CounterIncrements {
     }
 
     /// The increments of one row, by column.
-    private typealias Sums = [UInt32: Int64]
+    typealias Sums = [UInt32: Int64]
 
     /// What is to be added to the counters of a row.
-    private struct Row {
+    struct Row {
         let table: UUID
         let key: [UInt8]
         var sums: Sums
@@ -112,7 +112,7 @@ package enum CounterIncrements {
     }
 
     /// The increments of a mutation by row, each row once; what else is in it goes to `rest`.
-    private static func takeApart(
+    static func takeApart(
         _ mutation: [UInt8],
         _ rest: inout MutationWriter
     ) throws(MalformedBytes) -> [Row] {
@@ -167,14 +167,15 @@ package enum CounterIncrements {
         _ store: TableStore
     ) throws(StorageError) -> [UInt8] {
         return try row.key.withView { (key) throws(StorageError) in
-            let path = path(host, era: store.eras.number(of: Key.token(of: key)))
+            let era = store.eras.number(of: Key.token(of: key))
+            let path = era > 0 || deletions.areIncomplete ? CounterTotal.prefix(host, era: era) : host
             // A deletion of the partition or a range that comes from a clock ahead of this one would hide what is counted.
             var shadow: Deletion?
             let existing = try store.get(key, partitionLength: Key.partitionLength(of: key), shadow: &shadow)
-            var counts: [UInt32: (value: Int64, timestamp: Int64)] = [:]
+            var counts: [UInt32: [CounterTotal]] = [:]
             var horizon = max(now, (shadow?.timestamp ?? .min) &+ 1)
             do throws(MalformedBytes) {
-                if let existing { try read(existing, path, &counts, &horizon) }
+                if let existing { try read(existing, path, byPeriod: deletions.areIncomplete, &counts, &horizon) }
             } catch {
                 throw .corruption(
                     CorruptionError(
@@ -187,39 +188,40 @@ package enum CounterIncrements {
             }
             for column in row.sums.keys {
                 let deleted = deletions.timestamp(of: column, in: CounterDeletions.Row(table: row.table, key: row.key))
-                if let own = counts[column], own.timestamp <= deleted { counts[column] = nil }
+                var totals = counts[column]?.filter { $0.timestamp > deleted } ?? []
+                if deletions.areIncomplete { CounterTotal.beginPeriodIfDue(&totals, prefix: path, now: now) }
+                counts[column] = totals.isEmpty ? [CounterTotal(path: path)] : totals
                 horizon = max(horizon, deleted &+ 1)
             }
-            var writer = ByteWriter(capacity: 64)
-            RowEncoder.begin(liveness: nil, base: horizon, to: &writer)
-            for (column, number) in row.sums.sorted(by: { $0.key < $1.key }) {
-                let value = ValueCoding.int64((counts[column]?.value ?? 0) &+ number)
-                let timestamp = max(horizon, (counts[column]?.timestamp ?? .min) &+ 1)
-                path.withView { path in
-                    value.withView { value in
-                        let cell = Cell(column: column, flags: .path, timestamp: timestamp, path: path, value: value)
-                        RowEncoder.append(cell, base: horizon, to: &writer)
-                    }
-                }
-            }
-            OriginalKey.add(row.originalKeys, timestamp: horizon, to: &writer)
-            return writer.array
+            return add(row, to: &counts, horizon: horizon)
         }
     }
 
-    /// The path of this node's own cells.
-    private static func path(_ host: [UInt8], era: UInt64) -> [UInt8] {
-        guard era > 0 else { return host }
-        var writer = ByteWriter(capacity: 24)
-        writer.append(host)
-        writer.appendBigEndian(era)
+    /// Adds a row's increments to the last total of each column, and returns those as a fragment.
+    static func add(_ row: Row, to totals: inout [UInt32: [CounterTotal]], horizon: Int64) -> [UInt8] {
+        var writer = ByteWriter(capacity: 64)
+        RowEncoder.begin(liveness: nil, base: horizon, to: &writer)
+        for (column, number) in row.sums.sorted(by: { $0.key < $1.key }) {
+            guard var total = totals[column]?.popLast() else { invariantFailure("an increment without a total") }
+            total.value &+= number
+            total.timestamp = max(horizon, total.timestamp &+ 1)
+            totals[column]?.append(total)
+            total.path.withView { path in
+                ValueCoding.int64(total.value).withView { value in
+                    let cell = Cell(column: column, flags: .path, timestamp: total.timestamp, path: path, value: value)
+                    RowEncoder.append(cell, base: horizon, to: &writer)
+                }
+            }
+        }
+        OriginalKey.add(row.originalKeys, timestamp: horizon, to: &writer)
         return writer.array
     }
 
     private static func read(
         _ fragment: ByteView,
         _ path: [UInt8],
-        _ counts: inout [UInt32: (value: Int64, timestamp: Int64)],
+        byPeriod: Bool,
+        _ counts: inout [UInt32: [CounterTotal]],
         _ horizon: inout Int64
     ) throws(MalformedBytes) {
         var row = try RowFragment(fragment)
@@ -227,8 +229,10 @@ package enum CounterIncrements {
         while let cell = try row.nextCell() {
             if cell.flags.contains(.collectionDeletion) {
                 horizon = max(horizon, cell.timestamp &+ 1)
-            } else if path.withView({ cell.path.equals($0) }), let value = Int64(cql: cell.value) {
-                counts[cell.column] = (value, cell.timestamp)
+            } else if byPeriod ? CounterTotal.isPeriod(cell.path, prefix: path) : path.withView({ cell.path.equals($0) }),
+                let value = Int64(cql: cell.value)
+            {
+                counts[cell.column, default: []].append(CounterTotal(path: cell.path.array, value: value, timestamp: cell.timestamp))
             }
         }
     }

@@ -402,15 +402,6 @@ package final class Node: Sendable {
         }
     }
 
-    /// Refuses all further writes to tables that are about to go, by storage id.
-    func refuseWrites(to tables: [UUID], done: @escaping @Sendable () -> Void) {
-        let unsettled = state.withLock { $0.unsettled.union(tables) }
-        onEachShard({ shard, finish in
-            shard.store.note(unsettled: unsettled)
-            finish(nil)
-        }, done: { _ in done() })
-    }
-
     /// Whether the node takes no more changes.
     var isClosed: Bool { state.withLock { $0.metadata.isClosed } }
 

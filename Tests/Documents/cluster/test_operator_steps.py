@@ -6,7 +6,7 @@ import subprocess
 import time
 
 import pytest
-from cassandra import ConsistencyLevel
+from cassandra import ConsistencyLevel, DriverException
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
 from cassandra.policies import RoundRobinPolicy
 from nodes import BINARY, Node, wait_for
@@ -111,6 +111,41 @@ def test_a_grown_node_copies_its_rows_and_an_absence_revives_none(pair):
     assert "Ready in" not in second.read_log()
     wait_until_up(first, second.start("accept_missed_deletions: true\n"))
     assert count(first, "shop.timed") == len(KEYS)
+
+
+def test_a_salvaged_file_calls_for_a_repair(pair, tmp_path):
+    first, second = pair
+    fill(first, "shop.salvaged")
+    second.terminate()
+    (file,) = second.data.glob("data/shop/salvaged-*/*.sst")
+    subprocess.run([BINARY, "sstable", "salvage", "--output", tmp_path / "saved", file], capture_output=True, check=True)
+    (tmp_path / "saved").replace(file)
+    wait_until_up(first, second.start())
+    assert "may lack rows" in failure(second, "doctor")
+    wait_for(lambda: second.admin("repair") and not (second.data / "cluster/lost-rows").exists(), "the end of the loss")
+
+
+def test_a_held_level_fails_old_statements_and_doctor_names_its_views(tmp_path):
+    view = "CREATE MATERIALIZED VIEW shop.{} AS SELECT * FROM shop.base WHERE k IS NOT NULL AND {} PRIMARY KEY ({}, k)"
+    views = {"padded": ("p IS NOT NULL", "p"), "tied": ("a IS NOT NULL AND b IS NOT NULL", "a"), "plain": ("a IS NOT NULL", "a")}
+    with Node(tmp_path, num_shards=1, feature_level=4) as node:
+        cql(
+            node.start(),
+            f"CREATE KEYSPACE shop {replication(1, 'replication_factor')}",
+            "CREATE TABLE shop.prices (k int PRIMARY KEY, price int)",
+            "CREATE TYPE shop.point (x int)",
+            "CREATE TABLE shop.base (k int PRIMARY KEY, a int, b int, p frozen<point>)",
+            *(view.format(name, *parts) for name, parts in views.items()),
+        )
+        with Cluster(["127.0.0.1"], port=node.cql_port, protocol_version=4, control_connection_timeout=30) as cluster:
+            session = cluster.connect()
+            old = session.prepare("UPDATE shop.prices SET price = ? WHERE k = 0")
+            cql(node, "ALTER TABLE shop.prices DROP price", "ALTER TABLE shop.prices ADD price float")
+            with pytest.raises(DriverException, match="ID mismatch"):
+                session.execute(old, [1999])
+        node.admin("raisefeaturelevel")
+        cql(node, *(view.format(f"new_{name}", *parts) for name, parts in views.items()))
+        assert sorted(re.findall(r"View shop\.(\w+)", failure(node, "doctor"))) == ["padded", "tied"]
 
 
 def test_rows_of_an_unproven_handover_can_be_restored(pair):

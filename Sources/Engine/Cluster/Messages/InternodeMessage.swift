@@ -26,6 +26,8 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     case adopted = 14
     /// Asks what repairs have proven, with an empty body, or tells it (`RepairSchedule`).
     case proofs = 15
+    /// `LeaseMessage`.
+    case lease = 57
     /// `FoundingMessage`.
     case founding = 19
     /// Of a repair, to the replicas of a range (`RepairMessage`).

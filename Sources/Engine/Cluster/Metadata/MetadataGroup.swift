@@ -196,6 +196,9 @@ package struct MetadataGroup: Sendable {
         return run(now)
     }
 
+    /// The latest epoch that may have been decided with this node's vote.
+    package var votedEpoch: UInt64 { acceptor.accepted == nil ? metadata.epoch : acceptor.slot }
+
     /// When `tick` has something to do; nil if nothing waits.
     package var wakeTime: Int64? {
         if stopReason != nil { return nil }

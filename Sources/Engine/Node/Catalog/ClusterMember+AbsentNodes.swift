@@ -3,24 +3,13 @@
 internal import Cluster
 internal import Environment
 internal import Model
-internal import Storage
 
 /// Protects the writes of nodes that miss a change which removes a table's rows.
 ///
 /// An absent node may be running behind a partition, and acknowledge writes to the old table. The new table therefore names it, and
 /// it hands those writes on when it returns (`LateWrites`). Where that cannot work, the change needs a quorum of every range.
 extension ClusterMember {
-    /// The longest wait for the timestamps of removed rows, in microseconds. Drivers give a request about twice as long.
-    private static let timestampWaitMax: Int64 = 5_000_000
-
     private var peers: [NodeID] { group.metadata.members.filter { $0.id != id && !$0.isLost && $0.state != .registered }.map(\.id) }
-
-    /// The latest wall clock among the live nodes, so that none of them has stamped an earlier write with a later time.
-    private var latestTime: Int64 {
-        let offsets = clockOffsets
-        let lead = (offsets.values.max() ?? 0) - (offsets[id] ?? 0)
-        return max(node.writeClock.now(), node.environment.clock.microsecondsSinceEpoch() + lead)
-    }
 
     /// Finds the nodes that will miss a change. `done` is called on the control executor.
     func findAbsentNodes(before edits: [SchemaEdit], of schema: Schema, done: @escaping @Sendable ([NodeID]) -> Void) {
@@ -34,47 +23,12 @@ extension ClusterMember {
         }
     }
 
-    /// Waits until the timestamps of this node's removed rows are in the past. An absent node would take later ones for late writes.
-    ///
-    /// `done` is called on the control executor, with a refusal if that would take too long.
-    func awaitTimestamps(
-        ofRowsRemovedBy edits: [SchemaEdit],
-        of schema: Schema,
-        without absent: [NodeID],
-        done: @escaping @Sendable (String?) -> Void
-    ) {
-        guard !absent.isEmpty, node.proxy.isEnabled(.tableLineage) else { return done(nil) }
-        let removed = schema.tablesRemoved(by: edits).filter(\.table.takesLateWrites)
-        guard !removed.isEmpty else { return done(nil) }
-        let now = latestTime
-        let found = Collected<(wait: Int64, refusal: String?)>((0, nil))
-        node.onEachShard { shard, finish in
-            for (table, isReplaced) in removed {
-                // No absence lasts until a timestamp that comes from no clock.
-                guard let latest = shard.store.table(storageID: table.storageID)?.maxTimestamp, latest > now, latest / 2 < now
-                else { continue }
-                if latest - now <= Self.timestampWaitMax {
-                    found.change { $0.wait = max($0.wait, latest - now) }
-                } else if isReplaced {
-                    let reason =
-                        "cannot remove the data of \(table.qualifiedName) while a node does not answer, because rows that are stamped"
-                        + " up to \((latest - now) / 1_000_000) s ahead could return; nothing was changed: start all nodes, or use removenode"
-                    found.change { $0.refusal = reason }
-                }
-            }
-            finish(nil)
-        } done: { [self] _ in
-            let (wait, refusal) = found.value
-            guard wait > 0, refusal == nil else { return control.execute { done(refusal) } }
-            control.schedule(after: UInt64(wait) * 1000) { done(nil) }
-        }
-    }
-
     /// Why a change cannot be made without some nodes; nil if it can.
     func refusal(of edits: [SchemaEdit], of schema: Schema, without absent: [NodeID]) -> String? {
         guard !absent.isEmpty else { return nil }
         let hasLineage = node.proxy.isEnabled(.tableLineage)
-        let losesWrites = { (table: TableSchema) in !hasLineage || !table.takesLateWrites }
+        // An increment is in one journal only, which is less than a quorum promises.
+        let losesWrites = { (table: TableSchema) in !hasLineage || !table.takesLateWrites || table.isCounter }
         for (table, isReplaced) in schema.tablesRemoved(by: edits) where losesWrites(table) {
             // An insert creates its collection, so a dropped one has a successor too.
             guard isReplaced || table.collection != nil else { continue }
@@ -85,7 +39,7 @@ extension ClusterMember {
         for case .putTable(let table) in edits where table.isWrittenByClients && table.collection == nil {
             guard let current = schema.table(table.keyspace, table.name) else {
                 guard let drop = node.predecessors.lastDropped(namedAs: table),
-                    losesWrites(table) || !LateWriteFilter.keepsWrites(from: drop.table, to: table),
+                    losesWrites(table) || !LateWrites.areKept(from: drop.table, to: table),
                     let reason = refusal(to: "recreate", table, without: unaware(of: drop))
                 else { continue }
                 return reason
@@ -108,11 +62,9 @@ extension ClusterMember {
         guard let placement = view.placement(of: table.keyspace) else { return nil }
         let level: Consistency = table.collection == nil ? .localQuorum : .quorum
         for range in placement.map.ranges(in: .all) {
-            let replicas = range.replicas.natural.filter(absent.contains).compactMap { view.node($0) }
-            let centers = replicas.map(\.location.dataCenter)
-            guard centers.contains(where: { ConsistencyRule(level, placement.factors, localDataCenter: $0).isMet(by: centers) })
-            else { continue }
-            let addresses = replicas.map { "\($0.address)" }.joined(separator: ", ")
+            let replicas = range.replicas.natural.filter(absent.contains)
+            guard view.canMeet(level, with: replicas, placement) else { continue }
+            let addresses = replicas.compactMap { view.node($0) }.map { "\($0.address)" }.joined(separator: ", ")
             return "cannot \(action) \(table.qualifiedName) while a quorum of its replicas does not answer (\(addresses)),"
                 + " because later writes to them would be lost; nothing was changed: start those nodes, or use removenode"
         }
@@ -129,19 +81,30 @@ extension ClusterMember {
         }
     }
 
-    /// Also names the nodes that answered before a change but have not adopted its epoch, and then calls `done`.
-    func nameLaggingNodes(
+    /// Calls `done` when each node that has not adopted a change is named in it, and journals its writes.
+    func fenceLaggingNodes(
         behind epoch: UInt64,
+        decidedAt: Int64,
         after edits: [SchemaEdit],
         of old: Schema,
         done: @escaping @Sendable () -> Void
     ) {
         let lagging = peers.filter { adoption.ofOthers[$0] ?? 0 < epoch }
+        guard !lagging.isEmpty, node.proxy.isEnabled(.tableLineage),
+            old.tablesRemoved(by: edits).contains(where: \.table.takesLateWrites)
+        else { return done() }
+        awaitLeases(of: lagging, decidedAt: decidedAt) { [self] in
+            name(lagging.filter { adoption.ofOthers[$0] ?? 0 < epoch }, after: edits, of: old, done: done)
+        }
+    }
+
+    /// Also names the nodes that still answered before a change.
+    private func name(_ lagging: [NodeID], after edits: [SchemaEdit], of old: Schema, done: @escaping @Sendable () -> Void) {
         let tables = edits.compactMap(old.successor).filter { table in
             let named = node.schema.table(storageID: table.storageID)?.options.lineage.absentNodes
             return old.table(table.keyspace, table.name) != nil && lagging.contains { named?[$0.uuid] == nil }
         }
-        guard !tables.isEmpty, node.proxy.isEnabled(.tableLineage) else { return done() }
+        guard !tables.isEmpty else { return done() }
         let times = times(of: lagging)
         changeSchema { (schema) throws(Never) -> [SchemaEdit] in
             tables.compactMap { schema.table(storageID: $0.storageID) }.map { table in
@@ -152,10 +115,20 @@ extension ClusterMember {
         }
     }
 
+    /// The present time on each node's clock. One that is down is taken to have the cluster's median.
     private func times(of nodes: [NodeID]) -> [UUID: Int64] {
         guard !nodes.isEmpty else { return [:] }
-        let time = latestTime
-        return Dictionary(uniqueKeysWithValues: nodes.map { ($0.uuid, time) })
+        let offsets = clockOffsets
+        let median = wallTime - (offsets[id] ?? 0)
+        return Dictionary(uniqueKeysWithValues: nodes.map { ($0.uuid, median + (offsets[$0] ?? 0)) })
+    }
+}
+
+extension ClusterView {
+    /// Whether some replicas of a range can acknowledge a write by themselves, with a coordinator in one of their data centers.
+    func canMeet(_ level: Consistency, with replicas: [NodeID], _ placement: Placement) -> Bool {
+        let centers = replicas.compactMap { dataCenter(of: $0) }
+        return centers.contains { ConsistencyRule(level, placement.factors, localDataCenter: $0).isMet(by: centers) }
     }
 }
 
@@ -179,7 +152,6 @@ extension Schema {
 extension TableSchema {
     fileprivate var isWrittenByClients: Bool { view == nil && !isDocumentView && !name.hasPrefix("$") }
 
-    /// Whether a cell is a whole write. A counter's cell includes earlier increments, and documents and tracked rows have claims
-    /// and histories in other tables.
-    var takesLateWrites: Bool { isWrittenByClients && collection == nil && !isCounter && !options.isTracked }
+    /// Whether a mutation is a whole write. Documents and tracked rows have claims and histories in other tables.
+    var takesLateWrites: Bool { isWrittenByClients && collection == nil && !options.isTracked }
 }

@@ -9,12 +9,12 @@ internal import Storage
 extension Node {
     private var predecessorsFile: CheckedFile { CheckedFile("\(options.dataDirectory)/predecessors", environment.fileSystem) }
 
-    /// Records the definitions that clients, hints or absent nodes may still use after a change. One call at a time.
+    /// Records the definitions that clients or absent nodes may still use after a change. One call at a time.
     func notePredecessors(from old: Schema, to new: Schema, epoch: UInt64) {
         let gone = new.changes(since: old).old.filter { table in
             guard table.collection == nil else { return false }
             guard let next = new.table(table.keyspace, table.name) else { return true }
-            return successor(of: table, in: new) != nil || table.columns.contains { next.column(id: $0.id) == nil }
+            return table.columns.contains { next.column(id: $0.id) == nil }
         }
         predecessors.note(gone, epoch: epoch)
         guard !gone.isEmpty, !options.isEmbedded else { return }
@@ -35,24 +35,4 @@ extension Node {
 
     /// Whether this node still knows an earlier definition of a table.
     package func remembers(_ table: TableSchema) -> Bool { predecessors.last(where: { $0.id == table.id }) != nil }
-
-    /// The table that replaced another while this node was absent, and when it did.
-    func successor(of table: TableSchema, in schema: Schema) -> (table: TableSchema, time: Int64)? {
-        guard schema.table(storageID: table.storageID) == nil, table.takesLateWrites,
-            let next = schema.table(table.keyspace, table.name)
-        else { return nil }
-        return next.options.lineage.absentNodes[hostID].map { (next, $0) }
-    }
-
-    /// A warning for each column that gets another type while the feature level cannot make its old statements fail.
-    package func retypingWarnings(for edits: [SchemaEdit], of schema: Schema) -> [String] {
-        guard !proxy.isEnabled(.tableLineage) else { return [] }
-        return predecessors.completing(edits, of: schema, isEnabled: true).flatMap { edit -> [String] in
-            guard case .putTable(let table) = edit else { return [] }
-            return table.columns.filter { table.options.lineage.firstTypes[$0.name] != nil }.map {
-                "Column \($0.name) of \(table.qualifiedName) had another type. Below feature level 5, statements that were"
-                    + " prepared for that type store wrong values: restart the clients that use it"
-            }
-        }
-    }
 }

@@ -6,7 +6,7 @@ import Synchronization
 
 /// Gives new definitions of CQL tables their `TableLineage`, and remembers the latest dropped definitions.
 ///
-/// Prepared statements and hints outlive a restart, so those are kept in a file (docs/formats/replica-notes.md).
+/// Prepared statements outlive a restart, so those are kept in a file (docs/formats/replica-notes.md).
 final class Predecessors: Sendable {
     static let droppedMax: Int = 1024
 
@@ -60,7 +60,7 @@ final class Predecessors: Sendable {
         return earlier.options.lineage.firstTypes[column.name] ?? (column.type.movesFields(of: type) ? type.withoutUserTypes : nil)
     }
 
-    /// - Parameter isEnabled: whether the feature level allows a lineage. A restored definition may bring one along.
+    /// - Parameter isEnabled: whether the feature level allows the new rules for views. Earlier releases skip the first types.
     func completing(_ edits: [SchemaEdit], of schema: Schema, isEnabled: Bool) -> [SchemaEdit] {
         let tables = edits.compactMap { edit -> TableSchema? in if case .putTable(let table) = edit { table } else { nil } }
         return edits.map { edit in
@@ -70,12 +70,12 @@ final class Predecessors: Sendable {
             let predecessor = current ?? lastDropped(namedAs: table)?.table
             let completed = table.changingLineage { lineage in
                 if isNew { lineage = TableLineage() }
-                guard isEnabled else { return }
                 if let predecessor { lineage.inheritTypes(of: predecessor, for: table) }
                 for column in table.columns where column.type.hasUserType && lineage.firstTypes[column.name] == nil {
                     lineage.firstTypes[column.name] = typeBeforeReordering(of: column, in: table, current: current)
                 }
-                guard isNew, let id = table.view?.base, let base = tables.last(where: { $0.id == id }) ?? schema.table(id: id)
+                guard isEnabled, isNew, let id = table.view?.base,
+                    let base = tables.last(where: { $0.id == id }) ?? schema.table(id: id)
                 else { return }
                 lineage.padsKeys = table.partitionKey.contains(where: \.type.hasUserType)
                 lineage.ranksTies = ViewProjection(base: base, view: table)?.needsRanks == true

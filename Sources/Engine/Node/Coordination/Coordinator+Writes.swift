@@ -110,7 +110,9 @@ extension Coordinator {
         if let refusal = refusal(owner) ?? route.replicas.unavailable ?? refusal(ofSize: mutation, over: route, owner: owner) {
             return completion(refusal)
         }
-        WriteDriver(request, over: route, coordinator: self, owner: owner, completion: completion).start(mutation)
+        let entry = request.isOfClient && request.restarts == 0 ? journalEntry(for: mutation, owner: owner) : nil
+        let finish = journaling(entry, owner: owner, completion)
+        WriteDriver(request, over: route, coordinator: self, owner: owner, completion: finish).start(mutation)
     }
 
     /// Why a mutation isn't sent that is too large for its replicas; nil if it isn't.

@@ -33,6 +33,8 @@ package final class Coordinator: Sendable {
     private let state: Mutex<State>
     /// Takes the messages that aren't requests of clients' data: gossip, the metadata log.
     private let control: @Sendable (NodeAddress, InternodeMessage) -> Void
+    /// The end of the `SchemaLease`, in microseconds of the monotonic clock.
+    let leaseEnd: Atomic<Int64> = Atomic(0)
     /// The increments that have come lately.
     let increments = Mutex(RecentRequests())
     /// Up to which epoch requests of other nodes are served: the shards have what those may be for. If rows have moved since, what
@@ -445,7 +447,7 @@ package final class Coordinator: Sendable {
             if serves(request.message.epoch) { return serve(request, from: address, isAtEpoch: true) }
             catchUp(request.message.epoch, address) { [self] in serve(request, from: address, isAtEpoch: $0) }
         case .report: serve(message, from: address)
-        case .transfer, .proofs: if !isMistaken(by: address) { control(address, message) }
+        case .transfer, .proofs, .lease: if !isMistaken(by: address) { control(address, message) }
         case .gossip, .metadata, .adopted, .founding: control(address, message)
         }
     }

@@ -17,6 +17,8 @@ package struct CounterDeletions: Sendable {
 
     /// The latest timestamps by column id. The key nil stands for the whole row.
     private var timestamps: [Row: [UInt32?: Int64]] = [:]
+    /// Whether replicas that were not heard may have acknowledged a deletion by themselves.
+    fileprivate(set) var areIncomplete: Bool = false
 
     package init() {}
 
@@ -52,13 +54,18 @@ struct CounterDeletionRead: Sendable {
     private let owner: Shard
     private let view: ClusterView
     private let rule: ConsistencyRule
+    private let placement: ClusterView.Placement
+    /// The other replicas, and those of them that are asked.
+    private let others: [NodeID]
     private let peers: [NodeID]
     private let found: Collected<CounterDeletions> = Collected(CounterDeletions())
 
     init(_ token: Token, _ placement: ClusterView.Placement, _ level: Consistency, _ view: ClusterView, _ coordinator: Coordinator)
     {
         let rule = ConsistencyRule(level == .one ? .localOne : level, placement.factors, localDataCenter: view.localDataCenter)
-        peers = placement.map.replicas(of: token).natural.filter { $0 != view.local && rule.counts(view.dataCenter(of: $0) ?? "") }
+        self.placement = placement
+        others = placement.map.replicas(of: token).natural.filter { $0 != view.local }
+        peers = others.filter { rule.counts(view.dataCenter(of: $0) ?? "") }
         owner = coordinator.node.shard(of: token)
         self.coordinator = coordinator
         self.view = view
@@ -67,8 +74,9 @@ struct CounterDeletionRead: Sendable {
 
     /// Call it on the executor of the token's shard, where `done` is called too.
     func start(_ increments: [UInt8], done: @escaping @Sendable (CounterDeletions, _ failure: ReplicaOutcome?) -> Void) {
-        let asks = !peers.isEmpty && !coordinator.node.environment.planted.contains(.countWithoutDeletions)
-        read(asks ? CounterIncrements.rows(of: increments)[...] : []) { done(found.value, $0) }
+        guard !coordinator.node.environment.planted.contains(.countWithoutDeletions) else { return done(found.value, nil) }
+        if peers.isEmpty { noteUnheard(besides: []) }
+        read(peers.isEmpty ? [] : CounterIncrements.rows(of: increments)[...]) { done(found.value, $0) }
     }
 
     private func read(_ rows: ArraySlice<CounterDeletions.Row>, done: @escaping @Sendable (ReplicaOutcome?) -> Void) {
@@ -83,12 +91,25 @@ struct CounterDeletionRead: Sendable {
         let timeout = coordinator.options.writeTimeout
         for row in batch {
             ask(prompt, for: row, timeout: timeout / 8) { first in
-                if isEnough(first) { return gate.finish() }
+                if isEnough(first) {
+                    noteUnheard(besides: first)
+                    return gate.finish()
+                }
                 ask(peers.filter { coordinator.isAlive($0) && !first.contains($0) }, for: row, timeout: timeout / 2) { rest in
+                    noteUnheard(besides: first + rest)
                     gate.finish(isEnough(first + rest) ? nil : .timeout(received: 0, required: rule.required, hasData: false))
                 }
             }
         }
+    }
+
+    /// Notes if this replica is cut off from all others, or from a quorum in some data center.
+    private func noteUnheard(besides answered: [NodeID]) {
+        let unheard = others.filter {
+            peers.contains($0) ? !answered.contains($0) : !coordinator.isReachable($0) || coordinator.lacksLease
+        }
+        guard !unheard.isEmpty, unheard == others || view.canMeet(.localQuorum, with: unheard, placement) else { return }
+        found.change { $0.areIncomplete = true }
     }
 
     private func isEnough(_ answered: [NodeID]) -> Bool {

@@ -103,21 +103,12 @@ final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
         switch failure?.reason {
         case nil: count += 1
         // Of a table that was dropped since there is nothing to be written.
-        case .incompatibleSchema? where !isOfSeveralTables && !mayBeLateHint: count += 1
+        case .incompatibleSchema? where !isOfSeveralTables: count += 1
         // Whoever fails for now is to have it later, whatever another says that never can.
         case .invalid?: self.failure = self.failure ?? failure
         default: self.failure = failure
         }
         if missing.isEmpty || isLate && count > 0 { end() }
-    }
-
-    /// Whether it is a hint that may belong in its table's successor. That shows only when this node has caught up.
-    private var mayBeLateHint: Bool {
-        guard onMoved != nil, let storageID = Coordinator.place(of: mutation)?.table else { return false }
-        let node = coordinator.node
-        let schema = node.schema
-        if let table = schema.table(storageID: storageID) { return table.takesLateWrites }
-        return node.predecessors.last { $0.storageID == storageID }.flatMap { node.successor(of: $0.table, in: schema) } != nil
     }
 
     /// That one of them is gone says nothing of the others, which were refused with it: it is tried again without that.

@@ -29,8 +29,6 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     private var operation: WriteOperation
     private let request: Request
-    /// The time of its hints, in seconds since 1970. They may be stored only after a `TRUNCATE` that followed the write.
-    private let since: Int64
     private let route: WriteRoute
     private let requests: PendingRequests
     private let coordinator: Coordinator
@@ -57,7 +55,6 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
     ) {
         operation = WriteOperation(route.replicas, settles: request.settles)
         self.request = request
-        since = request.since ?? coordinator.node.environment.clock.secondsSinceEpoch()
         self.route = route
         requests = coordinator.pending[owner.index]
         self.coordinator = coordinator
@@ -193,7 +190,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private func hint(_ id: NodeID) {
         // This node itself may have lacked memory for a moment; on a full disk a hint would only take what room is left.
         guard id != route.view.local || !isFull else { return perform(operation.hintRefused(for: id)) }
-        coordinator.hints.keep(mutation, for: id, since: since) { [self] outcome in
+        coordinator.hints.keep(mutation, for: id, since: request.since) { [self] outcome in
             owner.run { [self] _ in
                 switch outcome {
                 case .kept: perform(operation.hinted())

@@ -12,7 +12,6 @@ extension Coordinator {
     ///
     /// Of a batch each table goes by itself: nothing is left of those that are gone, and of those whose replicas may have
     /// purged deletions from after the hint. If nothing is left at all, nobody has to have it.
-    /// What this node took after a `TRUNCATE` that it had missed goes to all replicas of the new table.
     ///
     /// - Parameters:
     ///   - since: when it was made, in seconds since 1970.
@@ -27,29 +26,20 @@ extension Coordinator {
         let schema = node.schema
         let isAwaited = view.isAwaited
         var place: (keyspace: String, token: Token)?
-        var hasLateWrites = false
         var rest = MutationWriter(capacity: mutation.count)
         do throws(MalformedBytes) {
             try mutation.withView { (bytes) throws(MalformedBytes) in
                 var reader = MutationReader(bytes)
                 while let group = try reader.nextGroup() {
-                    let late = LateWriteFilter(forHintTo: group.storageID, since: since, in: schema, of: node)
-                    var table = late?.target ?? schema.table(storageID: group.storageID)
+                    var table = schema.table(storageID: group.storageID)
                     if table?.purging.mayHaveForgotten(since, now: now, isAwaited: isAwaited) ?? false { table = nil }
-                    if let table { rest.begin(table: table.storageID) }
+                    if table != nil { rest.begin(table: group.storageID) }
                     for _ in 0..<group.count {
                         let (key, value) = try reader.nextEntry()
                         guard let table else { continue }
-                        if let late {
-                            guard let part = try late.latePart(of: value, at: key) else { continue }
-                            part.withView { rest.add(key: key, value: $0) }
-                            hasLateWrites = true
-                        } else {
-                            rest.add(key: key, value: value)
-                        }
+                        rest.add(key: key, value: value)
                         place = (table.keyspace, Key.token(of: key))
                     }
-                    if late != nil, table != nil { rest.dropEmptyGroup() }
                 }
             }
         } catch {
@@ -59,7 +49,7 @@ extension Coordinator {
         guard let place, let placement = view.placement(of: place.keyspace) else { return ([], []) }
         let set = placement.map.replicas(of: place.token)
         let isOwner = set.pending.isEmpty && set.natural.contains(id)
-        return (rest.bytes.array, isOwner && !hasLateWrites ? [id] : set.natural + set.pending)
+        return (rest.bytes.array, isOwner ? [id] : set.natural + set.pending)
     }
 
     /// Where a mutation of one partition writes to: the table's data, and the token; nil if it can't be decoded.

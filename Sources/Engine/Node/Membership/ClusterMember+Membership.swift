@@ -256,7 +256,7 @@ extension ClusterMember {
     /// Whether a node that leaves has given away the hints that it kept, or has tried for long enough: nobody else has
     /// what it acknowledged at ANY for them.
     private func hasDeliveredHints() -> Bool {
-        guard !hints.isEmpty else { return true }
+        guard !hints.isEmpty || !journal.isEmpty else { return true }
         let since = membership.hintsSince ?? now
         membership.hintsSince = since
         if now - since < Self.hintsMax {

@@ -78,7 +78,7 @@ extension ClusterMember {
         let hasMoved = view.placementEpoch > adoption.epoch
         // To make snapshots of many tables that are gone takes long, and what others ask for meanwhile is of none of them.
         if !hasMoved, node.onlyLosesTables(to: metadata.schema) { serve(upTo: metadata.epoch) }
-        LateWrites(node: node, coordinator: coordinator).follow(metadata.schema, isFirst: adoption.epoch == 0) { [self] result in
+        node.follow(metadata.schema) { [self] result in
             // Each shard has had a turn since requests go by the new view. What it had given to another before that, as a node
             // on its own does without asking for an epoch, is in the other's queue: it is done now, or refused.
             node.onEachShard({ shard, finish in
@@ -108,6 +108,7 @@ extension ClusterMember {
             let isOwn = adoption.own.contains(metadata.schema.version) && isNext
             if !edits.isEmpty, !isOwn { tell(of: edits, after: old) }
             tellOthers()
+            if coordinator.lacksLease { renewLease() }
             let ready = adoption.waiting.filter { $0.epoch <= metadata.epoch }
             adoption.waiting.removeAll { $0.epoch <= metadata.epoch }
             for (_, body) in ready { body() }
@@ -286,12 +287,15 @@ extension ClusterMember {
             if case .failure = result { adoption.own.remove(version) }
             switch result {
             case .success(let decided):
+                let decidedAt = now
                 endTurn()
                 whenAdopted { [self] in
                     adoption.own.remove(version)
                     awaitReplicationBriefly(after: edits) { [self] in
                         whenOthersHaveAdopted(decided) { [self] in
-                            nameLaggingNodes(behind: decided, after: edits, of: schema) { [self] in done(.success(node.schema)) }
+                            fenceLaggingNodes(behind: decided, decidedAt: decidedAt, after: edits, of: schema) { [self] in
+                                done(.success(node.schema))
+                            }
                         }
                     }
                 }
@@ -307,14 +311,12 @@ extension ClusterMember {
         }
         flushEverywhere(node.tablesToKeep(before: edits, of: schema).map(\.table.storageID)) { [self, edits] in
             findAbsentNodes(before: edits, of: schema) { [self] absent in
-                awaitTimestamps(ofRowsRemovedBy: edits, of: schema, without: absent) { [self] obstacle in
-                    guard let reason = obstacle ?? refusal(of: edits, of: schema, without: absent) else {
-                        return propose(.schema(naming(absent, in: edits, of: schema), base: base, version: version), done: answer)
-                    }
-                    adoption.own.remove(version)
-                    endTurn()
-                    done(.failure(.untimely(reason)))
+                guard let reason = refusal(of: edits, of: schema, without: absent) else {
+                    return propose(.schema(naming(absent, in: edits, of: schema), base: base, version: version), done: answer)
                 }
+                adoption.own.remove(version)
+                endTurn()
+                done(.failure(.untimely(reason)))
             }
         }
     }

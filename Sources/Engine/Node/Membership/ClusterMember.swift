@@ -55,6 +55,8 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     let proofs: RepairProofs
     let absences: AbsenceTracker
     let leftovers: Leftovers
+    var lease: SchemaLease = SchemaLease()
+    let journal: WriteJournal
     let viewHandover = ViewHandover()
     /// What is done of transfers, also by the process before this one.
     let transferNotes: TransferNotes
@@ -66,12 +68,14 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         _ control: any Executor,
         _ group: MetadataGroup,
         _ log: ClusterLog,
+        _ journal: WriteJournal,
         _ hints: HintStore,
         _ discovery: Discovery,
         options: CoordinatorOptions,
         notice: @escaping @Sendable (String) -> Void
     ) {
         self.node = node
+        self.journal = journal
         self.hints = hints
         self.discovery = discovery
         self.settings = settings
@@ -148,11 +152,13 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             seed: environment.random.next()
         )
         let log: ClusterLog
+        let journal: WriteJournal
         var discovery: Discovery
         do throws(FileError) {
             discovery = Discovery(settings, environment, supersession: try Supersession.read(node, settings))
             discovery.hasFounded = found.recovery.metadata.identity != recovery.metadata.identity
             let records = recovery.metadata.identity == nil ? [] : group.compactedRecords
+            journal = try WriteJournal(node, folder: folder)
             log = try ClusterLog(environment, folder: folder, after: found.number, records)
         } catch {
             throw .file(error)
@@ -164,6 +170,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             control,
             group,
             log,
+            journal,
             HintStore(
                 environment: environment,
                 dataDirectory: node.options.dataDirectory,
@@ -251,6 +258,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             absences.save(self)
             gossip.stop(self)
             hints.close()
+            journal.closeFile()
             log.close()
             for (_, finish) in waiting { finish(.failure(.stopped)) }
             waiting = [:]
@@ -332,6 +340,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
                     learned(epoch: message.epoch, from: sender, at: address)
                 }
             case .adopted: noteAdopted(message.body, epoch: message.epoch)
+            case .lease: receiveLease(message, from: address)
             case .transfer: receiveTransfer(message, from: address)
             case .proofs: proofs.receive(message.body, from: address, self)
             default: break

@@ -72,6 +72,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
         gossiper.seeds = member.discovery.election.seeds.addresses + known
         perform(gossiper.tick(now, using: &generator), member)
         learnLatest(member)
+        member.renewLease()
         member.absences.tick(member)
         member.clocks.measure(member.coordinator)
         member.control.schedule(after: Self.interval) { member.gossip.round(member) }

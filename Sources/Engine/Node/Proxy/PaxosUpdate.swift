@@ -23,6 +23,8 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     private var lastDecision: Result<Update.Value, Update.Failure>?
     /// The values of the decisions to write, by ballot time: a proposal may win after a later one was made.
     private var proposals: [(time: Int64, value: Update.Value, release: Ballot?)] = []
+    /// Those of the proposals that were made without a `SchemaLease`, by ballot time.
+    private var journalEntries: [Int64: WriteJournal.Entry] = [:]
     private var tracked: TrackedKeyspace?
     /// In a tracked keyspace: the ballot and the promised clock of the last attempt that was decided on.
     private var attempt: (ballot: Ballot, clock: Int64)?
@@ -219,7 +221,12 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
                 (lacksRows, ballots) = (false, [])
                 return perform()
             }
-            finish(outcome(of: result))
+            guard case .finished(.applied, _) = result, let time = committed?.time, let entry = journalEntries[time] else {
+                return finish(outcome(of: result))
+            }
+            coordinator.journal(entry, owner: shard) { [self] isDurable in
+                finish(outcome(of: isDurable ? result : .finished(.unknown(received: 0, required: 1), [])))
+            }
         }
     }
 
@@ -297,6 +304,11 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
             lastDecision = .success(decision.value)
             guard !decision.mutation.isEmpty else { return .keep }
             proposals.append((time, decision.value, releasable))
+            if update.table.takesLateWrites,
+                let entry = decision.mutation.withView({ coordinator.journalEntry(for: $0, owner: shard) })
+            {
+                journalEntries[time] = entry
+            }
             return .propose(decision.mutation)
         } catch {
             lastDecision = .failure(error)

@@ -94,8 +94,7 @@ extension QueryProcessor {
             case .failure(let error): completion(StatementOutcome(.failure(CQLError(schemaChange: error))))
             case .success:
                 tracking.finish { [self] more in
-                    var warnings = (plan.map { $0.warnings + $0.warningsOfStoredOptions(in: before) } ?? []) + more
-                    warnings += node.retypingWarnings(for: plan?.edits ?? [], of: before)
+                    let warnings = (plan.map { $0.warnings + $0.warningsOfStoredOptions(in: before) } ?? []) + more
                     guard let plan, let change = plan.change, !plan.edits.isEmpty else {
                         return completion(StatementOutcome(.success(.void), warnings: warnings))
                     }

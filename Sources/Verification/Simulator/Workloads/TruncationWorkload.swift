@@ -15,7 +15,8 @@ final class TruncationWorkload: Workload {
     private var random: SplitMix64
     private var history = TruncationHistory()
     private var lastRow: Int64 = 0
-    private var timestamps: [Int64: Int64] = [:]
+    /// When each row was acknowledged, which is after its arrival.
+    private var answerTimes: [Int64: Int64] = [:]
 
     private static let table = "truncated"
     private static let view = "truncated_by_value"
@@ -54,10 +55,10 @@ final class TruncationWorkload: Workload {
         lastRow += 1
         let row = lastRow
         history.begin(row)
-        timestamps[row] = context.timestamp()
         let statement: ClientStatement =
             "INSERT INTO simulation.truncated (k, v) VALUES (\(row), \(row % Self.valueCount))"
-        context.send(ClientRequest(statement, timestamp: timestamps[row])) { [self, before = storageID] outcome in
+        context.send(ClientRequest(statement, timestamp: context.timestamp())) { [self, before = storageID] outcome in
+            answerTimes[row] = context.timestamp()
             switch outcome {
             case .answer: history.acknowledge(row, in: storageID == before ? before : nil, at: context.now)
             case .refused: history.refuse(row)
@@ -87,7 +88,7 @@ final class TruncationWorkload: Workload {
         // A node that was absent hands on the writes that overlapped the TRUNCATE.
         let table = context.members.lazy.compactMap { ($0.process as? DatabaseProcess)?.node.schema.table(storageID: storageID) }.first
         if let begun = table?.options.lineage.absentNodes.values.min() {
-            for (row, timestamp) in timestamps where timestamp > begun { history.allow(row, in: storageID) }
+            for (row, time) in answerTimes where time > begun || !context.hasExactClocks { history.allow(row, in: storageID) }
         }
         for fault in history.faults(reading: rows, of: storageID, withAllUntil: time) {
             violations.append(violation("\(source) at \(SimulatedTime.text(context.now)): \(fault)"))

@@ -74,9 +74,16 @@ extension StorageProxy {
     ) {
         node.shards[target.shard].run { shard in
             if !target.keyspace.isEmpty, let coordinator = node.coordinator {
-                return coordinator.increment(increments, token: target.token, in: target.keyspace, level, owner: shard) {
-                    completion($0 == .success ? nil : .replicaWrite($0))
-                }
+                let entry = increments.withView { coordinator.journalEntry(for: $0, owner: shard) }
+                let done = coordinator.journaling(entry, owner: shard) { completion($0 == .success ? nil : .replicaWrite($0)) }
+                return coordinator.increment(
+                    increments,
+                    token: target.token,
+                    in: target.keyspace,
+                    level,
+                    owner: shard,
+                    completion: done
+                )
             }
             let now: Int64 = node.environment.clock.microsecondsSinceEpoch()
             CounterIncrements.apply(increments, host: node.hostID, now: now, on: shard) { result in

@@ -5,7 +5,7 @@ internal import Model
 
 /// Counters that are incremented, deleted and incremented again: each then shows the last increment alone.
 ///
-/// The node that takes both increments is cut off during some of the deletions.
+/// The node that takes both increments is cut off during some of the deletions, and may still be for the second increment.
 final class CounterResetWorkload: Workload {
     static let name: String = "counter-reset"
 
@@ -18,6 +18,8 @@ final class CounterResetWorkload: Workload {
     private var isolationsLeft: Int = 3
     /// The counters whose three writes were all acknowledged.
     private var restarted: [Int] = []
+    /// Those whose second increment a read may miss.
+    private var belowQuorum: Set<Int> = []
 
     init(_ context: WorkloadContext) { self.context = context }
 
@@ -27,11 +29,13 @@ final class CounterResetWorkload: Workload {
         let machine = context.coordinator()
         context.send(increment(key, by: 1000), to: machine) { [self] first in
             guard first.answer != nil else { return done() }
-            delete(key, without: machine) { [self] isDeleted in
+            delete(key, without: machine) { [self] isDeleted, isolation in
                 guard isDeleted else { return done() }
-                context.send(increment(key, by: 1), to: machine) { [self] second in
+                context.send(increment(key, by: 1, at: isolation == nil ? .quorum : .one), to: machine) { [self] second in
+                    isolation?.end()
                     guard second.answer != nil else { return done() }
                     restarted.append(key)
+                    if isolation != nil { belowQuorum.insert(key) }
                     context.send(read(key)) { [self] outcome in
                         if let answer = outcome.answer { check(answer, key) }
                         done()
@@ -52,7 +56,8 @@ final class CounterResetWorkload: Workload {
         }
     }
 
-    private func delete(_ key: Int, without machine: Machine, _ done: @escaping (Bool) -> Void) {
+    /// `done` gets the isolation if it still lasts.
+    private func delete(_ key: Int, without machine: Machine, _ done: @escaping (Bool, Isolation?) -> Void) {
         let statements: [ClientStatement] = [
             "DELETE FROM simulation.resets WHERE k = \(key)",
             "DELETE FROM simulation.resets WHERE k = \(key) AND c >= 0",
@@ -62,20 +67,22 @@ final class CounterResetWorkload: Workload {
         let request = ClientRequest(statements[context.random.pick(0...3)])
         let isolation = isolationsLeft > 0 && context.random.chance(0.5) ? Isolation(of: machine, context) : nil
         if isolation != nil { isolationsLeft -= 1 }
-        context.send(request, to: isolation?.other ?? context.coordinator()) { outcome in
+        context.send(request, to: isolation?.other ?? context.coordinator()) { [context] outcome in
+            if outcome.answer != nil, context.random.chance(0.5) { return done(true, isolation) }
             isolation?.end()
-            done(outcome.answer != nil)
+            done(outcome.answer != nil, nil)
         }
     }
 
-    private func increment(_ key: Int, by number: Int) -> ClientRequest {
-        ClientRequest("UPDATE simulation.resets SET n = n + \(number) WHERE k = \(key) AND c = 0")
+    private func increment(_ key: Int, by number: Int, at level: Consistency = .quorum) -> ClientRequest {
+        ClientRequest("UPDATE simulation.resets SET n = n + \(number) WHERE k = \(key) AND c = 0", consistency: level)
     }
 
     private func read(_ key: Int) -> ClientRequest { ClientRequest("SELECT n FROM simulation.resets WHERE k = \(key) AND c = 0") }
 
     private func check(_ answer: Answer, _ key: Int) {
         let value = answer.rows.isEmpty ? 0 : answer.integer(0, "n") ?? 0
+        if belowQuorum.contains(key), value == 0 || value == 1000 && !context.hasExactClocks { return }
         // A deletion from a clock that is behind deletes nothing.
         guard value != 1, value != 1001 || context.hasExactClocks else { return }
         violations.append(violation("counter \(key) was deleted and then incremented by 1, but is \(value)"))

@@ -5,16 +5,21 @@ internal import Model
 
 /// Changes of the catalog while a node is cut off: what it acknowledges afterwards is kept, and what the change removed stays away.
 ///
-/// Each round has a table of its own. Its row 0 is written before the change, and the others after it.
+/// Each round has a table of its own. Its rows up to 0 are written before the change, and the others after it.
 final class MissedChangeWorkload: Workload {
     static let name: String = "missed-change"
     private static let tables: [String] = ["missed_0", "missed_1", "missed_2"]
     /// How often the final read is repeated, since late writes are handed on in the background.
     private static let attemptsMax: Int = 15
+    /// The time of a change comes from measured clocks, which are only as exact as a message is quick.
+    private static let clockMargin: UInt64 = SimulatedTime.second / 2
+    private static let offsets: [Int64] = [0, 0, -3_600_000_000, -2_000_000, 3_000_000, 8_000_000, 1 << 60]
 
     private struct Round {
         let table: String
-        let isOldValueRemoved: Bool
+        let removed: Set<Int64>
+        /// Added to timestamps, in microseconds.
+        let offsets: [Int64]
         var acknowledged: Set<Int64> = []
     }
 
@@ -43,24 +48,36 @@ final class MissedChangeWorkload: Workload {
             [truncation, "CREATE INDEX ON simulation.\(table) (v)"],
         ]
         let statements = changes[context.random.pick(0...changes.count - 1)]
-        context.send(insert(0, into: table, at: .all)) { [self] old in
+        // Only the drop of a column goes by timestamps.
+        let offsets = statements[0].hasPrefix("ALTER") ? [0] : Self.offsets
+        context.send(insert(0, into: table, at: .all, offsets)) { [self] old in
             let machine = context.coordinator()
             let isolation = Isolation(of: machine, context)
             let end = { [context] in
                 isolation?.end()
                 context.world.after(2 * SimulatedTime.second) { done() }
             }
-            run(statements[...], on: isolation?.other ?? machine) { [self] isChanged in
-                guard isChanged else { return end() }
-                rounds.append(Round(table: table, isOldValueRemoved: old.answer != nil))
-                // The time of the change comes from measured clocks, which are only as exact as a message is quick.
-                context.world.after(SimulatedTime.second / 2) { [self] in write(rounds.count - 1, through: machine, end) }
+            writeWhileCutOff(insert(-1, into: table, at: .one, offsets), through: machine) { [self] isWritten in
+                run(statements[...], on: isolation?.other ?? machine) { [self] isChanged in
+                    guard isChanged else { return end() }
+                    var removed: Set<Int64> = isWritten ? [-1] : []
+                    if old.answer != nil { removed.insert(0) }
+                    rounds.append(Round(table: table, removed: removed, offsets: offsets))
+                    context.world.after(Self.clockMargin) { [self] in write(rounds.count - 1, through: machine, end) }
+                }
             }
         }
     }
 
+    /// Writes at once, or when the machine has noticed its isolation.
+    private func writeWhileCutOff(_ request: ClientRequest, through machine: Machine, _ done: @escaping (Bool) -> Void) {
+        context.world.after(context.random.chance(0.5) ? 0 : 4 * SimulatedTime.second) { [context] in
+            context.send(request, to: machine) { outcome in context.world.after(Self.clockMargin) { done(outcome.answer != nil) } }
+        }
+    }
+
     func finish(_ done: @escaping () -> Void) {
-        // Timestamps tell the writes before a change from those after it.
+        // Times of arrival tell the writes before a change from those after it.
         guard context.hasExactClocks else { return done() }
         inSequence(rounds.count, { [self] index, next in check(rounds[index], attempt: 1, next) }, done: done)
     }
@@ -74,7 +91,8 @@ final class MissedChangeWorkload: Workload {
 
     private func write(_ round: Int, through machine: Machine, _ done: @escaping () -> Void) {
         inSequence(3) { [self] index, next in
-            context.send(insert(index + 1, into: rounds[round].table, at: .one), to: machine) { [self] outcome in
+            context.send(insert(index + 1, into: rounds[round].table, at: .one, rounds[round].offsets), to: machine) {
+                [self] outcome in
                 if outcome.answer != nil { rounds[round].acknowledged.insert(Int64(index + 1)) }
                 next()
             }
@@ -83,11 +101,11 @@ final class MissedChangeWorkload: Workload {
         }
     }
 
-    private func insert(_ key: Int, into table: String, at level: Consistency) -> ClientRequest {
+    private func insert(_ key: Int, into table: String, at level: Consistency, _ offsets: [Int64] = [0]) -> ClientRequest {
         ClientRequest(
             "INSERT INTO simulation.\(table) (k, v) VALUES (\(key), 1)",
             consistency: level,
-            timestamp: context.timestamp()
+            timestamp: context.timestamp() + offsets[context.random.pick(0...offsets.count - 1)]
         )
     }
 
@@ -102,7 +120,7 @@ final class MissedChangeWorkload: Workload {
             if !missing.isEmpty {
                 violations.append(violation("\(round.table): rows \(missing) followed the change, and are gone"))
             }
-            if round.isOldValueRemoved, keys.contains(0) { violations.append(violation("\(round.table): a removed value is back")) }
+            if !round.removed.isDisjoint(with: keys) { violations.append(violation("\(round.table): a removed value is back")) }
             done()
         }
     }

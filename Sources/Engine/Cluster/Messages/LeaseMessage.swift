@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+
+/// Renews a node's lease on its schema, or copies a write that it took without one. It needs `ClusterFeature.tableLineage`.
+///
+///     body = kind (1) time (8) mutation
+package struct LeaseMessage: MessageBody, Hashable {
+    package enum Kind: UInt8, Sendable {
+        /// Asks a voter whether the message's epoch is the latest. `time` is the sender's monotonic clock.
+        case request = 0
+        /// Confirms that, with the request's `time`.
+        case grant = 1
+        /// `time` is the write's arrival, since 1970.
+        case write = 2
+    }
+
+    package let kind: Kind
+    /// In microseconds.
+    package let time: Int64
+    package let mutation: [UInt8]
+
+    package init(_ kind: Kind, time: Int64, mutation: [UInt8] = []) {
+        self.kind = kind
+        self.time = time
+        self.mutation = mutation
+    }
+
+    package func append(to writer: inout ByteWriter) {
+        writer.append(kind.rawValue)
+        writer.appendBigEndian(time)
+        writer.append(mutation)
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        guard let kind = Kind(rawValue: try reader.readByte()) else {
+            throw MalformedBytes(offset: 0, expected: "a kind of lease message")
+        }
+        self.kind = kind
+        time = try reader.readBigEndian()
+        mutation = try reader.readView(reader.remaining).array
+    }
+}

@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+/// Stores the writes that a node acknowledges without a `SchemaLease`, each with its time of arrival.
+///
+/// They may follow a `TRUNCATE` that the node has missed. Once it has a lease again, `LateWrites` hands those on, and the files are
+/// deleted. The format is in docs/formats/replica-notes.md.
+final class WriteJournal: @unchecked Sendable {  // Owner: the member's control executor.
+    struct Entry: Sendable {
+        let mutation: [UInt8]
+        /// In microseconds since 1970.
+        let arrival: Int64
+        let tables: [TableSchema]
+
+        /// Nil if no table of the mutation takes late writes.
+        init?(_ mutation: [UInt8], arrival: Int64, in schema: Schema) {
+            var ids: Set<UUID> = []
+            try? MutationReader.forEachEntry(of: mutation) { id, _, _ in _ = ids.insert(id) }
+            self.mutation = mutation
+            self.arrival = arrival
+            tables = ids.sorted().compactMap { schema.table(storageID: $0) }.filter(\.takesLateWrites)
+            if tables.isEmpty { return nil }
+        }
+    }
+
+    /// A record with this time holds a table's definition.
+    static let definitionTime: Int64 = 0
+    private static let prefix: String = "writes-"
+    private static let segmentSize: Int = 4 << 20
+    private static let retryDelay: UInt64 = 5_000_000_000
+
+    private let environment: Environment
+    private let folder: String
+    private let diskReserve: Int
+    /// The numbers of the files, in ascending order.
+    private var files: [UInt64]
+    private var lastNumber: UInt64
+    private var writer: RecordLogWriter?
+    /// The definitions in the open file, by storage id.
+    private var definitions: [UUID: TableSchema] = [:]
+    private var queue: [(entry: Entry, done: @Sendable (Bool) -> Void)] = []
+    private var isFailing: Bool = false
+    private var isReplaying: Bool = false
+
+    init(_ node: Node, folder: String) throws(FileError) {
+        environment = node.environment
+        diskReserve = node.options.store.diskReserve
+        self.folder = folder
+        let names = try node.environment.fileSystem.list(folder).filter { $0.hasPrefix(Self.prefix) }
+        let numbers = names.compactMap { UInt64($0.dropFirst(Self.prefix.count)) }.sorted()
+        files = numbers
+        lastNumber = numbers.last ?? 0
+    }
+
+    var isEmpty: Bool { files.isEmpty && queue.isEmpty }
+
+    private func path(_ number: UInt64) -> String { "\(folder)/\(Self.prefix)\(number)" }
+
+    /// `done` is told whether the entry is durable. Entries that come together share a sync.
+    func append(_ entry: Entry, _ member: ClusterMember, done: @escaping @Sendable (Bool) -> Void) {
+        queue.append((entry, done))
+        if queue.count == 1 { member.control.execute { [self] in writeQueue(member) } }
+    }
+
+    private func writeQueue(_ member: ClusterMember) {
+        let batch = queue
+        queue = []
+        do throws(FileError) {
+            if !member.isStopped { try write(batch.map(\.entry)) }
+            isFailing = member.isStopped
+        } catch {
+            if !isFailing { member.notice("Writes through this node fail until it reaches the cluster's voters: \(error)") }
+            isFailing = true
+            closeFile()
+        }
+        for (_, done) in batch { done(!isFailing) }
+    }
+
+    private func write(_ entries: [Entry]) throws(FileError) {
+        let log = try openFile()
+        for entry in entries {
+            for table in entry.tables where definitions.updateValue(table, forKey: table.storageID) !== table {
+                try log.append { record in
+                    record.appendBigEndian(Self.definitionTime)
+                    table.encode(to: &record)
+                }
+            }
+            try log.append { record in
+                record.appendBigEndian(entry.arrival)
+                record.append(entry.mutation)
+            }
+        }
+        try log.sync()
+        if log.size > Self.segmentSize { closeFile() }
+    }
+
+    private func openFile() throws(FileError) -> RecordLogWriter {
+        if let writer { return writer }
+        guard files.isEmpty || (try? environment.fileSystem.freeSpace(folder)) ?? .max > diskReserve else {
+            throw FileError(operation: .append, path: folder, reason: .diskFull)
+        }
+        let number = lastNumber + 1
+        // An earlier attempt may have failed.
+        try? environment.fileSystem.remove(path(number) + ".tmp")
+        let log = try RecordLogWriter.create(path(number), .hints, number: number, environment) { _ in }
+        lastNumber = number
+        files.append(number)
+        writer = log
+        return log
+    }
+
+    func closeFile() {
+        writer.take()?.close()
+        definitions = [:]
+    }
+
+    /// Hands on the late writes, and deletes the files. Call it only while the node has a lease.
+    func replay(_ member: ClusterMember) {
+        guard !isReplaying, let number = files.first else { return }
+        isReplaying = true
+        if number == lastNumber { closeFile() }
+        LateWrites(coordinator: member.coordinator).replay(path(number), number: number) { [self] failure in
+            member.control.execute { [self] in
+                guard !member.isStopped else { return }
+                if let failure {
+                    member.notice("Cannot hand on the writes in \(path(number)); will retry: \(failure)")
+                    return member.control.schedule(after: Self.retryDelay) { [self] in isReplaying = false }
+                }
+                // A file that stays is replayed after the next start, with the same timestamps.
+                try? environment.fileSystem.remove(path(files.removeFirst()))
+                isReplaying = false
+                if !member.coordinator.lacksLease { replay(member) }
+            }
+        }
+    }
+}
+
+extension Coordinator {
+    /// The journal entry of a client's write that arrives now; nil if it needs none. On the executor of `owner`.
+    func journalEntry(for mutation: ByteView, owner: Shard) -> WriteJournal.Entry? {
+        guard lacksLease else { return nil }
+        return WriteJournal.Entry(mutation.array, arrival: node.environment.clock.microsecondsSinceEpoch(), in: owner.schema)
+    }
+
+    /// Stores the entry of a write that has succeeded. `done` is told on the executor of `owner` whether it may be acknowledged.
+    func journal(_ entry: WriteJournal.Entry, owner: Shard, done: @escaping @Sendable (Bool) -> Void) {
+        guard let member = node.member else { return done(true) }
+        member.control.execute { [self] in
+            // A copy outlives the loss of this node. That of an increment would count twice.
+            if !entry.tables.contains(where: \.isCounter), let neighbor {
+                member.post(LeaseMessage(.write, time: entry.arrival, mutation: entry.mutation), to: neighbor)
+            }
+            member.journal.append(entry, member) { isDurable in owner.run { _ in done(isDurable) } }
+        }
+    }
+
+    /// A completion that stores an entry before it reports success.
+    func journaling(
+        _ entry: WriteJournal.Entry?,
+        owner: Shard,
+        _ completion: @escaping @Sendable (ReplicaOutcome) -> Void
+    ) -> @Sendable (ReplicaOutcome) -> Void {
+        guard let entry else { return completion }
+        return { [self] outcome in
+            guard outcome == .success else { return completion(outcome) }
+            journal(entry, owner: owner) { completion($0 ? .success : .timeout(received: 0, required: 1, hasData: false)) }
+        }
+    }
+
+    /// The next reachable node of this data center, in the order of host ids.
+    private var neighbor: NodeID? {
+        let view = view
+        let near = view.replicaPeers.filter { view.dataCenter(of: $0) == view.localDataCenter && isReachable($0) }
+        return near.filter { $0 > local }.min() ?? near.min()
+    }
+}
