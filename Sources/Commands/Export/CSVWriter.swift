@@ -64,6 +64,8 @@ struct CSVWriter: Sendable {
         if field.isEmpty || (field.count == null.count && field.buffer.elementsEqual(null)) { return true }
         // Some readers trim spaces and skip lines that begin with #.
         if !style.isShellStyle, field[0] == 0x20 || field[0] == UInt8(ascii: "#") || field[field.count - 1] == 0x20 { return true }
+        // At the start of a file, U+FEFF would be taken for a byte order mark.
+        if field[0] == 0xEF, field.buffer.starts(with: "\u{FEFF}".utf8) { return true }
         return field.buffer.contains { forcesQuotes[Int($0)] }
     }
 

@@ -105,6 +105,7 @@ struct CollectionExport: Sendable {
             shape.add(.document(document))
             return shape.fieldCount
         }
+        shape.rescaledFields.forEach(DecimalSize.warnOfRescaling)
         // A file has at least one column.
         return shape.fieldCount > 0 ? shape.columns : [ParquetType.Field("_id", .scalar(.objectID))]
     }

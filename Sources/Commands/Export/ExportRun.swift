@@ -163,7 +163,13 @@ struct ExportRun {
             if let columns = folder.parquetColumns, columns.count == plan.names.count {
                 RowEncoder(names: plan.names, types: plan.types, style: export.style, parquetColumns: columns)
             } else {
-                try await export.encoder(names: plan.names, types: plan.types, statement: table.statement, write)
+                try await export.encoder(
+                    names: plan.names,
+                    types: plan.types,
+                    tupleKeyFields: plan.tupleKeyFields,
+                    statement: table.statement,
+                    write
+                )
             }
         let ending = try command.partEnding()
         let style = export.style

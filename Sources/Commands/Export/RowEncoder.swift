@@ -18,7 +18,6 @@ struct RowEncoder: Sendable {
     let parquetColumns: [ParquetType.Field]?
     /// The fields of the partition key that may hold tuples.
     var tupleKeyFields: [Int] = []
-    private let shortTuples: ShortTuples = ShortTuples()
 
     init(names: [String], types: [CQLType], style: ExportStyle, parquetColumns: [ParquetType.Field]?) {
         self.parquetColumns = parquetColumns
@@ -87,8 +86,10 @@ struct RowEncoder: Sendable {
         for index in types.indices {
             out.append(keys[index])
             if let parquetColumns {
-                if tupleKeyFields.contains(index), let value = row[index], try ShortTuples.occur(in: value, types[index]) {
-                    shortTuples.warnOfPadding(in: names[index])
+                if tupleKeyFields.contains(index), parquetColumns[index].type != .scalar(.text), let value = row[index],
+                    try ShortTuples.occur(in: value, types[index])
+                {
+                    throw ExportError.outgrownSchema
                 }
                 try ParquetRows.append(row[index], types[index], as: parquetColumns[index].type, to: &out)
             } else {

@@ -58,8 +58,15 @@ package struct RowExport: Sendable {
             first = try await fetch(query, pageSize, nil)
         }
         let columns = first.metadata.columns.columns
-        var encoder = try await encoder(names: columns.map(\.name), types: columns.map(\.type), statement: { _ in query }, write)
-        encoder.tupleKeyFields = try await TablePlan.tupleKeyFields(among: columns, fetch: fetch)
+        let keys = try await TablePlan.tupleKeyFields(among: columns, fetch: fetch)
+        var encoder = try await encoder(
+            names: columns.map(\.name),
+            types: columns.map(\.type),
+            tupleKeyFields: keys,
+            statement: { _ in query },
+            write
+        )
+        encoder.tupleKeyFields = keys
         try await run(query: query, encoder, write)
     }
 
@@ -67,12 +74,20 @@ package struct RowExport: Sendable {
     func encoder(
         names: [String],
         types: [CQLType],
+        tupleKeyFields: [Int],
         statement: ([String]) -> String,
         _ write: Write
     ) async throws(ExportError) -> RowEncoder {
         let columns =
             style.format == .parquet
-            ? try await ParquetRows.columns(names: names, types: types, fetch: fetch, statement: statement, write: write) : nil
+            ? try await ParquetRows.columns(
+                names: names,
+                types: types,
+                tupleKeyFields: tupleKeyFields,
+                fetch: fetch,
+                statement: statement,
+                write: write
+            ) : nil
         return RowEncoder(names: names, types: types, style: style, parquetColumns: columns)
     }
 
@@ -84,7 +99,13 @@ package struct RowExport: Sendable {
 
     package func run(_ table: TableSelection, write: Write) async throws(ExportError) {
         let plan = try await plan(table)
-        let encoder = try await encoder(names: plan.names, types: plan.types, statement: table.statement, write)
+        let encoder = try await encoder(
+            names: plan.names,
+            types: plan.types,
+            tupleKeyFields: plan.tupleKeyFields,
+            statement: table.statement,
+            write
+        )
         try await run(plan, encoder, tokens: table.tokens, write: write)
     }
 

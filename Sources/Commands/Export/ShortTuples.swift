@@ -2,12 +2,9 @@
 
 internal import Bytes
 internal import Model
-internal import Synchronization
 
 /// Finds tuples that lack their last fields. With nulls added, such a tuple would be another partition key.
-final class ShortTuples: Sendable {
-    private let hasWarned: Atomic<Bool> = Atomic(false)
-
+enum ShortTuples {
     static func mayOccur(in type: CQLType) -> Bool {
         if case .tuple = type { true } else { ParquetRows.partTypes(type).contains(where: mayOccur) }
     }
@@ -23,14 +20,5 @@ final class ShortTuples: Sendable {
         }
         guard case .tuple = type else { return false }
         return count < types.count
-    }
-
-    /// Says once that a Parquet struct has all of its fields.
-    func warnOfPadding(in column: String) {
-        guard !hasWarned.exchange(true, ordering: .relaxed) else { return }
-        ExportRun.say(
-            "Warning: Parquet adds nulls to the short tuples in \(column), so an import merges partition keys such as (1) and "
-                + "(1, null). CSV and JSON keep them apart."
-        )
     }
 }

@@ -104,6 +104,12 @@ struct TablePlan: Sendable {
         return withTuples.filter { !others.contains(fields[$0].name) }
     }
 
+    /// The names of the partition key of a result's table.
+    static func partitionKey(besides fields: [ColumnSpecification], fetch: RowExport.Fetch) async throws(ExportError) -> [String] {
+        guard let first = fields.first else { return [] }
+        return try await columns(besides: first, fetch: fetch).filter { $0.kind == "partition_key" }.map(\.name)
+    }
+
     /// The columns of a column's table; none if `system_schema` does not list it.
     private static func columns(besides column: ColumnSpecification, fetch: RowExport.Fetch) async throws(ExportError) -> [Column] {
         let query = """

@@ -242,12 +242,17 @@ def test_large_rows_are_read_in_slices_or_refused_by_column(table_tools, db, tmp
     assert (tmp_path / "last").read_text().count("COPY") == 2
 
 
-def test_an_export_warns_once_of_short_tuples_in_the_partition_key(run):
-    run("shell -e", "CREATE KEYSPACE IF NOT EXISTS @ WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
-    run("shell -e", "CREATE TABLE @.t (p frozen<list<tuple<int, int>>> PRIMARY KEY, v tuple<int, int>)")
-    for keys, count in [(["(1, null)"], 0), (["(1)", "(2)"], 1)]:
-        run("shell -e", "".join(f"INSERT INTO @.t (p, v) VALUES ([{key}], (1));" for key in keys))
-        assert run(f"export @.t {count}.parquet").count("short tuples") == count
+def test_partition_keys_are_not_padded(run):
+    keys = [("(1, null)", "1.5"), ("(1)", "1.5"), ("(1)", "1.50"), ("(2, 'a\"')", "1E+3")]
+    run(
+        "shell -e",
+        "CREATE KEYSPACE IF NOT EXISTS @ WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};"
+        "CREATE TABLE @.t (p frozen<list<tuple<int, text>>>, q decimal, v decimal, PRIMARY KEY ((p, q)));"
+        + "".join(f"INSERT INTO @.t (p, q, v) VALUES ([{p}], {q}, {q});" for p, q in keys),
+    )
+    assert "the decimals in v all get the largest scale" in run("export @.t t.parquet")
+    run("import --create --key ((p,q)) @.u t.parquet")
+    assert run("shell -e", "SELECT token(p, q), p, q FROM @.u") == run("shell -e", "SELECT token(p, q), p, q FROM @.t")
 
 
 def wrap_duckdb(monkeypatch, tmp_path, commands):

@@ -227,6 +227,41 @@ def test_a_stored_number_goes_to_the_key_with_its_spelling(db, remote):
     assert {each["_id"]: each["v"] for each in db.c.find()} == {"1.10": "a", 1.1: "b", "x": "c"}
 
 
+@pytest.mark.parametrize("is_resumed", [False, True])
+def test_two_spellings_of_a_key_stay_apart_across_batches(db, remote, tmp_path, is_resumed):
+    db.c.insert_many([{"_id": 1.1}, {"_id": 2.5}])
+    (tmp_path / "in.csv").write_text("_id,v\n1.1,a\nx,b\nbad,row,here\n1.10,c\n2.50,d\n")
+    command = ["import", "--documents", "--mode", "upsert", "--batch-rows", "1", "@.c"]
+    if is_resumed:
+        remote(*command, "--max-rejects", "0", "in.csv", code=3)
+    remote(*command, "in.csv", code=1)
+    remote(*command, "-", data=b"_id,v\n1.10,e\n")
+    assert {each["_id"]: each["v"] for each in db.c.find()} == {1.1: "a", "x": "b", "1.10": "e", 2.5: "d"}
+
+
+def test_a_resumed_run_keeps_the_rejects_of_a_file_with_a_similar_name(remote, tmp_path):
+    remote.cql("CREATE TABLE t (id int PRIMARY KEY, v text)")
+    for name in ("a", "data"):
+        (tmp_path / f"{name}.csv").write_text(f"id,v\n1,x\nbad,{name}\n2,x\n")
+    for name, limit, code in [("a", "0", 3), ("data", "9", 1), ("a", "9", 1)]:
+        remote("import", "--resume", name, "--max-rejects", limit, "@.t", f"{name}.csv", code=code)
+    kept = "".join(file.read_text() for file in tmp_path.glob("*rejects*"))
+    assert '"bad,a","id,v",csv\n' in kept
+    assert '"bad,data","id,v",csv\n' in kept
+
+
+def test_a_first_value_is_no_byte_order_mark(remote):
+    tables = "".join(f"CREATE TABLE {name} (id text PRIMARY KEY);" for name in "tu")
+    copied = remote.cql(f"{tables} INSERT INTO t (id) VALUES ('\ufeffa'); COPY t TO 'f'; COPY u FROM 'f'; SELECT * FROM u")
+    assert json.loads(copied) == {"id": "\ufeffa"}
+
+
+def test_create_proposes_text_for_json_that_is_too_deep_for_a_type(remote):
+    deep = "[" * 50 + "1" + "]" * 50
+    remote("import", "--create", "--key", "id", "@.t", "-", data=f'{{"id": 1, "v": {deep}}}'.encode())
+    assert json.loads(remote.cql("SELECT v FROM t")) == {"v": deep}
+
+
 def test_a_vector_that_its_index_refuses_is_one_reject(remote, embedded):
     for place in (remote, embedded):
         place.cql("CREATE TABLE t (id int PRIMARY KEY, e vector<float, 2>); CREATE INDEX ON t (e) USING 'sai'")

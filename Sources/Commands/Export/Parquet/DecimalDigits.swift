@@ -21,7 +21,9 @@ struct DecimalDigits {
         scale = number.drop { $0 != "." }.dropFirst().count - exponent
     }
 
-    var size: DecimalSize { DecimalSize(wholeCount: digits.isEmpty ? 0 : max(digits.count - scale, 0), scale: max(scale, 0)) }
+    var size: DecimalSize {
+        DecimalSize(wholeCount: digits.isEmpty ? 0 : max(digits.count - scale, 0), scale: max(scale, 0), leastScale: scale)
+    }
 
     /// The number without an exponent; nil if a column of that scale cannot hold it.
     func text(forScale columnScale: Int) -> String? {
@@ -38,10 +40,19 @@ struct DecimalDigits {
 struct DecimalSize {
     var wholeCount: Int = 0
     var scale: Int = 0
+    var leastScale: Int = .max
 
     mutating func include(_ other: DecimalSize) {
         wholeCount = max(wholeCount, other.wholeCount)
         scale = max(scale, other.scale)
+        leastScale = min(leastScale, other.leastScale)
+    }
+
+    /// Whether a Parquet column would add zeros to some of them.
+    var isRescaled: Bool { columnScale != nil && leastScale < scale }
+
+    static func warnOfRescaling(in column: String) {
+        ExportRun.say("Warning: the decimals in \(column) all get the largest scale, as 1.5 becomes 1.50. JSON keeps each scale.")
     }
 
     /// The scale of a Parquet column that holds them all; nil if there is none.

@@ -99,6 +99,13 @@ final class DocumentShape {
         }
     }
 
+    /// The fields in which some decimals get another scale.
+    var rescaledFields: [String] { fields.filter { $0.1.isRescaled }.map(\.name) }
+
+    private var isRescaled: Bool {
+        if case .decimal = kind { decimals.isRescaled } else { element?.isRescaled == true || !rescaledFields.isEmpty }
+    }
+
     private var type: ParquetType {
         switch kind {
         case .none: .scalar(.text)

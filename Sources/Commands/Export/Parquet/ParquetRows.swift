@@ -7,25 +7,35 @@ internal import Parquet
 
 /// Writes CQL values as the JSON that `ParquetWriter` takes.
 enum ParquetRows {
-    /// The columns of a file. If some have decimals, it reads all their values to find their scales.
+    /// The columns of a file. It reads all decimals to find their scales, and the tuples of keys to find short ones.
     ///
     /// - Parameter statement: returns a SELECT that has at least the named columns.
     static func columns(
         names: [String],
         types: [CQLType],
+        tupleKeyFields: [Int],
         fetch: RowExport.Fetch,
         statement: ([String]) -> String,
         write: RowExport.Write
     ) async throws(ExportError) -> [ParquetType.Field] {
         var sizes = Dictionary(zip(names, types).filter { hasDecimals($1) }.map { ($0.0, DecimalSize()) }) { first, _ in first }
-        let query = statement(sizes.keys.sorted())
+        let tupleKeys = Set(tupleKeyFields.map { names[$0] })
+        let scanned = tupleKeys.union(sizes.keys).sorted()
+        let query = statement(scanned)
+        // With other bytes, a partition key would be another partition.
+        var textKeys: Set<String> = []
+        var columns: [ColumnSpecification] = []
         var pagingState: [UInt8]?
-        while !sizes.isEmpty {
+        while !scanned.isEmpty {
             let page = try await fetch(query, 5000, pagingState)
-            let columns = page.metadata.columns.columns
+            columns = page.metadata.columns.columns
             for row in page.arrays {
                 for (column, value) in zip(columns, row) where sizes[column.name] != nil {
                     value?.withView { measure($0, column.type, into: &sizes[column.name, default: DecimalSize()]) }
+                }
+                for (column, value) in zip(columns, row) where tupleKeys.contains(column.name) {
+                    let isShort = try? value?.withView { try ShortTuples.occur(in: $0, column.type) }
+                    if isShort == true { textKeys.insert(column.name) }
                 }
             }
             // Lets the writer notice Ctrl-C.
@@ -38,7 +48,17 @@ enum ParquetRows {
                 "Warning: the numbers in \(name) need more than \(ParquetType.precisionMax) digits, and are written as text."
             )
         }
-        return zip(names, types).map { ParquetType.Field($0, exporting: $1, scale: sizes[$0]?.columnScale) }
+        let rescaled = Set(sizes.filter(\.value.isRescaled).keys)
+        textKeys.formUnion(rescaled.intersection(try await TablePlan.partitionKey(besides: columns, fetch: fetch)))
+        for name in rescaled.subtracting(textKeys).sorted() { DecimalSize.warnOfRescaling(in: name) }
+        for name in textKeys.sorted() {
+            ExportRun.say("Warning: the key \(name) is written as text, because Parquet would pad its short tuples or decimals.")
+        }
+        return zip(names, types).map { name, type in
+            var field = ParquetType.Field(name, exporting: type, scale: sizes[name]?.columnScale)
+            if textKeys.contains(name) { field.type = .scalar(.text) }
+            return field
+        }
     }
 
     private static func hasDecimals(_ type: CQLType) -> Bool {
@@ -46,7 +66,11 @@ enum ParquetRows {
     }
 
     private static func measure(_ value: ByteView, _ type: CQLType, into size: inout DecimalSize) {
-        if type == .decimal || type == .varint, let digits = DecimalDigits(type.display(value)) { size.include(digits.size) }
+        if type == .decimal || type == .varint, var own = DecimalDigits(type.display(value))?.size {
+            // A varint keeps the scale 0 beside any decimal.
+            if type == .varint { own.leastScale = .max }
+            size.include(own)
+        }
         let types = partTypes(type)
         guard !types.isEmpty, var reader = try? reader(value, type) else { return }
         var index = 0
@@ -88,6 +112,10 @@ enum ParquetRows {
         case (_, .decimal(_, let scale)):
             guard let text = DecimalDigits(type.display(value))?.text(forScale: scale) else { throw ExportError.outgrownSchema }
             JSONString.plain.append(text, to: &out)
+        case (_, .scalar(.text)) where !partTypes(type).isEmpty:
+            var json = ByteWriter()
+            try ExportJSON(isExtended: false, padsTuples: false).append(value, type, to: &json)
+            json.array.withView { JSONString.plain.append($0, to: &out) }
         case (_, .scalar):
             out.append(UInt8(ascii: "\""))
             if type == .blob { ValueWriter.appendHex(value, to: &out) } else { ValueWriter.append(value, type, to: &out) }

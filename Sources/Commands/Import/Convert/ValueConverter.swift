@@ -159,7 +159,9 @@ final class ValueConverter: Sendable {
         guard field.count > (path == .float ? 7 : 15), value.isFinite else { return .exact }
         if let whole = FieldParser.integer(field) { return Int64(exactly: value) == whole ? .exact : .caution(.rounded) }
         // From here on, a double may also round the cents of an amount.
-        if path == .double, (1e13..<1e17).contains(value.magnitude), TypeInference.needsDecimal(field) { return .caution(.rounded) }
+        if path == .double, (1e13..<1e17).contains(value.magnitude), TypeInference.needsDecimal(field, nearest: value) {
+            return .caution(.rounded)
+        }
         return FieldParser.significantDigits(field) > 17 ? .caution(.rounded) : .exact
     }
 

@@ -86,7 +86,7 @@ struct NullTexts: Sendable {
             let isPlain = field.buffer.allSatisfy {
                 $0 != delimiter && $0 > 0x2C && $0 != UInt8(ascii: ";") && $0 != UInt8(ascii: "|")
             }
-            if isPlain, !field.isEmpty, !isListed(field) { hasNeedlessQuotes = true }
+            if isPlain, !field.isEmpty, !isListed(field), !field.buffer.starts(with: "\u{FEFF}".utf8) { hasNeedlessQuotes = true }
         }
         return !hasNeedlessQuotes
     }

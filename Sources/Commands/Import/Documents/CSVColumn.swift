@@ -31,7 +31,7 @@ struct CSVColumn {
     let isUnnamed: Bool
     /// The type that an earlier import gave the column: that of a reject file, or of the strings in the collection.
     var inherited: FieldType?
-    private let chosen: FieldType?
+    let chosen: FieldType?
     private let format: ValueFormat
     /// Whether the header gives the type, for mongoimport: an empty field is then an empty string.
     private let isTyped: Bool
@@ -113,7 +113,7 @@ struct CSVColumn {
 
     /// The value that a file with other rows could have made of a field: a string for a number, or the reverse.
     func otherValue(of field: ByteView, besides value: Value) -> Value? {
-        guard chosen == nil, !value.isNullish else { return nil }
+        guard !value.isNullish else { return nil }
         guard value.type == .string else { return .string(String(decoding: field.buffer, as: UTF8.self)) }
         return inferredType(of: field).flatMap { FieldConverter(name, type: $0, format: format).inferred(field, line: 0) }
     }

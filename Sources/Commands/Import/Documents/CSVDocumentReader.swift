@@ -45,7 +45,7 @@ final class CSVDocumentReader: DocumentReader {
         while sample.offset < sampleEnd, case let outcome = try sample.next(), outcome != .end {
             guard outcome == .record, sample.fields.pointee.count == columns.count else { continue }
             for index in columns.indices {
-                let isEscaped = format.nulls.isEscaped(index, in: sample.fields.pointee, delimiter: delimiter)
+                let isEscaped = nulls.areChosen && format.nulls.isEscaped(index, in: sample.fields.pointee, delimiter: delimiter)
                 columns[index].sample(sample.fields.pointee.view(index), line: sample.recordLine, nulls: isEscaped ? .none : nulls)
             }
         }
@@ -118,10 +118,16 @@ final class CSVDocumentReader: DocumentReader {
         }
     }
 
-    /// Makes the records tell the other readings of these fields.
-    func readOtherKeys(of fields: [String]) {
-        keyColumns = columns.indices.filter { index in fields.contains { "\(columns[index].path ?? "").".hasPrefix($0 + ".") } }
+    /// Makes the records tell the other readings of these fields, if stored documents may have them with other types.
+    func readOtherKeys(of fields: [String], mayDiffer: (_ path: String, FieldType) async -> Bool) async {
+        for (index, column) in columns.enumerated() where column.chosen == nil {
+            guard let path = column.path, fields.contains(where: { "\(path).".hasPrefix($0 + ".") }) else { continue }
+            if await mayDiffer(path, column.type) { keyColumns.append(index) }
+        }
     }
+
+    /// Whether several texts of a key may match one stored value.
+    var hasKeySpellings: Bool { keyColumns.contains { columns[$0].type == .string } }
 
     /// Adds the types of the columns that have values to those of earlier files. Strings hold what no other type does.
     func addTypes(to shared: inout [String: FieldType]) {
@@ -180,7 +186,7 @@ final class CSVDocumentReader: DocumentReader {
                 let own = CollectionWriter.value(at: path, in: document),
                 let other = columns[index].otherValue(of: reader.fields.pointee.view(index), besides: own)
             else { continue }
-            record.otherKeys.append((path, other))
+            record.otherKeys.append(.init(path: path, own: own, value: other))
             guard case .double(let number) = other else { continue }
             columns[index].watchKey(reader.fields.pointee.view(index), matching: number, line: record.line)
         }
@@ -206,7 +212,7 @@ final class CSVDocumentReader: DocumentReader {
     }
 
     private func value(at index: Int) throws(DocumentError) -> Value {
-        let isEscaped = format.nulls.isEscaped(index, in: reader.fields.pointee, delimiter: delimiter)
+        let isEscaped = nulls.areChosen && format.nulls.isEscaped(index, in: reader.fields.pointee, delimiter: delimiter)
         return try columns[index].value(
             of: reader.fields.pointee.view(index),
             isQuoted: reader.fields.pointee.kind(index) == .quotedEmpty,

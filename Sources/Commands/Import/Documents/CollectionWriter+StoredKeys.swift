@@ -9,24 +9,35 @@ extension CollectionWriter {
     /// Gives the keys of CSV records the types that they are stored with.
     ///
     /// Each file has its own types, so an earlier import may have stored 1000 where this one reads "1000".
-    func adoptStoredKeys(_ records: inout [DocumentRecord], fields: [String]) async throws(ImportError) {
+    func adoptStoredKeys(_ records: inout [DocumentRecord], fields: [String], spellings: KeySpellings) async throws(ImportError) {
         let readings = records.map { Self.keys(of: $0, fields: fields) }
         let others = readings.flatMap { $0.dropFirst() }
         guard try await !stored(among: others, fields: fields).isEmpty else { return }
         let stored = try await stored(among: Array(readings.joined()), fields: fields)
-        // "1.1" and "1.10" are two keys, so only the shorter one takes the place of the number.
-        var owners: [[UInt8]: [UInt8]] = [:]
+        // Within a batch, "1.1" claims the number before "1.10" does.
         for (index, keys) in readings.enumerated().sorted(by: { ($0.element.first?.size ?? 0) < ($1.element.first?.size ?? 0) }) {
-            let identities = keys.map { Self.identity(of: $0, fields: fields) }
-            guard let found = identities.firstIndex(where: stored.contains), found > 0,
-                owners[identities[found], default: identities[0]] == identities[0]
-            else { continue }
-            owners[identities[found]] = identities[0]
+            let parts = records[index].otherKeys.prefix(Self.ambiguousCountMax)
+            // A stored string has the exact text, which a double may have lost.
+            let preferred = parts.indices.reduce(0) { $0 | (parts[$1].own.type == .double ? 1 << $1 : 0) }
+            let order = keys.indices.map { $0 ^ preferred }
+            guard let found = order.first(where: { stored.contains(Self.identity(of: keys[$0], fields: fields)) }), found > 0 else {
+                continue
+            }
+            let converted = parts.indices.filter { found & (1 << $0) != 0 }.map { parts[$0] }.filter { $0.own.type == .string }
+            if !converted.isEmpty {
+                let claim = spellings.claim(Self.identity(of: keys[found], fields: fields, readsDoubles: true), for: keys[0].array)
+                if claim == .taken { continue }
+                if claim == .notRecorded, let part = converted.first(where: \.isRespelled) {
+                    let texts = [part.own, part.value].map { ExtendedJSON.excerpt($0) }
+                    records[index].reject("\(texts[0]) may or may not be the stored key \(texts[1]); name its type with --type")
+                    continue
+                }
+            }
             records[index].content = records[index].content.map { Self.copying(fields, from: keys[found], to: $0) }
         }
     }
 
-    /// The readings of a record's key, its own first; none if there is only that.
+    /// The readings of a record's key; none if it has only one. Bit `i` of a reading's index selects `otherKeys[i]`.
     private static func keys(of record: DocumentRecord, fields: [String]) -> [Document] {
         guard !record.otherKeys.isEmpty, case .success(let document) = record.content else { return [] }
         return record.otherKeys.prefix(ambiguousCountMax).reduce([copying(fields, from: document, to: Document())]) { keys, other in

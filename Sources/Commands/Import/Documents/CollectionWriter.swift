@@ -82,7 +82,6 @@ struct CollectionWriter: Sendable {
     /// The writes are ordered, so the last record with a key wins and a batch can be repeated. A document without those fields
     /// must have an `_id`.
     func upsert(_ records: inout [DocumentRecord], fields: [String], merges: Bool) async throws(ImportError) {
-        try await adoptStoredKeys(&records, fields: fields)
         var pending: ArraySlice<(index: Int, update: Document)> = []
         for index in records.indices {
             guard case .success(let document) = records[index].content else { continue }
@@ -109,10 +108,11 @@ struct CollectionWriter: Sendable {
         }
     }
 
-    /// Whether a stored document matches. The search takes a minute at most.
-    func contains(_ filter: Document) async throws(ImportError) -> Bool {
+    /// Whether a stored document matches. It throws if the search takes too long.
+    func contains(_ filter: Document, milliseconds: Int = 60_000) async throws(ImportError) -> Bool {
         let command: Document = [
-            "find": .string(name.table), "filter": .document(filter), "projection": ["_id": 1], "limit": 1, "maxTimeMS": 60_000,
+            "find": .string(name.table), "filter": .document(filter), "projection": ["_id": 1], "limit": 1,
+            "maxTimeMS": .integer(milliseconds),
         ]
         return !DocumentCursor(try await run(command)).batch.isEmpty
     }

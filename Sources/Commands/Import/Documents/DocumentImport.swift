@@ -34,6 +34,7 @@ final class DocumentImport {
     private let firstID: ObjectID
     private var mayBeStored: Bool
     private let rules: FieldRules
+    private let spellings: KeySpellings = KeySpellings()
     private var hasMadeIDs: Bool = false
     private var hasMissedKey: Bool = false
     private var missedKeyParts: Set<String> = []
@@ -157,16 +158,43 @@ final class DocumentImport {
         }
     }
 
-    /// A user may be allowed only to write.
-    private func canReadKeys() async -> Bool {
+    /// Prepares an upsert for keys that are stored with other types than the file gives them.
+    private func readOtherKeys(_ csv: CSVDocumentReader, of file: InputFile) async {
+        guard let writer, job.options.mode != .insert else { return }
         do throws(ImportError) {
-            _ = try await writer?.contains(["_id": 0])
-            return true
+            // A user may be allowed only to write.
+            _ = try await writer.contains(["_id": 0])
         } catch {
-            ledger.say(
+            return ledger.say(
                 "warning: cannot read the stored keys, so 7 does not find \"7\"; --type gives a key its stored type: \(error)"
             )
-            return false
+        }
+        // One search spares a lookup for each record, so its time limit grows with the file.
+        let limit = min(20 + (file.identity?.size ?? 0) / 20_000, 60_000)
+        await csv.readOtherKeys(of: job.options.upsertFields) { path, type in
+            let condition: Value = ["$not": ["$type": .string(type.rawValue)]]
+            return (try? await writer.contains(Document([(path, condition)]), milliseconds: limit)) != false
+        }
+    }
+
+    /// Matches the keys that an interrupted run has written again, to learn their spellings.
+    private func restoreSpellings(types: [String: FieldType]) async throws(ImportError) {
+        guard let writer, job.options.mode != .insert, done.read > 0 else { return }
+        for index in 0...done.file where files[index].header != nil {
+            guard let csv = try Self.reader(of: files[index], job, at: ImportPosition()) as? CSVDocumentReader else { continue }
+            csv.useTypes(types)
+            await readOtherKeys(csv, of: files[index])
+            let end = index == done.file ? done.offset : .max
+            while csv.hasKeySpellings {
+                if job.interruption.isRequested { throw .interrupted("stopped") }
+                var records: [DocumentRecord] = []
+                let batchEnd = min(end, csv.offset + Self.batchSizeMax)
+                while records.count < job.options.batchRows, csv.offset < batchEnd, let record = try csv.next() {
+                    records.append(record)
+                }
+                if records.isEmpty { break }
+                try await writer.adoptStoredKeys(&records, fields: job.options.upsertFields, spellings: spellings)
+            }
         }
     }
 
@@ -174,6 +202,7 @@ final class DocumentImport {
     ///
     /// - Parameter isNew: whether this run has created the collection.
     private func readFiles(pipes: [Int: any DocumentReader], types: [String: FieldType], isNew: Bool) async throws(ImportError) {
+        try await restoreSpellings(types: types)
         var position = done
         var shownTypes = ""
         var limiter = RateLimiter(rowsPerSecond: job.options.writes.rate, environment: job.environment)
@@ -185,7 +214,7 @@ final class DocumentImport {
             csv?.useTypes(types)
             if pipes[index] != nil { csv?.advanceRowNumber(by: position.read) }
             if !isNew { await csv?.keepStrings { await holdsStrings(at: $0, isResumed: position.offset > 0) } }
-            if let csv, !isNew, job.options.mode != .insert, await canReadKeys() { csv.readOtherKeys(of: job.options.upsertFields) }
+            if let csv, !isNew { await readOtherKeys(csv, of: files[index]) }
             if let csv { ledger.setDocumentTypes(csv.types, file: index) }
             if let types = csv?.typeSummary, types != shownTypes {
                 say("fields of \(files[index].path):\n\(types)")
@@ -287,12 +316,13 @@ final class DocumentImport {
     }
 
     private func write(_ batch: Batch) {
-        inFlight = Task { [writer, mayBeStored, mode = job.options.mode, fields = job.options.upsertFields] in
+        inFlight = Task { [writer, mayBeStored, spellings, mode = job.options.mode, fields = job.options.upsertFields] in
             var batch = batch
             do throws(ImportError) {
                 if mode == .insert {
                     batch.isNew = try await writer?.insert(&batch.records, mayBeStored: mayBeStored) ?? true
                 } else {
+                    try await writer?.adoptStoredKeys(&batch.records, fields: fields, spellings: spellings)
                     try await writer?.upsert(&batch.records, fields: fields, merges: mode == .merge)
                 }
                 return .success(batch)

@@ -5,6 +5,15 @@ internal import Bytes
 
 /// A record of an input file, as a document or with the reason why it is none.
 struct DocumentRecord: Sendable {
+    /// Another value for the text of a key's field, which this import reads as `own`.
+    struct OtherKey: Sendable {
+        let path: String
+        let own: Value
+        let value: Value
+
+        var isRespelled: Bool { value.type == .double && Array((own.asString ?? "").utf8).withView(TypeInference.isRespelled) }
+    }
+
     /// The line on which it begins.
     ///
     /// In a BSON dump, the number of the document.
@@ -16,8 +25,8 @@ struct DocumentRecord: Sendable {
     var isCut = false
     /// The document of a BSON dump, if options have changed `content`.
     var original: Document?
-    /// For an upsert from CSV: the values that an earlier import may have made of the same texts, by the paths of the key's fields.
-    var otherKeys: [(path: String, value: Value)] = []
+    /// For an upsert from CSV: the values that an earlier import may have made of the same texts.
+    var otherKeys: [OtherKey] = []
 
     mutating func reject(_ reason: String) {
         if text == nil, case .success(let document) = content {

@@ -341,6 +341,7 @@ final class RowMutationEncoder {
             return putList(write.whole ?? RowWrite.WholeValue(value: view.array), column, timestamp)
         }
         let list = ListPath(appendedAt: timestamp, sequence: salt)
+        let decimalKeyType = column.type.hasDecimal ? column.type.pathType : nil
         for (index, element) in elements.sorted.enumerated() {
             path.removeAll()
             if case .list = column.type {
@@ -349,7 +350,7 @@ final class RowMutationEncoder {
                 path.append(element.order)
             }
             put(column.id, .path, timestamp, path: path.view, value: element.value)
-            guard let type = column.type.pathType, !element.key.isEmpty else { continue }
+            guard let type = decimalKeyType, !element.key.isEmpty else { continue }
             let cell = Cell(column: column.id, flags: .path, timestamp: timestamp, path: path.view, value: .empty)
             OriginalKey.append(element.key, type: type, after: cell, base: timestamp, to: &value)
         }

@@ -87,6 +87,8 @@ struct Sample {
         }
         // Each earlier record, also a malformed one, had at least one byte, so no row number repeats.
         let reader = try file.records(job.environment, again: true, at: ImportPosition(read: size))
+        let isJSON = file.header == nil
+        let delimiter = file.delimiter
         var offset = reader.offset
         while recordCount < countMax, size <= sizeMax, recordCount * columns.count < cellCountMax {
             let outcome = try reader.next()
@@ -97,7 +99,7 @@ struct Sample {
             while places.count < reader.names.count { places.append(place(of: reader.names[places.count], taken: &taken)) }
             for (slot, place) in places.enumerated() {
                 let isDeclared = file.parquetFields != nil && slot >= firstOwn
-                let hash = observe(reader, slot, in: place, isDeclared: isDeclared, of: file)
+                let hash = observe(reader, slot, in: place, isDeclared: isDeclared, isJSON: isJSON, delimiter: delimiter)
                 columns[place].hashes.append(hash)
             }
             recordCount += 1
@@ -129,14 +131,21 @@ struct Sample {
     }
 
     /// Returns the hash of a value of the reader's record; 0 for null.
-    private mutating func observe(_ reader: RecordReader, _ slot: Int, in index: Int, isDeclared: Bool, of file: InputFile) -> UInt64 {
+    private mutating func observe(
+        _ reader: RecordReader,
+        _ slot: Int,
+        in index: Int,
+        isDeclared: Bool,
+        isJSON: Bool,
+        delimiter: UInt8?
+    ) -> UInt64 {
         let kind = reader.fields.pointee.kind(slot)
         guard kind != .absent, kind != .null else { return 0 }
         let view = reader.fields.pointee.view(slot)
         let isQuoted = reader.fields.pointee.isQuoted(slot)
-        let isJSON = file.header == nil
-        let isEscaped = format.nulls.isEscaped(slot, in: reader.fields.pointee, delimiter: file.delimiter)
-        guard kind == .composite || isEscaped || !format.nulls.contains(view, isQuoted: isQuoted, isText: false) else {
+        if kind != .composite, format.nulls.contains(view, isQuoted: isQuoted, isText: false),
+            !format.nulls.isEscaped(slot, in: reader.fields.pointee, delimiter: delimiter)
+        {
             guard !format.nulls.contains(view, isQuoted: isQuoted, isText: true) else { return 0 }
             columns[index].textCount += 1
             return Checksum.xxh3(view) | 1

@@ -62,6 +62,8 @@ struct TypeInference {
     /// The opening bracket of the JSON arrays or objects, and the one inference for their elements; none if no collection holds them.
     private var bracket: UInt8?
     private var elements: [TypeInference] = []
+    /// How many more levels of collections it may propose. CQL limits the nesting of a type.
+    private var depthLeft: Int = 16
     private var hasEmptyCollection: Bool = false
     /// Whether all values are strings or ObjectIds of JSON.
     private var areStrings: Bool = true
@@ -106,10 +108,11 @@ struct TypeInference {
 
     /// Returns whether one kind of collection may still hold all arrays or objects.
     private mutating func observeElements(of field: ByteView, line: Int) throws(JSONProblem) -> Bool {
-        if bracket == nil {
+        if bracket == nil, depthLeft > 0 {
             bracket = field[0]
             elements = [TypeInference(format: format)]
             elements[0].collections = []
+            elements[0].depthLeft = depthLeft - 1
         }
         var scanner = JSONScanner(field)
         guard !elements.isEmpty, let bracket, scanner.take(bracket) else { return false }
@@ -179,7 +182,7 @@ struct TypeInference {
         return Look(form: form, value: value)
     }
 
-    private static func fraction(_ field: ByteView) -> Look? {
+    private static func fraction(_ field: ByteView, findsDecimals: Bool = true) -> Look? {
         guard FieldParser.isNumber(field) else { return nil }
         if isCode(field) { return Look(form: .code) }
         let point = field.firstIndex(of: UInt8(ascii: "."))
@@ -188,19 +191,23 @@ struct TypeInference {
         guard let value = FieldParser.double(field), point != nil || hasExponent, FieldParser.significantDigits(field) <= 17 else {
             return Look(form: .longNumber)
         }
-        if needsDecimal(field) { return Look(form: .decimal) }
+        if findsDecimals, needsDecimal(field, nearest: value) { return Look(form: .decimal) }
         let isPadded = field[field.count - 1] == 0x30 && point != field.count - 2
         let key = Int64(exactly: value) ?? Int64(bitPattern: value.bitPattern)
         return Look(form: .double, value: key, isRespelled: hasExponent ? !field.buffer.elementsEqual(value.description.utf8) : isPadded)
     }
 
     /// Whether a number has digits that no program writes for the nearest double, as 99999999999999.99 has.
-    static func needsDecimal(_ field: ByteView) -> Bool {
-        FieldParser.significantDigits(field) > 15 && FieldType.number.value(of: field, isChosen: false, decimal: nil)?.type == .decimal
+    static func needsDecimal(_ field: ByteView, nearest: Double) -> Bool {
+        guard field.count > 16, FieldParser.significantDigits(field) > 15 else { return false }
+        // Most programs write the shortest digits, which are cheap to recognize.
+        var shortest = nearest.description
+        if shortest.withUTF8({ $0.elementsEqual(field.buffer) }) { return false }
+        return FieldType.number.value(of: field, isChosen: false, decimal: nil)?.type == .decimal
     }
 
     /// Whether a number with a fraction or an exponent is written in another way as a double.
-    static func isRespelled(_ field: ByteView) -> Bool { fraction(field)?.isRespelled == true }
+    static func isRespelled(_ field: ByteView) -> Bool { fraction(field, findsDecimals: false)?.isRespelled == true }
 
     /// Whether digits are a code rather than a number: with leading zeros or a plus sign, which a number would lose.
     private static func isCode(_ field: ByteView) -> Bool {

@@ -58,8 +58,9 @@ final class RejectFile {
     static func setAside(_ path: String, unlessOf resumed: [InputFile], _ fileSystem: any FileSystem) throws(ImportError) -> String? {
         do throws(FileError) {
             guard !isDevice(path), let head = try SmallFile(path: path, fileSystem: fileSystem).read(limit: 8192),
-                head.starts(with: "file,line,reason,record".utf8), let first = head.split(separator: 0x0A).dropFirst().first,
-                !resumed.contains(where: { first.contains(FilePath.name(of: $0.path).utf8) })
+                head.starts(with: "file,line,reason,record".utf8),
+                let records = head.split(separator: 0x0A, maxSplits: 1).dropFirst().first,
+                !resumed.contains(where: { begins(records, withSource: $0.path) })
             else { return nil }
             var number = 1
             while try fileSystem.kind("\(path).\(number)") != nil { number += 1 }
@@ -68,6 +69,10 @@ final class RejectFile {
         } catch {
             throw .failure("\(error)")
         }
+    }
+
+    private static func begins(_ records: ArraySlice<UInt8>, withSource path: String) -> Bool {
+        [path, "'" + path].contains { records.starts(with: quoted(Array($0.utf8)) + [UInt8(ascii: ",")]) }
     }
 
     /// The size of the file, for a state to remember.
