@@ -114,6 +114,18 @@ package indirect enum ParquetType: Equatable, Sendable {
         }
     }
 
+    /// Whether it has more levels of lists and maps than DuckDB writes quickly: each doubles its time and memory.
+    package var isTooDeepToWrite: Bool { listDepth > 16 }
+
+    private var listDepth: Int {
+        switch self {
+        case .scalar, .decimal: 0
+        case .list(let element): 1 + element.listDepth
+        case .map(let key, let value): 1 + max(key.listDepth, value.listDepth)
+        case .record(let fields): fields.map(\.type.listDepth).max() ?? 0
+        }
+    }
+
     /// The fields of each record in it.
     var records: [[Field]] {
         switch self {

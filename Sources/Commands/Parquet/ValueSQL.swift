@@ -4,6 +4,17 @@ internal import BSON
 
 /// Builds the SQL expressions that turn Parquet values into the text that the import reads. Each gives NULL for a null.
 struct ValueSQL {
+    /// Lists or maps that are nested too deeply for one expression. Their JSON later replaces a marker.
+    private struct Deferred {
+        let marker: String
+        /// The SQL for a flat list of them, in the order of their markers.
+        let all: String
+        let type: ParquetType
+    }
+
+    /// Each level of nested lambdas doubles the time and memory that DuckDB takes to plan a query.
+    private static let lambdaDepthMax: Int = 6
+
     /// Whether JSON is Extended JSON, which names the types, and not that of a column whose type is known.
     let isForDocuments: Bool
     /// Makes the variables of nested lambdas differ.
@@ -35,6 +46,7 @@ struct ValueSQL {
         switch type {
         case .scalar(.blob): return "octet_length(\(value))"
         case .scalar, .decimal: return type.stored == .scalar(.text) || type == .scalar(.json) ? "strlen(\(value))" : nil
+        case .list where depth >= lambdaDepthMax: return "strlen(\(value)::VARCHAR)"
         case .list(let element):
             let fixed = "len(\(value)) * \(8 * max(element.scalars.count, 1))"
             guard let each = size("e\(depth)", element, depth: depth + 1) else { return fixed }
@@ -79,35 +91,66 @@ struct ValueSQL {
     }
 
     private func json(_ value: String, _ type: ParquetType) -> String {
+        var deferred: [Deferred] = []
+        var text = json(value, type, among: "[\(value)]", levels: Self.lambdaDepthMax, &deferred)
+        let inner = ValueSQL(isForDocuments: isForDocuments, depth: depth + 1)
+        while let next = deferred.popLast() {
+            let each = inner.json("e\(depth)", next.type, among: next.all, levels: Self.lambdaDepthMax - 1, &deferred)
+            let texts = "list_transform(list_filter(\(next.all), lambda x: x IS NOT NULL), lambda e\(depth): \(each))"
+            let pairs = "list_zip(string_split(\(text), \(next.marker)), \(texts))"
+            text = "list_aggregate(list_transform(\(pairs), lambda x: concat(x[1], x[2])), 'string_agg', '')"
+        }
+        return text
+    }
+
+    /// The JSON of some `levels` of lists and maps, with markers for deeper ones. `all` lists the values at the same path.
+    private func json(_ value: String, _ type: ParquetType, among all: String, levels: Int, _ deferred: inout [Deferred]) -> String
+    {
         let inner = ValueSQL(isForDocuments: isForDocuments, depth: depth + 1)
         let element = "e\(depth)"
         func joined(_ list: String, _ member: String) -> String {
             "coalesce(list_aggregate(list_transform(\(list), lambda \(element): \(member)), 'string_agg', ','), '')"
         }
+        func field(_ place: Int, of records: String) -> String {
+            "list_transform(\(records), lambda x: struct_extract_at(x, \(place)))"
+        }
         let whole: String
         switch type {
-        case .list(let type): whole = "'[' || \(joined(value, "coalesce(\(inner.json(element, type)), 'null')")) || ']'"
+        case .list where levels == 0, .map where levels == 0:
+            // JSON has no raw control characters.
+            whole = "chr(1) || '\(deferred.count);'"
+            deferred.append(Deferred(marker: whole, all: all, type: type))
+        case .list(let type):
+            let member = inner.json(element, type, among: "flatten(\(all))", levels: levels - 1, &deferred)
+            whole = "'[' || \(joined(value, "coalesce(\(member), 'null')")) || ']'"
         case .map(let keyType, let valueType):
             let plain = ValueSQL(isForDocuments: false, depth: depth + 1)
             let key = quoted(plain.text("struct_extract_at(\(element), 1)", keyType))
             let name = isForDocuments ? #"regexp_replace(\#(key), '^"\$', '"\\u0024')"# : key
-            let entry = "\(name) || ':' || coalesce(\(inner.json("struct_extract_at(\(element), 2)", valueType)), 'null')"
+            let members = field(2, of: "flatten(list_transform(\(all), lambda x: map_entries(x)))")
+            let member = inner.json("struct_extract_at(\(element), 2)", valueType, among: members, levels: levels - 1, &deferred)
+            let entry = "\(name) || ':' || coalesce(\(member), 'null')"
             whole = "'{' || \(joined("map_entries(\(value))", entry)) || '}'"
         case .record(let fields):
-            let members = fields.enumerated().map { ("struct_extract_at(\(value), \($0 + 1))", $1) }
-            whole = type.isTuple && !isForDocuments ? array(members) : object(members)
+            let texts = zip(1..., fields).map { place, member in
+                json("struct_extract_at(\(value), \(place))", member.type, among: field(place, of: all), levels: levels, &deferred)
+            }
+            whole = type.isTuple && !isForDocuments ? array(texts) : object(texts, fields)
         case .scalar, .decimal: return isForDocuments ? extendedJSON(value, type) : plainJSON(value, type)
         }
         return "CASE WHEN \(value) IS NOT NULL THEN \(whole) END"
     }
 
-    private func array(_ members: [(value: String, field: ParquetType.Field)]) -> String {
-        "'[' || concat_ws(',', " + members.map { "coalesce(\(json($0, $1.type)), 'null')" }.joined(separator: ", ") + ") || ']'"
+    private func array(_ texts: [String]) -> String {
+        "'[' || concat_ws(',', " + texts.map { "coalesce(\($0), 'null')" }.joined(separator: ", ") + ") || ']'"
     }
 
     func object(_ members: [(value: String, field: ParquetType.Field)]) -> String {
-        let parts = members.map { value, field in
-            let text = json(value, field.type)
+        object(members.map { json($0, $1.type) }, members.map(\.field))
+    }
+
+    private func object(_ texts: [String], _ fields: [ParquetType.Field]) -> String {
+        let parts = zip(texts, fields).map { text, field in
             let name = isForDocuments ? ExtendedJSON.escapedName(field.name) : ExtendedJSON.quoted(field.name)
             // concat_ws leaves out a NULL.
             return DuckDB.constant(name + ":")

@@ -255,6 +255,30 @@ def test_partition_keys_are_not_padded(run):
     assert run("shell -e", "SELECT token(p, q), p, q FROM @.u") == run("shell -e", "SELECT token(p, q), p, q FROM @.t")
 
 
+def test_deeply_nested_lists_and_maps_keep_their_values(run, db, tmp_path):
+    kind = pa.string()
+    value = expected = "\x010;"
+    for level in range(21):
+        if level == 8:
+            kind = pa.map_(pa.string(), kind)
+            value = [("a", value), ("b", None), ("c", value[:2])]
+            expected = {"a": expected, "b": None, "c": expected[:2]}
+        elif level == 15:
+            kind = pa.struct([("a", kind), ("b", kind)])
+            value = {"a": value[:2], "b": value}
+            expected = {"a": expected[:2], "b": expected}
+        else:
+            others = [None, []] if pa.types.is_list(kind) else [None]
+            kind = pa.list_(kind)
+            value = [*others, value]
+            expected = [*others, expected]
+    pq.write_table(pa.table({"_id": [1, 2, 3], "v": pa.array([None, value, []], kind)}), tmp_path / "in.parquet")
+    run("import --documents @.c in.parquet")
+    run("export --documents @.c out.parquet")
+    run("import --documents @.d out.parquet")
+    assert [each["v"] for each in db.d.find().sort("_id")] == [None, expected, []]
+
+
 def wrap_duckdb(monkeypatch, tmp_path, commands):
     """Runs shell commands in place of DuckDB. `duck` runs the real one, and `$script` is the path of its script."""
     program = tmp_path / "wrapped"

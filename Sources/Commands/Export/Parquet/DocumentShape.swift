@@ -94,6 +94,7 @@ final class DocumentShape {
     var columns: [ParquetType.Field] {
         fields.map { name, shape in
             var field = ParquetType.Field(name, shape.type)
+            if field.type.isTooDeepToWrite { field.type = .scalar(.extendedJSON) }
             field.isSparse = !shape.hasNull
             return field
         }

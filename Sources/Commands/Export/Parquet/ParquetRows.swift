@@ -56,7 +56,7 @@ enum ParquetRows {
         }
         return zip(names, types).map { name, type in
             var field = ParquetType.Field(name, exporting: type, scale: sizes[name]?.columnScale)
-            if textKeys.contains(name) { field.type = .scalar(.text) }
+            if textKeys.contains(name) || field.type.isTooDeepToWrite { field.type = .scalar(.text) }
             return field
         }
     }
