@@ -374,6 +374,7 @@ def test_the_receipts_of_a_dropped_database_outlast_nodes_that_fail_or_leave(new
         attempts.append((deployment, command, deployment.retry.run(command)))
 
     lost, lost_command, _ = attempts.pop()
+    lost.db.c.drop()
 
     def check():
         for deployment, command, answer in attempts:
