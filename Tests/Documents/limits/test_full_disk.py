@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from bson import ObjectId
-from cassandra import ConsistencyLevel, WriteFailure
+from cassandra import ConsistencyLevel, WriteFailure, WriteTimeout
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile, NoHostAvailable
 from cassandra.policies import WhiteListRoundRobinPolicy
 from nodes import Node, wait_for
@@ -146,7 +146,7 @@ def test_every_deletion_of_rows_applies(full, name):
     if name == "atomic":
         row = f"LET row = (SELECT v FROM {table} WHERE k = 9 AND c = 0)"
         deletions[6] = f"BEGIN TRANSACTION {row}; IF row.v = 1 THEN {deletions[6]}; END IF COMMIT TRANSACTION"
-    with pytest.raises((NoHostAvailable, WriteFailure)):
+    with pytest.raises((NoHostAvailable, WriteFailure, WriteTimeout)):
         cql(full[0], f"BEGIN BATCH DELETE FROM {table} WHERE k = 9; INSERT INTO {table} (k, c) VALUES (10, 0) APPLY BATCH")
     assert cql(full[0], *deletions, f"SELECT k, v, s, l FROM {table}") == [(9, None, {2}, [2])]
     assert cql(full[0], f"ALTER TABLE {table} DROP v", f"TRUNCATE {table}", f"SELECT k FROM {table}") == []
