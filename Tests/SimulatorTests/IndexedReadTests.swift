@@ -21,9 +21,11 @@ final class SmallCluster {
     /// The node that the others don't hear, nor it them.
     private(set) var isolated: Int?
     private let pageWorkMax: Int?
+    private let shardCount: Int
 
-    init(seed: UInt64, nodeCount: Int = 3, pageWorkMax: Int? = nil, planted: PlantedBugs = []) throws {
+    init(seed: UInt64, nodeCount: Int = 3, shardCount: Int = 2, pageWorkMax: Int? = nil, planted: PlantedBugs = []) throws {
         self.pageWorkMax = pageWorkMax
+        self.shardCount = shardCount
         world = World(seed: seed)
         client = SimulatedClient(world)
         var settings = Machine.Settings()
@@ -38,8 +40,8 @@ final class SmallCluster {
 
     private func start(_ machine: Machine) throws {
         let seeds = [world.machines[0].address]
-        try machine.start(shardCount: 2) { [pageWorkMax] outside in
-            let options = NodeOptions(dataDirectory: "/data", shardCount: 2)
+        try machine.start(shardCount: shardCount) { [shardCount, pageWorkMax] outside in
+            let options = NodeOptions(dataDirectory: "/data", shardCount: shardCount)
             return try DatabaseProcess(outside, options: options, seeds: seeds, pageWorkMax: pageWorkMax, note: { _ in })
         }
     }

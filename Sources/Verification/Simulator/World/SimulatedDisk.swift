@@ -29,6 +29,8 @@ package final class SimulatedDisk: FaultyFileSystem, @unchecked Sendable {  // O
     package private(set) var faultCount = 0
     /// How many operations there were.
     package private(set) var operationCount = 0
+    /// How many of them were syncs of commit logs.
+    private(set) var logSyncCount: Int = 0
     /// Whether the power has failed in the middle of an operation: nothing works until `restart`.
     package private(set) var isOff = false
 
@@ -106,6 +108,7 @@ package final class SimulatedDisk: FaultyFileSystem, @unchecked Sendable {  // O
     ) throws(FileError) {
         if isOff { throw SimulatedDisk.off(operation, path) }
         operationCount += 1
+        if operation == .sync, path.split(separator: "/").contains("commitlog") { logSyncCount += 1 }
         if isPowerFailing() {
             beforeOff()
             turnOff()

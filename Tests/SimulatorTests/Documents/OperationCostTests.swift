@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import BSON
+import Cluster
+import Environment
+import Testing
+
+@testable import Simulator
+
+/// The commit-log syncs and the messages of one operation of each workload in tools/bench/applications.py, on all nodes together.
+///
+/// On a slow machine, real nodes repeat requests and ask about overdue writes. In virtual time they do not.
+@Suite struct OperationCostTests {
+    private static let requestKinds: [MessageKind] = [
+        .write, .writeAnswer, .read, .readAnswer, .orderedRead, .orderedReadAnswer, .paxos, .paxosBatch, .paxosAnswer, .clock,
+        .clockAnswer, .intent, .intentAnswer, .survey, .surveyAnswer, .failure,
+    ]
+
+    /// Periodic work can only add to a count, so it compares the lowest of several operations, with the work that they defer.
+    private func expect(
+        syncs: Int,
+        messages: Int,
+        nodes: Int,
+        load: (CausalSession) throws -> Void,
+        operate: (CausalSession, _ number: Int) throws -> Void
+    ) throws {
+        let cluster = try SmallCluster(seed: 1, nodeCount: nodes, shardCount: 1)
+        let world = cluster.world
+        defer { world.end() }
+        let session = CausalSession(cluster)
+        try load(session)
+        world.run(for: 5 * SimulatedTime.second)
+        var syncCounts: [Int] = []
+        var messageCounts: [Int] = []
+        for number in 1...12 {
+            var sent = 0
+            world.network.observer = { bytes in if Self.requestKinds.contains(where: { $0.rawValue == bytes[1] }) { sent += 1 } }
+            let before = world.machines.reduce(0) { $0 + $1.disk.logSyncCount }
+            try operate(session, number)
+            world.run(for: SimulatedTime.second * 7 / 10)
+            syncCounts.append(world.machines.reduce(0) { $0 + $1.disk.logSyncCount } - before)
+            messageCounts.append(sent)
+        }
+        #expect([syncCounts.min(), messageCounts.min()] == [syncs, messages], "syncs \(syncCounts), messages \(messageCounts)")
+    }
+
+    @Test(arguments: [(1, 3, 0), (3, 14, 50)]) func order(nodes: Int, syncs: Int, messages: Int) throws {
+        try expect(syncs: syncs, messages: messages, nodes: nodes) { session in
+            for name in ["stock", "customers"] {
+                try session.index(name, by: ["warehouse": 1, "number": 1], isUnique: true)
+                try session.insert(5, into: name) { ["warehouse": 1, "number": .integer($0), "amount": 100] }
+            }
+            try session.index("orders", by: ["warehouse": 1, "customer": 1])
+            try session.run(["create": "payments"], on: 0)
+            try session.events()
+        } operate: { session, number in
+            let transaction: Document = ["txnNumber": .long(number), "autocommit": false]
+            for line in 0..<6 {
+                let update: Value = ["q": ["warehouse": 1, "number": .integer(line % 5)], "u": ["$inc": ["amount": -1]]]
+                var command: Document = ["update": .string(line < 5 ? "stock" : "customers"), "updates": [update]]
+                if line == 0 { command = command.appending(["startTransaction": true]) }
+                #expect(try session.run(command.appending(transaction), on: 0).integer("nModified") == 1)
+            }
+            for name in ["orders", "payments"] {
+                try session.insert(1, into: name, with: transaction) { _ in ["_id": .integer(number), "warehouse": 1] }
+            }
+            let commit: Document = ["commitTransaction": 1]
+            try session.run(commit.appending(transaction), in: "admin", on: 0)
+        }
+    }
+
+    @Test(arguments: [(1, 1, 0), (3, 5, 6)]) func flashSale(nodes: Int, syncs: Int, messages: Int) throws {
+        try expect(syncs: syncs, messages: messages, nodes: nodes) { session in
+            try session.insert(1, into: "products") { _ in ["_id": 1, "stock": 100] }
+        } operate: { session, number in
+            let query: Value = ["_id": 1, "stock": ["$gt": 0]]
+            let update: Value = ["$inc": ["stock": -1]]
+            let command: Document = [
+                "findAndModify": "products", "query": query, "update": update, "new": true, "txnNumber": .long(number),
+            ]
+            #expect(try session.run(command, on: 0)["value"]?.asDocument?.integer("stock") == Int64(100 - number))
+        }
+    }
+
+    @Test(arguments: [(1, 1, 0), (3, 14, 19)]) func ingest(nodes: Int, syncs: Int, messages: Int) throws {
+        try expect(syncs: syncs, messages: messages, nodes: nodes) { session in
+            try session.index("readings", by: ["device": 1, "time": -1])
+            try session.index("readings", by: ["level": 1])
+            try session.events()
+        } operate: { session, number in
+            try session.insert(100, into: "readings", with: ["txnNumber": .long(number)]) {
+                ["_id": .integer(100 * number + $0), "device": .integer($0), "time": .integer(number), "level": 1]
+            }
+        }
+    }
+
+    @Test(arguments: [(1, 0, 0), (3, 0, 10)]) func pageView(nodes: Int, syncs: Int, messages: Int) throws {
+        try expect(syncs: syncs, messages: messages, nodes: nodes) { session in
+            try session.index("sessions", by: ["token": 1], isUnique: true)
+            try session.index("posts", by: ["topic": 1, "created": -1])
+            try session.insert(20, into: "users") { ["_id": .integer($0)] }
+            try session.insert(20, into: "sessions") { ["token": .integer($0)] }
+            try session.insert(100, into: "posts") { ["topic": 1, "created": .integer($0), "tag": .integer($0 % 7)] }
+        } operate: { session, number in
+            let topic: Value = ["topic": 1]
+            let authors: Value = ["$in": .array((0..<20).map { Value.integer($0) })]
+            let count: Value = ["$group": ["_id": 1, "n": ["$sum": 1]]]
+            let queries: [Document] = [
+                ["find": "sessions", "filter": ["token": .integer(number)], "limit": 1],
+                ["find": "posts", "filter": topic, "sort": ["created": -1], "skip": 40, "limit": 20],
+                ["find": "users", "filter": ["_id": authors]],
+                ["aggregate": "posts", "pipeline": [["$match": topic], count], "cursor": .document(Document())],
+            ]
+            #expect(try queries.map { try session.run($0, on: 0).batch.count } == [1, 20, 20, 1])
+            try session.run(["distinct": "posts", "key": "tag", "query": topic], on: 0)
+        }
+    }
+}
+
+extension CausalSession {
+    fileprivate func index(_ collection: String, by key: Document, isUnique: Bool = false) throws {
+        let index: Value = ["key": .document(key), "name": .string(key.map(\.name).joined()), "unique": isUnique ? true : false]
+        try run(["createIndexes": .string(collection), "indexes": [index]], on: 0)
+    }
+
+    fileprivate func insert(
+        _ count: Int,
+        into collection: String,
+        with fields: Document = Document(),
+        _ document: (Int) -> Value
+    ) throws {
+        let command: Document = ["insert": .string(collection), "documents": .array((0..<count).map(document))]
+        #expect(try run(command.appending(fields), on: 0).integer("n") == Int64(count))
+    }
+}
