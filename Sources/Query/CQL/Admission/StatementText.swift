@@ -19,7 +19,9 @@ package enum StatementText {
                     continue
                 }
                 if words.last == "-" { words.removeLast() }
-                if words.suffix(2) == ["?", ","] { words.removeLast() } else { words.append("?") }
+                // Without optimization, a slice that outlives this line makes the next one copy all words.
+                let continuesList = words.suffix(2) == ["?", ","]
+                if continuesList { words.removeLast() } else { words.append("?") }
             }
         }
         return zip([""] + words, words).map { before, word in
