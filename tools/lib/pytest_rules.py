@@ -1,0 +1,29 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The pytest plugin of all suites. With THOLOS_NO_SKIPS=1, a test that lacks a tool or a privilege fails instead of skipping."""
+
+import functools
+import os
+from collections.abc import Generator
+
+import pytest
+from cassandra.cluster import Cluster
+
+
+def pytest_configure() -> None:
+    # By default the driver gives up after 2 and 5 s, which a debug build on a busy machine can exceed.
+    Cluster.__init__ = functools.partialmethod(Cluster.__init__, control_connection_timeout=20, connect_timeout=20)
+
+
+def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    if report.skipped and os.environ.get("THOLOS_NO_SKIPS") and isinstance(report.longrepr, tuple):
+        reason = report.longrepr[2]
+        # Other projects' test data stays optional.
+        if "THOLOS_TEST_VECTORS" not in reason:
+            report.outcome = "failed"
+            report.longrepr = f"{reason}; THOLOS_NO_SKIPS forbids that"
+    return report
+
+
+# The linter's environment has no pytest, so mypy would refuse this as a decorator.
+pytest.hookimpl(wrapper=True)(pytest_runtest_makereport)
