@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Ports for nodes, which no other test process on this machine is given.
 
-THOLOS_FIRST_PORT makes them start at that one instead of 20000.
+THOLOS_FIRST_PORT makes them start at that one instead of 10000.
 """
 
 import contextlib
@@ -11,7 +11,8 @@ from collections.abc import Iterator
 
 BLOCK_SIZE = 50
 # Below the range from which the system takes the ports of outgoing connections: a killed node must get its own back.
-BLOCKS = range(int(os.environ.get("THOLOS_FIRST_PORT", "20000")), 32_700, BLOCK_SIZE)
+# A run needs only the first few thousand, which the checks of releases (from 17000 on) leave alone.
+BLOCKS = range(int(os.environ.get("THOLOS_FIRST_PORT", "10000")), 32_700, BLOCK_SIZE)
 # Fixed ports of the tests and of other servers.
 RESERVED = {27017}
 LOCKS: list[socket.socket] = []

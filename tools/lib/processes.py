@@ -23,7 +23,7 @@ def wait_for(condition: Callable[[], Value], what: str | Callable[[], str] = "a 
         if waited >= seconds:
             raise AssertionError(f"timed out after {seconds} s waiting for {what() if callable(what) else what}")
         # Many conditions start a process, so a long wait asks less often.
-        time.sleep(min(0.02 + waited / 10, 0.5))
+        time.sleep(min(0.02 + waited / 10, 1))
     return result
 
 
