@@ -1,19 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Fixtures: a node that all tests share, nodes of a test's own, and a cluster of three."""
+"""Fixtures: a node that the tests of a file share, nodes of a test's own, and a cluster of three."""
 
 import itertools
 
 import pytest
 from command_line import Tools
-from nodes import Node, wait_for
+from nodes import PATIENT, Node, wait_for
 from secure_node import SecureNode
 
 DATABASE_NUMBERS = itertools.count()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def node(tmp_path_factory):
-    """The shared node. It must still run after the last test, and stop in order."""
+    """Each file has its own, since chance decides which files share a process. It must still run at the end, and stop in order."""
     shared = Node(tmp_path_factory.mktemp("node"))
     try:
         yield shared.start()
@@ -33,7 +33,7 @@ def secure(tmp_path_factory):
         shared.kill()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def client(node):
     with node.connect() as connected:
         yield connected
@@ -83,9 +83,7 @@ def new_node(tmp_path):
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory):
     """Three nodes that all tests share. A test that stops one starts it again."""
-    # A debug build on a busy machine needs longer than the defaults allow.
-    patient = {"read_request_timeout": "20s", "write_request_timeout": "10s", "cas_contention_timeout": "10s"}
-    nodes = [Node(tmp_path_factory.mktemp("cluster"), num_tokens=4, auto_repair="disabled", **patient) for _ in range(3)]
+    nodes = [Node(tmp_path_factory.mktemp("cluster"), num_tokens=4, auto_repair="disabled", **PATIENT) for _ in range(3)]
     try:
         for each in nodes:
             each.settings["seeds"] = f"127.0.0.1:{nodes[0].storage_port}"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A node for the tests: one that all share, and fresh ones for tests that stop or kill it."""
+"""A node for the tests: one for each file, and fresh ones for tests that stop or kill it."""
 
 import pytest
 
@@ -10,9 +10,9 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "scylla: needs scylla-driver instead of cassandra-driver")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def node(tmp_path_factory):
-    """A running node that all tests share."""
+    """A running node that the tests of a file share."""
     with Node(tmp_path_factory.mktemp("node")) as running:
         yield running
 

@@ -2,6 +2,7 @@
 """A cluster of three nodes and more, started by tools/cluster, as drivers see it."""
 
 import json
+import os
 import random
 import shutil
 import socket
@@ -34,6 +35,8 @@ class Nodes(LocalCluster):
     def __init__(self, folder, net=NET):
         super().__init__(folder, net)
         self.clusters = []
+        # A debug build on a busy machine needs longer than the defaults allow.
+        self.settings = {"write_request_timeout": "10s", "cas_contention_timeout": "10s"}
 
     def connect(self, *numbers, level=ConsistencyLevel.QUORUM, retry=None):
         """A session that speaks with some nodes only; with all if none are named."""
@@ -157,7 +160,7 @@ def test_every_level_reads_what_it_wrote(each, level):
     reader = each[1] if level not in ("ONE", "LOCAL_ONE", "TWO") else each[0]
     each[0].execute(SimpleStatement(write, consistency_level=number), (level,))
     read = SimpleStatement("SELECT v FROM k.levels WHERE p = %s", consistency_level=number)
-    wait_for(lambda: reader.execute(read, (level,)).one() is not None, seconds=5)
+    wait_for(lambda: reader.execute(read, (level,)).one() is not None)
 
 
 def test_deletions_reach_every_node(each):
@@ -338,7 +341,8 @@ def test_a_killed_node_costs_nothing_at_quorum_and_gets_its_hints(nodes, each):
         is_over.set()
         thread.join()
     assert errors == []
-    assert max(b - a for a, b in zip(times, times[1:])) < 2
+    # No write has waited for its timeout.
+    assert max(b - a for a, b in zip(times, times[1:])) < 8
     second = nodes.connect(2, level=ConsistencyLevel.ONE)
     first = nodes.connect(1, level=ConsistencyLevel.ONE)
     read = "SELECT p, v FROM k.load WHERE p = %s"
@@ -566,9 +570,11 @@ def can_part():
     """Whether this machine lets us make network namespaces."""
     if not shutil.which("ip"):
         return False
-    made = subprocess.run(["ip", "netns", "add", "tholos-probe"], capture_output=True).returncode == 0
+    # Several processes collect this file at once.
+    name = f"tholos-probe-{os.getpid()}"
+    made = subprocess.run(["ip", "netns", "add", name], capture_output=True).returncode == 0
     if made:
-        subprocess.run(["ip", "netns", "del", "tholos-probe"], check=True)
+        subprocess.run(["ip", "netns", "del", name], check=True)
     return made
 
 

@@ -13,10 +13,10 @@ CQLSH = pathlib.Path(sys.executable).parent / "cqlsh"
 @pytest.fixture
 def cqlsh(node, tmp_path):
     def run(statements, *arguments, succeeds=True):
-        command = [str(CQLSH), "--no-color", "127.0.0.1", str(node.port), *arguments]
+        command = [str(CQLSH), "--no-color", "--connect-timeout=60", "--request-timeout=60", "127.0.0.1", str(node.port), *arguments]
         if statements is not None:
             command += ["-e", statements]
-        environment = {"HOME": str(tmp_path), "PATH": "/usr/bin:/bin", "LC_ALL": "C.UTF-8"}
+        environment = {"HOME": str(tmp_path), "PATH": "/usr/bin:/bin", "LC_ALL": "C.UTF-8", "OPENBLAS_NUM_THREADS": "1"}
         done = subprocess.run(
             command, capture_output=True, text=True, timeout=120, env=environment, cwd=tmp_path
         )
@@ -29,6 +29,7 @@ def cqlsh(node, tmp_path):
 @pytest.fixture
 def keyspace(cqlsh):
     cqlsh(
+        "DROP KEYSPACE IF EXISTS shell;"
         "CREATE KEYSPACE shell WITH replication = "
         "{'class': 'SimpleStrategy', 'replication_factor': 1};"
         "CREATE TABLE shell.t (p text, c int, v double, s set<int>, PRIMARY KEY (p, c));"
@@ -36,8 +37,7 @@ def keyspace(cqlsh):
         "INSERT INTO shell.t (p, c, v) VALUES ('a', 2, null);"
         "INSERT INTO shell.t (p, c, v) VALUES ('θ', 1, -2);"
     )
-    yield "shell"
-    cqlsh("DROP KEYSPACE shell")
+    return "shell"
 
 
 def test_select_prints_a_table(cqlsh, keyspace):

@@ -7,6 +7,7 @@ Nodes 1 to 3 are the data center east, and node 4 is west. They take turns in ru
 import subprocess
 import time
 
+import pymongo
 import pytest
 from cassandra import ConsistencyLevel
 from cassandra.protocol import ConfigurationException
@@ -53,9 +54,6 @@ def nodes(tmp_path_factory):
 
 
 def test_writes_after_a_missed_change_are_kept(nodes):
-    # The environment of scylla-driver collects this file too, and has no pymongo.
-    import pymongo
-
     changes = {
         "truncated": ["TRUNCATE k.truncated"],
         "recreated": ["DROP TABLE k.recreated", TABLE.format("recreated").replace("v text", "added int, v text")],

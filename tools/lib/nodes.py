@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).resolve().parents[2]
 BINARY = os.environ.get("THOLOS_BINARY", str(ROOT / ".build/debug/tholos"))
 RELEASE_BINARY = os.environ.get("THOLOS_BINARY", str(ROOT / ".build/release/tholos"))
+# Settings for the members of a test's cluster: a debug build on a busy machine needs longer than the defaults allow.
+PATIENT = {"read_request_timeout": "20s", "write_request_timeout": "10s", "cas_contention_timeout": "10s"}
 
 
 class Node(Process):
@@ -78,9 +80,11 @@ class LocalCluster:
         self.net = net
         # Of the nodes that start from now on.
         self.binary = binary
+        self.settings: dict[str, str] = {}
 
     def attempt(self, *arguments: object) -> subprocess.CompletedProcess[str]:
         variables = {"THOLOS_CLUSTER": str(self.folder), "THOLOS_CLUSTER_NET": self.net, "THOLOS_BINARY": self.binary}
+        variables |= {f"THOLOS_{name.upper()}": value for name, value in self.settings.items()}
         command = [str(ROOT / "tools/cluster"), *map(str, arguments)]
         return subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, check=False)
 

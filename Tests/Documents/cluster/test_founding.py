@@ -8,10 +8,9 @@ import urllib.error
 import urllib.request
 
 import pytest
-from nodes import free_port, wait_for
+from nodes import PATIENT, free_port, wait_for
 
 SMALL = {"num_shards": 1, "num_tokens": 2, "auto_repair": "disabled"}
-PATIENT = {"read_request_timeout": "20s", "write_request_timeout": "10s", "cas_contention_timeout": "10s"}
 UNSHARE = ["unshare", "--map-root-user", "--mount"]
 
 
@@ -65,7 +64,7 @@ def test_identical_seeds_found_one_cluster_and_an_emptied_node_rejoins_it(new_no
 
 
 def test_a_second_cluster_stops_serving_and_keeps_its_data(new_node):
-    first, second = new_node(**SMALL), new_node(**SMALL)
+    first, second = new_node(**SMALL, **PATIENT), new_node(**SMALL, **PATIENT)
     for node in (first, second):
         node.settings["seeds"] = f"127.0.0.1:{first.storage_port}"
         node.launch()

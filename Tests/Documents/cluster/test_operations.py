@@ -72,37 +72,37 @@ def test_a_snapshot_brings_back_collections_with_their_unique_indexes(node, clie
     client.drop_database(db.name)
 
 
-@pytest.mark.parametrize("means", ["hints", "repair", "read"])
-def test_a_node_gets_the_writes_that_it_missed(cluster, means):
-    database, (first, _, absent) = f"missed-{means}", cluster
-    with first.connect() as client:
-        collection = client[database].c
-        fill(collection)
-        wait_for(lambda: own_copy(absent, database) == list(range(20)), "the last replica to have the documents")
-        if means != "hints":
-            first.admin("disablehandoff")
+def test_a_node_gets_the_writes_that_it_missed_by_hints_a_repair_or_a_read(cluster):
+    first, second, absent = cluster
+    old = list(range(20))
+    new = [*range(6, 21), 5]
+    with first.connect() as without_hints, second.connect() as with_hints:
+        databases = [with_hints["missed-hints"], without_hints["missed-repair"], without_hints["missed-read"]]
+        for db in databases:
+            fill(db.c)
+        wait_for(lambda: all(own_copy(absent, db.name) == old for db in databases), "the last replica to have the documents")
+        first.admin("disablehandoff")
         absent.kill()
-        # The node is not yet known to be down, so this scan has to replace it.
-        assert by_index(collection) == list(range(20))
-        wait_for(lambda: "\nDN " in first.admin("status"), "the node to be seen as down")
-        collection.delete_many({"_id": {"$lt": 5}})
-        collection.update_one({"_id": 5}, {"$set": {"a": -100}})
-        collection.insert_one({"_id": 20, "a": -20})
-        expected = [*range(6, 21), 5]
+        # The node is not yet known to be down, so these scans have to replace it.
+        assert all(by_index(db.c) == old for db in databases)
+        wait_for(lambda: all("\nDN " in node.admin("status") for node in (first, second)), "the node to be seen as down", 120)
+        for db in databases:
+            db.c.delete_many({"_id": {"$lt": 5}})
+            db.c.update_one({"_id": 5}, {"$set": {"a": -100}})
+            db.c.insert_one({"_id": 20, "a": -20})
         absent.start()
         wait_for_up(cluster)
         first.admin("enablehandoff")
-        if means == "hints":
-            wait_for(lambda: own_copy(absent, database) == expected, "hints to arrive")
-        else:
-            assert own_copy(absent, database) == list(range(20))
-            if means == "repair":
-                absent.admin("repair", database)
-            else:
-                with absent.connect() as other:
-                    assert by_index(other[database].c) == expected
-            assert own_copy(absent, database) == expected
-        client.drop_database(database)
+
+        assert own_copy(absent, "missed-read") == own_copy(absent, "missed-repair") == old
+        with absent.connect() as client:
+            assert by_index(client["missed-read"].c) == new
+        assert own_copy(absent, "missed-read") == new
+        absent.admin("repair", "missed-repair")
+        assert own_copy(absent, "missed-repair") == new
+        wait_for(lambda: own_copy(absent, "missed-hints") == new, "hints to arrive")
+        for db in databases:
+            db.client.drop_database(db)
 
 
 def test_ttl_and_renames_in_a_cluster(cluster):

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The tags of a read preference choose the replica by data center and rack."""
 
-from nodes import wait_for
+from nodes import PATIENT, wait_for
 
 QUERIES = {
     "by id": {"find": "c", "filter": {"_id": 1}},
@@ -14,6 +14,7 @@ QUERIES = {
 
 def test_tags_choose_a_replica_and_otherwise_fall_back(new_node):
     settings = {"num_tokens": 4, "auto_repair": "disabled", "hinted_handoff_enabled": "false", "document_replica_set": "rs"}
+    settings |= PATIENT
     nodes = [new_node(data_center=dc, rack=rack, **settings) for dc, rack in [("east", "a"), ("east", "b"), ("west", "a")]]
     stale, _, far = nodes
     for node in nodes:

@@ -6,7 +6,7 @@ import pathlib
 import subprocess
 
 import pytest
-from nodes import BINARY, wait_for
+from nodes import BINARY, PATIENT, wait_for
 from pymongo.errors import DuplicateKeyError, OperationFailure
 
 CASELESS = {"locale": "en", "strength": 2}
@@ -99,8 +99,7 @@ def test_duplicates_that_the_new_keys_show_are_reported_and_new_ones_refused(new
 
 
 def test_a_rolling_upgrade_rebuilds_once_when_most_nodes_have_it(new_node, upgrade):
-    patient = {"read_request_timeout": "20s", "write_request_timeout": "10s", "cas_contention_timeout": "10s"}
-    nodes = [new_node(num_tokens=4, num_shards=1, auto_repair="disabled", **patient) for _ in range(3)]
+    nodes = [new_node(num_tokens=4, num_shards=1, auto_repair="disabled", **PATIENT) for _ in range(3)]
 
     def wait_for_all():
         for each in nodes:

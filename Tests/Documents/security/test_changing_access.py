@@ -10,7 +10,7 @@ import pytest
 from access_model import AccessModel
 from cassandra import Unauthorized
 from logins import PASSWORD, Site, driver, login_settings
-from nodes import Node, wait_for
+from nodes import PATIENT, Node, wait_for
 from pymongo.errors import OperationFailure
 from secure_node import run_tool
 
@@ -287,7 +287,7 @@ def test_a_view_knows_the_roles_of_its_reader(site):
 
 
 def test_replicas_do_not_filter_by_roles_of_their_own(new_node, tmp_path):
-    nodes = [new_node(num_tokens=1, auto_repair="disabled", **login_settings(tmp_path)) for _ in range(2)]
+    nodes = [new_node(num_tokens=1, auto_repair="disabled", **PATIENT, **login_settings(tmp_path)) for _ in range(2)]
     for node in nodes:
         node.settings["seeds"] = f"127.0.0.1:{nodes[0].storage_port}"
         node.start()

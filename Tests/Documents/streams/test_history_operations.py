@@ -11,7 +11,7 @@ import types
 import urllib.request
 
 import pytest
-from nodes import Node, wait_for
+from nodes import PATIENT, Node, wait_for
 from pymongo.errors import DuplicateKeyError, OperationFailure
 
 HISTORY_LOST = 286
@@ -301,7 +301,7 @@ def test_the_largest_document_is_replaced_in_a_database_with_a_history(client, d
 
 
 def test_a_history_follows_a_join_and_restarts_when_its_only_replica_is_lost(new_node):
-    first, second = (new_node(num_tokens=4, num_shards=1, auto_repair="disabled") for _ in range(2))
+    first, second = (new_node(num_tokens=4, num_shards=1, auto_repair="disabled", **PATIENT) for _ in range(2))
     first.settings["seeds"] = second.settings["seeds"] = f"127.0.0.1:{first.storage_port}"
     with first.start().connect() as client:
         things = client.shop.things

@@ -11,7 +11,7 @@ import bson
 import pytest
 from bson import Binary, Int64
 from command_line import Tools
-from nodes import wait_for, without_times
+from nodes import PATIENT, wait_for, without_times
 
 NUMBERS = itertools.count(1)
 
@@ -361,7 +361,7 @@ def test_cql_can_name_a_dropped_database_until_it_drops_the_keyspace(cluster, tm
 
 
 def test_the_receipts_of_a_dropped_database_outlast_nodes_that_fail_or_leave(new_node, tmp_path):
-    nodes = [new_node(num_tokens=4, num_shards=1, auto_repair="disabled") for _ in range(3)]
+    nodes = [new_node(num_tokens=4, num_shards=1, auto_repair="disabled", **PATIENT) for _ in range(3)]
     for each in nodes:
         each.start(f"seeds: 127.0.0.1:{nodes[0].storage_port}\n")
     wait_for(lambda: nodes[0].admin("status").count("\nUN ") == 3, "three nodes that are up")
