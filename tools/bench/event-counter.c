@@ -16,8 +16,10 @@
 
 // Each MessageKind has a counter from MESSAGES on. Compressed messages count as kind 0.
 enum { ALLOCATIONS, LOG_SYNCS, OTHER_SYNCS, MESSAGES, COUNTER_COUNT = MESSAGES + 256 };
-// See InternodeFrame. A frame's head is its header, and the version and kind of its message.
-enum { PLAIN_FRAME = 0, HELLO_FRAME = 2, HEADER_SIZE = 13, HEAD_SIZE = 15, DESCRIPTOR_COUNT = 4096 };
+// See InternodeFrame and InternodeMessage. A frame's head ends with the first byte of its message's body.
+enum { PLAIN_FRAME = 0, HELLO_FRAME = 2, HEADER_SIZE = 13, KIND_OFFSET = 14, REQUEST_OFFSET = 15, HEAD_SIZE = 32 };
+enum { CLOCK = 29, CLOCK_ANSWER = 30, READ_WALL_CLOCK = 4 };
+enum { DESCRIPTOR_COUNT = 4096 };
 
 #define FIND_REAL(name)            \
     static __typeof__(name) *real; \
@@ -28,8 +30,7 @@ static uint64_t *counters;
 static struct Stream {
     enum { UNKNOWN, INTERNODE, OTHER } use;
     unsigned char head[HEAD_SIZE];
-    size_t head_size;
-    size_t body_left;
+    size_t offset;
 } streams[DESCRIPTOR_COUNT];
 
 __attribute__((constructor)) static void map_counters(void) {
@@ -88,6 +89,15 @@ int fdatasync(int descriptor) {
     return real(descriptor);
 }
 
+// Nodes sample each other's wall clocks all the time. All clock answers look alike, so they count with their requests.
+static void count_frame(const unsigned char *head) {
+    static const unsigned char no_request[8] = {0};
+    int kind = head[4] == PLAIN_FRAME ? head[KIND_OFFSET] : 0;
+    if (head[4] == HELLO_FRAME || kind == CLOCK_ANSWER || (kind == CLOCK && head[HEAD_SIZE - 1] == READ_WALL_CLOCK)) return;
+    count(MESSAGES + kind);
+    if (kind == CLOCK && memcmp(head + REQUEST_OFFSET, no_request, sizeof no_request)) count(MESSAGES + CLOCK_ANSWER);
+}
+
 // Follows the frames of a connection that has begun with a node's greeting.
 static void count_messages(int descriptor, const unsigned char *bytes, ssize_t size) {
     if (size <= 0 || descriptor >= DESCRIPTOR_COUNT) return;
@@ -97,16 +107,12 @@ static void count_messages(int descriptor, const unsigned char *bytes, ssize_t s
         stream->use = greets ? INTERNODE : OTHER;
     }
     for (ssize_t index = 0; stream->use == INTERNODE && index < size; index++) {
-        if (stream->body_left > 0) {
-            stream->body_left--;
-            continue;
-        }
         unsigned char *head = stream->head;
-        head[stream->head_size++] = bytes[index];
-        if (stream->head_size < HEAD_SIZE) continue;
-        stream->head_size = 0;
-        stream->body_left = ((size_t)head[0] << 24 | head[1] << 16 | head[2] << 8 | head[3]) - (HEAD_SIZE - HEADER_SIZE);
-        if (head[4] != HELLO_FRAME) count(MESSAGES + (head[4] == PLAIN_FRAME ? head[HEAD_SIZE - 1] : 0));
+        if (stream->offset < HEAD_SIZE) head[stream->offset] = bytes[index];
+        stream->offset++;
+        if (stream->offset < HEADER_SIZE + ((size_t)head[0] << 24 | head[1] << 16 | head[2] << 8 | head[3])) continue;
+        count_frame(head);
+        stream->offset = 0;
     }
 }
 

@@ -21,8 +21,8 @@ from nodes import Node, wait_for
 
 # The counters of event-counter.c. One for each kind of message follows them.
 COUNTERS = ("allocations", "log syncs", "other syncs")
-# Gossip, the metadata log, schema versions and repair proofs, as MessageKind numbers them.
-MEMBERSHIP_KINDS = (1, 2, 14, 15)
+# Gossip, the metadata log, schema versions, repair proofs, the console's reports and leases, as MessageKind numbers them.
+BACKGROUND_KINDS = (1, 2, 14, 15, 35, 36, 57)
 # Less data keeps the load short with a debug build. An operation still touches as many documents.
 SMALL_DATA = {"orders": {"WAREHOUSES": 1, "ARTICLES": 20, "CUSTOMERS": 10}, "page-view": {"USERS": 50, "TOPICS": 2}}
 # A commit's last step follows its answer by 250 ms, and the third replica syncs up to 50 ms later.
@@ -81,7 +81,7 @@ class CountedCluster:
         values = array.array("Q", self.file.read_bytes())
         events = Counter(dict(zip(COUNTERS, values)))
         for kind, count in enumerate(values[len(COUNTERS) :]):
-            if kind not in MEMBERSHIP_KINDS:
+            if kind not in BACKGROUND_KINDS:
                 events["messages"] += count
         for node in self.nodes:
             for status in Path(f"/proc/{node.started.pid}/task").glob("*/status"):

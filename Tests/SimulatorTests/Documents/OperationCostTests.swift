@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import BSON
+import Bytes
 import Cluster
 import Environment
 import Testing
@@ -11,10 +12,17 @@ import Testing
 ///
 /// On a slow machine, real nodes repeat requests and ask about overdue writes. In virtual time they do not.
 @Suite struct OperationCostTests {
-    private static let requestKinds: [MessageKind] = [
-        .write, .writeAnswer, .read, .readAnswer, .orderedRead, .orderedReadAnswer, .paxos, .paxosBatch, .paxosAnswer, .clock,
-        .clockAnswer, .intent, .intentAnswer, .survey, .surveyAnswer, .failure,
-    ]
+    /// What a message adds to the count. Gossip and the like add nothing.
+    private static func weight(of bytes: [UInt8]) -> Int {
+        guard let message = try? bytes.withView({ try InternodeMessage(decoding: $0) }) else { return 0 }
+        switch message.kind {
+        case .write, .writeAnswer, .read, .readAnswer, .orderedRead, .orderedReadAnswer, .failure: return 1
+        case .paxos, .paxosBatch, .paxosAnswer, .intent, .intentAnswer, .survey, .surveyAnswer: return 1
+        // Nodes sample each other's wall clocks all the time. All clock answers look alike, so they count with their requests.
+        case .clock where message.body != ClockMessage.readWallClock.bytes: return message.request == 0 ? 1 : 2
+        default: return 0
+        }
+    }
 
     /// Periodic work can only add to a count, so it compares the lowest of several operations, with the work that they defer.
     private func expect(
@@ -34,7 +42,7 @@ import Testing
         var messageCounts: [Int] = []
         for number in 1...12 {
             var sent = 0
-            world.network.observer = { bytes in if Self.requestKinds.contains(where: { $0.rawValue == bytes[1] }) { sent += 1 } }
+            world.network.observer = { sent += Self.weight(of: $0) }
             let before = world.machines.reduce(0) { $0 + $1.disk.logSyncCount }
             try operate(session, number)
             world.run(for: SimulatedTime.second * 7 / 10)
@@ -54,7 +62,7 @@ import Testing
             try session.run(["create": "payments"], on: 0)
             try session.events()
         } operate: { session, number in
-            let transaction: Document = ["txnNumber": .long(number), "autocommit": false]
+            let transaction: Document = ["txnNumber": .int64(Int64(number)), "autocommit": false]
             for line in 0..<6 {
                 let update: Value = ["q": ["warehouse": 1, "number": .integer(line % 5)], "u": ["$inc": ["amount": -1]]]
                 var command: Document = ["update": .string(line < 5 ? "stock" : "customers"), "updates": [update]]
@@ -76,7 +84,7 @@ import Testing
             let query: Value = ["_id": 1, "stock": ["$gt": 0]]
             let update: Value = ["$inc": ["stock": -1]]
             let command: Document = [
-                "findAndModify": "products", "query": query, "update": update, "new": true, "txnNumber": .long(number),
+                "findAndModify": "products", "query": query, "update": update, "new": true, "txnNumber": .int64(Int64(number)),
             ]
             #expect(try session.run(command, on: 0)["value"]?.asDocument?.integer("stock") == Int64(100 - number))
         }
@@ -88,7 +96,7 @@ import Testing
             try session.index("readings", by: ["level": 1])
             try session.events()
         } operate: { session, number in
-            try session.insert(100, into: "readings", with: ["txnNumber": .long(number)]) {
+            try session.insert(100, into: "readings", with: ["txnNumber": .int64(Int64(number))]) {
                 ["_id": .integer(100 * number + $0), "device": .integer($0), "time": .integer(number), "level": 1]
             }
         }
