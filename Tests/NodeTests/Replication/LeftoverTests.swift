@@ -96,6 +96,23 @@ import struct Foundation.URL
         #expect(second?.columns.map(\.name) == ["id"])
     }
 
+    @Test func theJournalOfVersion1IsRead() throws {
+        let disk = MemoryFileSystem()
+        let test = try TestNode(disk)
+        let path = "\(test.node.options.dataDirectory)/writes-1"
+        let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+        try disk.setContents(path, [UInt8](try Data(contentsOf: folder.appendingPathComponent("fixtures/writes-1"))))
+        let (records, damage) = KeptHint.read(disk, path, 1)
+        try #require(damage == nil && records.count > 1)
+        let table = try records[0].mutation.withView { view in
+            var reader = ByteReader(view)
+            return try TableSchema.decode(from: &reader)
+        }
+        #expect(records[0].since == WriteJournal.definitionTime)
+        #expect(table.name == "timed")
+        #expect(Coordinator.place(of: records[1].mutation)?.table == table.storageID)
+    }
+
     @Test func theFilesOfVersion1AreRead() throws {
         let disk = MemoryFileSystem()
         let test = try TestNode(disk)
