@@ -160,8 +160,9 @@ extension ClusterMember {
             Task(executorPreference: control) { [self] in
                 // The start itself may have flushed.
                 let files = await node.sstableStatistics(of: node.schema.tables)
-                let ranUntil =
-                    files.map { $0.createdAt / 1_000_000 }.filter { $0 < absences.startedAt / 1_000_000 - 3600 }.max() ?? 0
+                let beforeStart: Int64 = absences.startedAt / 1_000_000 - 3600
+                let creations: [Int64] = files.map { $0.createdAt / 1_000_000 }
+                let ranUntil = creations.filter { $0 < beforeStart }.max() ?? 0
                 for hint in samples {
                     guard let table = await tablePurged(since: hint, ranUntil: ranUntil) else { continue }
                     return note(peer, hasMissed: hint.since * 1_000_000, of: table)
