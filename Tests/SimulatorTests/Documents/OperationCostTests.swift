@@ -86,7 +86,8 @@ import Testing
             let command: Document = [
                 "findAndModify": "products", "query": query, "update": update, "new": true, "txnNumber": .int64(Int64(number)),
             ]
-            #expect(try session.run(command, on: 0)["value"]?.asDocument?.integer("stock") == Int64(100 - number))
+            let reply = try session.run(command, on: 0)
+            #expect(reply["value"]?.asDocument?.integer("stock") == Int64(100 - number))
         }
     }
 
