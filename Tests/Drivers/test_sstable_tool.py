@@ -313,13 +313,21 @@ def test_a_snapshot_has_its_own_schema_and_a_missing_file_is_damage(fresh_node):
         own.write("ALTER TABLE k.t DROP card", "ALTER TABLE k.t ADD card text")
         fresh_node.admin("snapshot", "-t", "s", "k")
         own.write("TRUNCATE k.t", "INSERT INTO k.t (id) VALUES (2)")
+        own.write("CREATE TABLE k.u (id int PRIMARY KEY)", "INSERT INTO k.u (id) VALUES (1)")
         again = [BINARY, "admin", "--host", "127.0.0.1", "--port", str(fresh_node.admin_port), "snapshot", "-t", "s", "k"]
         assert b"already" in subprocess.run(again, capture_output=True, check=False).stderr
     assert fresh_node.terminate() == 0
-    [kept], [live] = own.data.glob("data/k/*/snapshots/s/*.sst"), own.data.glob("data/k/*/*.sst")
+    [kept], [live] = own.data.glob("data/k/*/snapshots/s/*.sst"), own.data.glob("data/k/t-*/*.sst")
     assert objects("query", "SELECT card FROM t", kept.parent) == [{"card": None}]
     sstable("verify", own.data)
     for file, folders in [(live, live.parents[:4]), (kept, [kept.parent])]:
         file.unlink()
         for folder in folders:
             assert [each["file"] for each in objects("verify", folder, code=1) if not each["sound"]] == [str(file)]
+    [other] = own.data.glob("data/k/u-*/*.sst")
+    assert "k.t is not shown" in sstable("dump", "--merged", own.data, code=1).stderr
+    sstable("verify", other.parent)
+    for log in ("manifest", "metadata"):
+        moved = (own.data / log).rename(own.data / "moved")
+        assert "a readable manifest and metadata log" in sstable("verify", other.parent, code=1).stdout
+        moved.rename(own.data / log)

@@ -19,9 +19,9 @@ struct MissingFiles {
             if let owner = dataFolders.owner(of: path) {
                 try check(root: owner.root, within: TableFiles.folder(owner.table, in: owner.root))
             } else {
-                // It may be ROOT/data or ROOT/data/KEYSPACE.
+                // It may be ROOT/data, ROOT/data/KEYSPACE, or a table's folder below an unreadable manifest.
                 let folder = DataFolders.resolved(path)
-                for root in sequence(first: folder, next: FilePath.parent).dropFirst().prefix(2)
+                for root in sequence(first: folder, next: FilePath.parent).dropFirst().prefix(3)
                 where "\(folder)/".hasPrefix("\(root)/data/") {
                     try check(root: root, within: folder)
                 }
@@ -42,9 +42,9 @@ struct MissingFiles {
     }
 
     private mutating func check(root: String, within folder: String) throws {
-        guard (try? fileSystem.kind("\(root)/metadata")) == .directory, try fileSystem.kind("\(root)/manifest") == .directory else {
-            return
-        }
+        // A data folder may have lost one of its logs.
+        let logs = ["manifest", "metadata", "commitlog"].filter { (try? fileSystem.kind("\(root)/\($0)")) == .directory }
+        guard logs.count >= 2 else { return }
         guard let contents = dataFolders[root] else {
             return add(root, expected: "a readable manifest and metadata log", advice: "run 'tholos sstable recover'")
         }

@@ -58,9 +58,23 @@ final class TableLocator {
                     do { snapshots[folder] = try SnapshotRanges.table(in: folder, fileSystem) } catch {
                         errors.note("warning: \(error). Its files are read with their own schemas: dropped values may reappear")
                     }
+                    if (try? SnapshotRanges.isIncomplete(folder, fileSystem)) == true {
+                        errors.note("warning: the snapshot \(folder) may lack rows; 'tholos sstable verify' says why")
+                    }
                 }
                 add(file, in: folder, owner: owner, isNamed: file == path)
             }
+        }
+        addLostTables(below: paths)
+    }
+
+    /// Adds the tables that have lost all their files, so that opening them reports the loss.
+    private func addLostTables(below paths: [String]) {
+        guard let missing = try? MissingFiles(below: paths, fileSystem) else { return }
+        for path in missing.problems.keys.sorted() {
+            guard let folder = FilePath.parent(of: path), let owner = dataFolders.owner(of: folder) else { continue }
+            let sources = byID[owner.table.id]?.sources ?? []
+            if !sources.contains(where: { $0.owner?.root == owner.root }) { add(path, in: folder, owner: owner, isNamed: false) }
         }
     }
 
