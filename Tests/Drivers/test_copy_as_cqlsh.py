@@ -131,6 +131,20 @@ def test_the_dialect_does_not_depend_on_the_packing(session, command, tmp_path):
     assert list(session.execute("SELECT v FROM t")) == [("C:\\temp\\new",)] * 4
 
 
+def test_values_do_not_change_without_a_warning(session, command, tmp_path):
+    def load(statement):
+        return subprocess.run([BINARY, *command, "-e", statement], cwd=tmp_path, capture_output=True, text=True, check=True).stderr
+
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, v text, l list<double>)")
+    (tmp_path / "plain.csv").write_text('1,5" disk in C:\\temp\\new\n')
+    (tmp_path / "escaped.csv").write_text('2,5\\" disk\n')
+    (tmp_path / "list.csv").write_text('3,"[1,5, 2,25]"\n')
+    assert "Warning" not in load("COPY t (id, v) FROM 'plain.csv'; COPY t (id, v) FROM 'escaped.csv'")
+    assert sorted(session.execute("SELECT id, v FROM t")) == [(1, '5" disk in C:\\temp\\new'), (2, '5" disk')]
+    assert "backslashes look like data" in load("COPY t (id, v) FROM 'escaped.csv, plain.csv'")
+    assert "separates elements" in load("COPY t (id, l) FROM 'list.csv' WITH DECIMALSEP = ','")
+
+
 def test_a_script_prints_only_rows_and_can_turn_paging_off(node, session, shell):
     shell(
         "CREATE TABLE t (p int, c int, PRIMARY KEY (p, c)); INSERT INTO t (p, c) VALUES (1, 2); INSERT INTO t (p, c) VALUES (2, 1)"

@@ -239,9 +239,17 @@ struct CompositeReader {
                 // Such as Python's b'x': the quotes would become part of the text.
                 guard text[text.count - 1] != 0x27, text[text.count - 1] != 0x22 else { throw Invalid() }
                 try convert(text, kind: .literal, converter, into: &data)
+                if isAtDecimalComma(converter) { result = .caution(.splitAtComma) }
             }
         }
         data.putBigEndian(Int32(truncatingIfNeeded: data.count - start - 4), at: start)
+    }
+
+    /// With a decimal comma, cqlsh writes 1.5 as `[1,5]`, and reads that as two elements.
+    private func isAtDecimalComma(_ converter: ValueConverter) -> Bool {
+        guard converter.format.hasDecimalComma, at + 1 < view.count, view[at] == UInt8(ascii: ",") else { return false }
+        let hasFraction = converter.type == .float || converter.type == .double || converter.type == .decimal
+        return hasFraction && view[at + 1] &- UInt8(ascii: "0") <= 9
     }
 
     /// cqlsh writes a null field as its NULL option, which is empty by default, or as Python's `None`.

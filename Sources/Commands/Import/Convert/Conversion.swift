@@ -12,7 +12,7 @@ enum Conversion: Equatable {
     /// How a stored value may differ from what the file meant.
     enum Caution: UInt8 {
         case leadingZeros, exponent, rounded, subMillisecond, timeDropped, repeatedLocalTime, twoDigitYear
-        case guessedMilliseconds, storedDay, repeatedKey
+        case guessedMilliseconds, storedDay, repeatedKey, splitAtComma
 
         var explanation: String {
             switch self {
@@ -26,6 +26,7 @@ enum Conversion: Equatable {
             case .guessedMilliseconds: "it is read as milliseconds since 1970; --time-unit or --date-format settles it"
             case .storedDay: "it is read as a day number; --time-unit or --date-format settles it"
             case .repeatedKey: "of entries with the same key, the last is kept"
+            case .splitAtComma: "within brackets a comma separates elements; export the file with a decimal point"
             }
         }
     }

@@ -164,7 +164,13 @@ final class CopyRunner {
         // Errors are left for the import to report.
         try? InputText.read(options, environment, interruption) { bytes in
             scan.add(bytes)
-            return !scan.breaksRFC4180
+            return true
+        }
+        if scan.isMixed {
+            shell.warn(
+                #"the data is read with cqlsh's escapes, so \t becomes a tab, but some backslashes look like data; "#
+                    + "to keep those, load their file WITH ESCAPE = '\(Unicode.Scalar(options.quote ?? 0))'"
+            )
         }
         if scan.hasLiteralBackslash { shell.note("The data is not escaped as cqlsh escapes it, so its backslashes are kept.") }
         return scan.isPlain
