@@ -402,3 +402,27 @@ def test_the_receipts_of_a_dropped_database_outlast_nodes_that_fail_or_leave(new
     for deployment, _, _ in attempts:
         deployment.db.c.insert_one({})
         deployment.close()
+
+
+def test_a_dropped_database_keeps_its_receipts_while_most_of_their_replicas_are_down(new_node):
+    nodes = [new_node(num_tokens=4, num_shards=1, auto_repair="disabled", **PATIENT) for _ in range(5)]
+
+    def start(some):
+        for each in some:
+            each.start(f"seeds: 127.0.0.1:{nodes[0].storage_port}\n")
+        wait_for(lambda: nodes[0].admin("status").count("\nUN ") == 5, "five nodes that are up")
+
+    start(nodes)
+    deployment = Deployment(nodes[:1])
+    command = deployment.retryable(insert({"_id": 1}))
+    answer = deployment.retry.run(command)
+    deployment.db.c.drop()
+    for each in nodes[3:]:
+        each.terminate()
+    wait_for(lambda: nodes[0].admin("status").count("\nDN ") == 2, "two nodes that are down")
+    deployment.client.drop_database(deployment.db.name)
+    start(nodes[3:])
+    assert deployment.late.run(command) == answer
+    deployment.db.c.insert_one({"_id": 2})
+    assert list(deployment.db.c.find()) == [{"_id": 2}]
+    deployment.close()

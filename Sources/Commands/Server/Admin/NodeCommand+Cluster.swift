@@ -78,7 +78,9 @@ extension NodeCommand {
                 .init("keep_last_copies", .flag, "Use former owners' outdated rows where no replica is left."),
             ]
         ) { (arguments, context) throws(AdminFailure) in
-            if !arguments.flag("status", default: false) { await context.documents.removeDroppedDatabases(isLeaving: false) }
+            if !arguments.flag("status", default: false) {
+                await context.documents.removeDroppedDatabases(isLeaving: false, losesDownNodes: true)
+            }
             return try await remove(arguments, context)
         },
         NodeCommand(

@@ -53,13 +53,13 @@ extension Catalog {
     }
 
     /// Whether a new database could take the keyspace over. While a node is down, it must work with the replicas that the receipts have.
-    private func isReusable(_ keyspace: KeyspaceSchema) -> Bool {
+    private func isReusable(_ keyspace: KeyspaceSchema, losesDownNodes: Bool = false) -> Bool {
         guard let replicaCount = node.proxy.replicaCount(of: keyspace.name) else { return true }
         let owners = node.proxy.otherOwners
         let downCount = owners.count { !node.proxy.isAlive($0) }
         if downCount == 0 { return replicaCount > 0 }
-        // A receipt may be on none of the other nodes.
-        if downCount > replicaCount / 2 { return false }
+        // A receipt may be on none of the other nodes. While its replicas are only down, a retry fails for lack of a quorum.
+        if losesDownNodes, downCount > replicaCount / 2 { return false }
         let usual = newReplication
         if keyspace.replication == usual, replicaCount == usual.values.compactMap({ Int($0) }).reduce(0, +) { return true }
         return min(replicaCount, owners.count + 1) - downCount > replicaCount / 2
@@ -76,13 +76,13 @@ extension Catalog {
     }
 
     /// Removes the keyspaces of dropped databases that are of no more use, or that would keep this node from leaving.
-    fileprivate func removeDroppedDatabases(isLeaving: Bool) async throws(DocumentError) {
+    fileprivate func removeDroppedDatabases(isLeaving: Bool, losesDownNodes: Bool) async throws(DocumentError) {
         let expiry: Int64 = node.environment.expiryClock.finalSeconds - Int64(Attempt.lifetime)
         let names: @Sendable (Schema) -> [String] = { [self] schema in
             let due = schema.keyspaces.values.filter { keyspace in
                 guard let time = keyspace.dropTime else { return false }
                 let isObstacle = isLeaving && keyspace.replication != newReplication(without: node.hostID)
-                return time < expiry || isObstacle || !isReusable(keyspace)
+                return time < expiry || isObstacle || !isReusable(keyspace, losesDownNodes: losesDownNodes)
             }
             return due.map(\.name).sorted()
         }
@@ -102,9 +102,11 @@ extension Catalog {
 extension DocumentService {
     /// Removes the keyspaces that drops have left for their receipts. If that fails, `IndexMaintenance` tries again.
     ///
-    /// - Parameter isLeaving: whether this node is about to leave the cluster.
-    package func removeDroppedDatabases(isLeaving: Bool) async {
+    /// - Parameters:
+    ///   - isLeaving: whether this node is about to leave the cluster.
+    ///   - losesDownNodes: whether nodes that are down are about to be removed.
+    package func removeDroppedDatabases(isLeaving: Bool, losesDownNodes: Bool = false) async {
         if isLeaving { try? await catalog.handOverReceipts() }
-        try? await catalog.removeDroppedDatabases(isLeaving: isLeaving)
+        try? await catalog.removeDroppedDatabases(isLeaving: isLeaving, losesDownNodes: losesDownNodes)
     }
 }
