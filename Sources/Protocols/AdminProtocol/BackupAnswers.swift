@@ -15,8 +15,11 @@ package struct ClusterIdentity: Codable, Sendable, Equatable {
     }
 
     /// One folder that has stayed is enough, so nodes can move to other disks one at a time.
-    package func isSame(as other: ClusterIdentity) -> Bool {
-        let stayed = (folders ?? [:]).compactMap { host, folder in other.folders?[host].map { $0 == folder } }
+    ///
+    /// - Parameter mayHaveMoved: whether a folder may have another machine or path. A clone of its disk then passes too.
+    package func isSame(as other: ClusterIdentity, mayHaveMoved: Bool) -> Bool {
+        func compared(_ fingerprint: String) -> Substring { mayHaveMoved ? fingerprint.prefix { $0 != "-" } : fingerprint[...] }
+        let stayed = (folders ?? [:]).compactMap { host, folder in other.folders?[host].map { compared($0) == compared(folder) } }
         return name == other.name && ids.contains(where: other.ids.contains) && (stayed.isEmpty || stayed.contains(true))
     }
 }

@@ -82,13 +82,14 @@ def test_writes_under_a_fast_clock_need_a_choice(new_node, tmp_path):
             assert [restored(node, db, "--cluster-time", "--at", choice, *source) for choice in choices] == [[1, 2], [1]]
 
 
-def test_a_follower_resumes_after_a_restart_but_not_on_a_copy(new_node, tmp_path):
+def test_a_follower_resumes_after_a_move_but_not_on_a_copy(new_node, tmp_path):
     node, staging, folder = new_node(num_shards=1).start(), new_node(num_shards=1), tmp_path / "b"
     with node.connect() as client:
         client.bank.a.insert_one({"_id": 1})
         follow(node, client.bank, folder)
     node.kill()
     shutil.copytree(node.data, staging.data)
+    node.data.symlink_to(node.data.rename(node.data.with_name("moved")))
     with node.start().connect() as client:
         client.bank.a.insert_one({"_id": 2})
         moment = wall_time()

@@ -24,10 +24,12 @@ struct BackupOrigin {
     }
 
     /// Whether this earlier origin is the same cluster as a later one.
-    func matches(_ later: BackupOrigin) -> Bool {
+    func matches(_ later: BackupOrigin) -> Bool { matches(later, mayHaveMoved: false) }
+
+    func matches(_ later: BackupOrigin, mayHaveMoved: Bool) -> Bool {
         guard let cluster, let other = later.cluster else {
             return storageIDs.isEmpty || !storageIDs.isDisjoint(with: later.storageIDs)
         }
-        return cluster.isSame(as: other)
+        return cluster.isSame(as: other, mayHaveMoved: mayHaveMoved)
     }
 }

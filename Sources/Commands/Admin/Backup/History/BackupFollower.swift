@@ -74,7 +74,8 @@ final class BackupFollower {
         let schema = try await client.existingSchema(of: keyspaces, hidden: true).schema
         var present = BackupOrigin(try await client.closedTime(of: keyspaces).cluster, schema)
         if origin.cluster == nil { await present.addFormerTables(from: client) }
-        guard origin.matches(present) else { throw BackupError.otherCluster(backup.folder.store.path) }
+        // A volume may return on another machine. The saved write tells it from an earlier clone.
+        guard origin.matches(present, mayHaveMoved: true) else { throw BackupError.otherCluster(backup.folder.store.path) }
         guard let write, present.cluster != nil,
             let table = schema.tables.first(where: { $0.storageID.description == write.storageID })
         else { return present }
@@ -125,8 +126,9 @@ final class BackupFollower {
 
     private func addRound(_ report: (String) -> Void) async throws {
         let closed = try await client.closedTime(of: keyspaces, startingHistories: true)
-        if let known = origin.cluster, closed.cluster?.isSame(as: known) == false {
-            throw BackupError.otherCluster(backup.folder.store.path)
+        if let known = origin.cluster, closed.cluster?.isSame(as: known, mayHaveMoved: false) == false {
+            origin = try await Self.check(client, against: origin, lastWrite, of: backup)
+            return
         }
         guard closed.time > reached else { return }
         var schema = try await client.existingSchema(of: keyspaces, hidden: true).schema
