@@ -65,8 +65,9 @@ final class RemoteRowWriter: Sendable {
         isIdempotent = RemoteImportTarget.isIdempotent(columns)
         firstClustering = columns.firstIndex(where: \.role.isClustering)
         lists = columns.indices.filter { columns[$0].type.isMultiCell && columns[$0].type.isList }
-        // Nothing can be read at the level ANY.
-        keyed = consistency == .any ? [] : columns.indices.filter { columns[$0].type.isMultiCell && !columns[$0].type.isList }
+        // Nothing can be read at the level ANY, and counters have no elements.
+        let compares = consistency != .any && !table.hasCounters
+        keyed = columns.indices.filter { compares && columns[$0].type.isMultiCell && !columns[$0].type.isList }
         _ = try await statement(WriteStatement.Kind(isStatic: false, mode: hasCounters ? .append : .insert))
         do throws(ClientError) {
             if let list = lists.first ?? keyed.first { try await client.prepareOnEachNode(statement(placing: list).0.text) }
