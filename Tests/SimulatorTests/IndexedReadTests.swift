@@ -22,8 +22,17 @@ final class SmallCluster {
     private(set) var isolated: Int?
     private let pageWorkMax: Int?
     private let shardCount: Int
+    private let featureLevel: Int?
 
-    init(seed: UInt64, nodeCount: Int = 3, shardCount: Int = 2, pageWorkMax: Int? = nil, planted: PlantedBugs = []) throws {
+    init(
+        seed: UInt64,
+        nodeCount: Int = 3,
+        shardCount: Int = 2,
+        pageWorkMax: Int? = nil,
+        featureLevel: Int? = nil,
+        planted: PlantedBugs = []
+    ) throws {
+        self.featureLevel = featureLevel
         self.pageWorkMax = pageWorkMax
         self.shardCount = shardCount
         world = World(seed: seed)
@@ -40,8 +49,9 @@ final class SmallCluster {
 
     private func start(_ machine: Machine) throws {
         let seeds = [world.machines[0].address]
-        try machine.start(shardCount: shardCount) { [shardCount, pageWorkMax] outside in
-            let options = NodeOptions(dataDirectory: "/data", shardCount: shardCount)
+        try machine.start(shardCount: shardCount) { [shardCount, pageWorkMax, featureLevel] outside in
+            var options = NodeOptions(dataDirectory: "/data", shardCount: shardCount)
+            options.featureLevelLimit = featureLevel
             return try DatabaseProcess(outside, options: options, seeds: seeds, pageWorkMax: pageWorkMax, note: { _ in })
         }
     }

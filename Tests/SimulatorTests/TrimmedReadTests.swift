@@ -149,6 +149,19 @@ import Testing
         }
     }
 
+    @Test func overwrittenRowsDoNotTravelAtAHeldFeatureLevel() throws {
+        let cluster = try SmallCluster(seed: 1, featureLevel: 4)
+        try cluster.ask("CREATE TABLE k.t (p int, c int, v int, body text, PRIMARY KEY (p, c))")
+        let large = String(repeating: body, count: 50)
+        try cluster.ask("UPDATE k.t USING TIMESTAMP 1 SET body = '\(large)' WHERE p = 0 AND c IN (1, 2)", .all)
+        let batch = """
+            BEGIN BATCH UPDATE k.t SET v = 1 WHERE p = 0 AND c = 0 IF v = null;
+            DELETE FROM k.t WHERE p = 0 AND c = 1; DELETE FROM k.t WHERE p = 0 AND c > 1; APPLY BATCH
+            """
+        #expect(try bytes(in: cluster) { try cluster.ask(batch) } < 6000)
+        #expect(try cluster.ask("SELECT c FROM k.t WHERE p = 0").rows.count == 1)
+    }
+
     @Test func conditionsReadWholeRowsWhereTheyNeedThem() throws {
         let cluster = try cluster()
         try cluster.ask("UPDATE k.t SET m = {0: '\(body)', 1: '\(body)', 2: '\(body)'} WHERE p = 0 AND c IN (0, 1, 2)", .all)

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Node
@@ -22,7 +23,7 @@ extension PartitionWrite {
             proposed > now + WriteClock.leadMax && !table.options.isTransactional && !planted.contains(.stampByBallot)
         var timestamp = isAhead ? now : proposed
         let stored = try overwritten(by: mutation, in: rows, among: timestamp...max(timestamp, .max - 1))
-        if !stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty, !table.options.isTransactional {
+        if !stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty, isAhead || readsOverwritten(now: now) {
             let unread = (rows: stored.unreadRows, ranges: stored.unreadRanges)
             if !readsWrittenRows, (try? reading(unread).rowKeys()) != nil {
                 return ConditionalWrite(mutation: nil, answer: nil, unread: unread)
@@ -64,6 +65,17 @@ extension PartitionWrite {
             return (rows + added).sorted { $0.key.lexicographicallyPrecedes($1.key) }
         }
         return write
+    }
+
+    /// Whether it asks replicas for the rows and ranges that it only writes.
+    ///
+    /// Without trimmed reads, those travel whole. So it asks only if this node's shard has a timestamp from the future in the table.
+    private func readsOverwritten(now: Int64) -> Bool {
+        guard !table.options.isTransactional else { return false }
+        if processor.proxy.isEnabled(.trimmedReads) { return true }
+        let shard = processor.node.shard(of: partition.withView { Key.token(of: $0) })
+        guard shard.executor.isCurrent, let store = shard.store.table(storageID: table.storageID) else { return false }
+        return store.maxTimestamp > now + WriteClock.leadMax
     }
 
     private func overwritten(
