@@ -36,6 +36,7 @@ static struct Stream {
 __attribute__((constructor)) static void map_counters(void) {
     int file = open(getenv("COUNTER_FILE"), O_RDWR | O_CLOEXEC);
     counters = mmap(NULL, COUNTER_COUNT * sizeof *counters, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+    close(file);
     if (counters == MAP_FAILED) abort();
 }
 

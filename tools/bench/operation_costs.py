@@ -25,8 +25,8 @@ COUNTERS = ("allocations", "log syncs", "other syncs")
 BACKGROUND_KINDS = (1, 2, 14, 15, 35, 36, 57)
 # Less data keeps the load short with a debug build. An operation still touches as many documents.
 SMALL_DATA = {"orders": {"WAREHOUSES": 1, "ARTICLES": 20, "CUSTOMERS": 10}, "page-view": {"USERS": 50, "TOPICS": 2}}
-# A commit's last step follows its answer by 250 ms, and the third replica syncs up to 50 ms later.
-DEFERRED_SECONDS = 0.4
+# A commit's last step follows its answer by 250 ms, and its open writes are erased up to 200 ms later.
+DEFERRED_SECONDS = 0.6
 
 
 class CountedCluster:

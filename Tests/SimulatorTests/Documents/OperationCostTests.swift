@@ -24,7 +24,7 @@ import Testing
         }
     }
 
-    /// Periodic work can only add to a count, so it compares the lowest of several operations, with the work that they defer.
+    /// Compares the medians of several operations with their deferred work, because some meet periodic work or share a sync.
     private func expect(
         syncs: Int,
         messages: Int,
@@ -40,7 +40,7 @@ import Testing
         world.run(for: 5 * SimulatedTime.second)
         var syncCounts: [Int] = []
         var messageCounts: [Int] = []
-        for number in 1...12 {
+        for number in 1...11 {
             var sent = 0
             world.network.observer = { sent += Self.weight(of: $0) }
             let before = world.machines.reduce(0) { $0 + $1.disk.logSyncCount }
@@ -49,10 +49,11 @@ import Testing
             syncCounts.append(world.machines.reduce(0) { $0 + $1.disk.logSyncCount } - before)
             messageCounts.append(sent)
         }
-        #expect([syncCounts.min(), messageCounts.min()] == [syncs, messages], "syncs \(syncCounts), messages \(messageCounts)")
+        let medians = [syncCounts, messageCounts].map { $0.sorted()[$0.count / 2] }
+        #expect(medians == [syncs, messages], "syncs \(syncCounts), messages \(messageCounts)")
     }
 
-    @Test(arguments: [(1, 3, 0), (3, 14, 50)]) func order(nodes: Int, syncs: Int, messages: Int) throws {
+    @Test(arguments: [(1, 4, 0), (3, 17, 50)]) func order(nodes: Int, syncs: Int, messages: Int) throws {
         try expect(syncs: syncs, messages: messages, nodes: nodes) { session in
             for name in ["stock", "customers"] {
                 try session.index(name, by: ["warehouse": 1, "number": 1], isUnique: true)
