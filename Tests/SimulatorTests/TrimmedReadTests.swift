@@ -53,7 +53,7 @@ import Testing
     }
 
     private func query(_ random: inout SplitMix64) -> ClientStatement {
-        let columns = ["c", "c, v", "c, m", "s", "count(*)", "*"][random.pick(0...5)]
+        let columns = ["c", "c, v", "c, m", "c, s", "count(*)", "*"][random.pick(0...5)]
         let key = random.pick(0...29) * 10
         let rests: [ClientStatement] = [
             "", "LIMIT 1", "ORDER BY c DESC", "AND c >= \(key) LIMIT 3", "AND c < \(key) ORDER BY c DESC LIMIT 2", "AND c = \(key)",
