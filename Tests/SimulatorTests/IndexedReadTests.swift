@@ -188,7 +188,7 @@ final class SmallCluster {
         }
         func bytes(_ condition: String, _ level: Consistency, finding count: Int) throws -> Int {
             let before = cluster.world.network.sentBytes
-            #expect(try cluster.rows(condition, of: 1, level).count == count)
+            #expect(try cluster.ask("SELECT * FROM k.t WHERE \(condition)", of: 1, level).rows.count == count)
             return cluster.world.network.sentBytes - before
         }
         for level in [Consistency.one, .quorum, .all] {
