@@ -268,8 +268,8 @@ def test_cql_aggregates_stay_on_replicas(node, cluster):
         for text in SELECTS:
             assert run(replicated, text) == run(alone, text), text
         # Replicas do not compute functions, so the rows travel for this one.
-        rows = bytes_through_each(cluster, "SELECT max(writetime(n)) FROM folds.t")
-        folded = bytes_through_each(cluster, "SELECT count(*), sum(n) FROM folds.t")
+        rows = bytes_through_each(cluster, "SELECT max(writetime(note)) FROM folds.t")
+        folded = bytes_through_each(cluster, "SELECT count(note), sum(n) FROM folds.t")
         assert folded < rows / 3
         with without(cluster[2], cluster):
             for p in range(8):
