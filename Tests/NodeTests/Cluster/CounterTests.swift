@@ -35,7 +35,10 @@ import Testing
     private func count(_ test: TestCoordinator) throws -> Int64? {
         let key = TestTables.row(TestCoordinator.partition, 1)
         guard let row = try test.node.get(TestCoordinator.table, key) else { return nil }
-        #expect(row.cells.keys.map(\.path) == [test.node.node.hostID.bytes])
+        // Cut off from the other replicas, the node counts in a cell for this period.
+        let prefix = CounterTotal.prefix(test.node.node.hostID.bytes, era: 0)
+        let prefixes = row.cells.keys.map { Array($0.path.dropLast(8)) }
+        #expect(prefixes == [prefix])
         return row.cells.values.first?.bytes.withView { Int64(cql: $0) }
     }
 
