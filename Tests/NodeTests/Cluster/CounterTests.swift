@@ -35,10 +35,9 @@ import Testing
     private func count(_ test: TestCoordinator) throws -> Int64? {
         let key = TestTables.row(TestCoordinator.partition, 1)
         guard let row = try test.node.get(TestCoordinator.table, key) else { return nil }
-        // Cut off from the other replicas, the node counts in a cell for this period.
-        let prefix = CounterTotal.prefix(test.node.node.hostID.bytes, era: 0)
-        let prefixes = row.cells.keys.map { Array($0.path.dropLast(8)) }
-        #expect(prefixes == [prefix])
+        // A node that is cut off appends a period to its id.
+        let hosts = row.cells.keys.map { Array($0.path.prefix(16)) }
+        #expect(hosts == [test.node.node.hostID.bytes])
         return row.cells.values.first?.bytes.withView { Int64(cql: $0) }
     }
 
