@@ -409,10 +409,14 @@ def test_a_dropped_database_keeps_its_receipts_while_most_of_their_replicas_are_
 
     def start(some):
         for each in some:
-            each.start(f"seeds: 127.0.0.1:{nodes[0].storage_port}\n")
-        wait_for(lambda: nodes[0].admin("status").count("\nUN ") == 5, "five nodes that are up")
+            each.launch(f"seeds: 127.0.0.1:{nodes[0].storage_port}\n")
+        for each in some:
+            each.wait_until_ready()
+        wait_for(lambda: nodes[0].admin("status").count("\nUN ") == nodes.index(some[-1]) + 1, "nodes that are up")
 
-    start(nodes)
+    # The first three are a majority of the voters at any time.
+    start(nodes[:3])
+    start(nodes[3:])
     deployment = Deployment(nodes[:1])
     command = deployment.retryable(insert({"_id": 1}))
     answer = deployment.retry.run(command)
