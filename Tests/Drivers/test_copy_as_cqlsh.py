@@ -141,7 +141,9 @@ def test_values_do_not_change_without_a_warning(session, command, tmp_path):
     (tmp_path / "list.csv").write_text('3,"[1,5, 2,25]"\n')
     assert "Warning" not in load("COPY t (id, v) FROM 'plain.csv'; COPY t (id, v) FROM 'escaped.csv'")
     assert sorted(session.execute("SELECT id, v FROM t")) == [(1, '5" disk in C:\\temp\\new'), (2, '5" disk')]
-    assert "backslashes look like data" in load("COPY t (id, v) FROM 'escaped.csv, plain.csv'")
+    with pytest.raises(subprocess.CalledProcessError) as refusal:
+        load("COPY t (id, v) FROM 'escaped.csv, plain.csv'")
+    assert "separate commands" in refusal.value.stderr
     assert "separates elements" in load("COPY t (id, l) FROM 'list.csv' WITH DECIMALSEP = ','")
 
 

@@ -123,7 +123,7 @@ final class CopyRunner {
         if !copyOptions.hasEscape {
             paths = try paths.map { try spoolPipe($0, interruption) ?? $0 }
             options.files = paths
-            if isPlain(options, environment, interruption) {
+            if try isPlain(options, environment, interruption) {
                 options.escape = 0
                 options.values.dialect = nil
             }
@@ -158,13 +158,25 @@ final class CopyRunner {
     }
 
     /// Whether the files have to be read without cqlsh's escapes to keep their values.
-    private func isPlain(_ options: ImportOptions, _ environment: Environment, _ interruption: Interruption) -> Bool {
+    private func isPlain(_ options: ImportOptions, _ environment: Environment, _ interruption: Interruption) throws -> Bool {
         if options.files.allSatisfy(exportedPaths.contains) { return true }
-        var scan = QuotingScan(delimiter: options.delimiter ?? 0, quote: options.quote ?? 0)
-        // Errors are left for the import to report.
-        try? InputText.read(options, environment, interruption) { bytes in
-            scan.add(bytes)
-            return true
+        func scanned(_ paths: [String]) -> QuotingScan {
+            var chosen = options
+            chosen.files = paths
+            var scan = QuotingScan(delimiter: options.delimiter ?? 0, quote: options.quote ?? 0)
+            // Errors are left for the import to report.
+            try? InputText.read(chosen, environment, interruption) { bytes in
+                scan.add(bytes)
+                return true
+            }
+            return scan
+        }
+        let scan = scanned(options.files)
+        if scan.isMixed, options.files.count > 1, let plain = options.files.first(where: { scanned([$0]).hasLiteralBackslash }) {
+            throw InputError(
+                "the backslashes in '\(spooled[plain] ?? plain)' are data, but another file has cqlsh's escapes; "
+                    + "load them with separate commands, or give ESCAPE"
+            )
         }
         if scan.isMixed {
             shell.warn(
