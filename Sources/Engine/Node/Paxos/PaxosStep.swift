@@ -200,13 +200,15 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
     /// if those before have many bytes: hundreds of large rows may be named.
     private func answers(of tables: [TableStore]) throws(StorageError) -> [ReadAnswer] {
         // The runs of a write are single rows. They don't share a turn's work, since it needs each of them whole.
-        var (bytesMax, sharers) = (Int.max, 1)
-        if case .prepare(_, isRead: true) = message.request { (bytesMax, sharers) = (Self.serialBytesMax, message.reads.count) }
+        let isRead = if case .prepare(_, isRead: true) = message.request { true } else { false }
+        let bytesMax = isRead ? Self.serialBytesMax : Int.max
+        let sharers = isRead ? message.reads.count : 1
         var answers: [ReadAnswer] = []
         answers.reserveCapacity(tables.count)
         var byteCount = 0
         for (read, table) in zip(message.reads, tables) where byteCount < bytesMax {
-            let answer = try Self.answer(to: read, of: table, sharers: sharers)
+            let short = isRead ? nil : try Self.answerWithoutCollections(to: read, of: table)
+            let answer = if let short { short } else { try Self.answer(to: read, of: table, sharers: sharers) }
             byteCount += answer.data?.mutation.count ?? 0
             answers.append(answer.omitting(read.omittedColumns, keepsTimestamps: true))
         }

@@ -17,16 +17,21 @@ package enum RowLookup {
     indirect case overlay(RowLookup, WrittenRows)
 
     /// Calls `body` with the merged fragment of a row, tombstones included, or with nil if there is none.
+    ///
+    /// - Parameter wanted: if given, other columns may be out of date.
     package func withRow<Output>(
         _ key: [UInt8],
         partitionLength: Int,
         of table: TableSchema,
+        wanted: WantedColumns? = nil,
         _ body: (ByteView?) throws(StorageError) -> Output
     ) throws(StorageError) -> Output {
         switch self {
         case .shard(let shard):
             guard let store = shard.store.table(storageID: table.storageID) else { return try body(nil) }
-            return try key.withView { (view) throws(StorageError) in try body(store.get(view, partitionLength: partitionLength)) }
+            return try key.withView { (view) throws(StorageError) in
+                try body(store.get(view, partitionLength: partitionLength, wanted: wanted))
+            }
         case .overlay(let base, let written):
             return try base.withRow(key, partitionLength: partitionLength, of: table) { (stored) throws(StorageError) in
                 guard let fragment = try written.fragment(at: key, of: table, stored: stored) else { return try body(stored) }

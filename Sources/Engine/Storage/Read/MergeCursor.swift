@@ -50,6 +50,8 @@ package final class MergeCursor {
     private var unopenedCount = 0
     /// Set it before the first `next`.
     var laterFiles: LaterFiles?
+    /// Only for a cursor over one row. Set it before the first `next`.
+    var elementFilter: ElementFilter?
     /// The least word of the files that aren't open yet.
     private(set) var unopenedWord = UInt64.max
     /// Behind the last source that is open.
@@ -504,7 +506,7 @@ package final class MergeCursor {
         cost.fragments += pendingCount
         let first = pending[0]
         isInDeletedRun = false
-        if pendingCount == 1, shadow == nil {
+        if pendingCount == 1, shadow == nil, elementFilter == nil {
             value = valueOfSource(first)
             if !emitsDeletions, SSTableCursor.isDeletedRow(value, at: now) {
                 isInDeletedRun = true
@@ -530,6 +532,7 @@ package final class MergeCursor {
 
     private func mergePending(shadow: Deletion?) throws(MalformedBytes) -> ByteView {
         var row: ByteView = sources[pending[0]].value
+        if let elementFilter { row = try elementFilter.apply(to: row) }
         merged.removeAll()
         if pendingCount == 1, let shadow {
             merged.reserve(Self.mergedCapacity)
@@ -537,7 +540,8 @@ package final class MergeCursor {
             return merged.view
         }
         for index in pending[1..<pendingCount] {
-            let other: ByteView = sources[index].value
+            var other: ByteView = sources[index].value
+            if let elementFilter { other = try elementFilter.apply(to: other) }
             if shadow == nil, let whole = RowMerge.winner(row, other) {
                 row = whole
                 continue

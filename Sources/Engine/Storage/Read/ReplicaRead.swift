@@ -35,6 +35,8 @@ package struct ReplicaRead: ~Copyable {
         package var hashesMutation: Bool = false
         /// Tombstones from this timestamp on are read even if they may be purged.
         package var keptFrom: Int64 = .max
+        /// In a run of one row: the collections of which the mutation and the digest get only the latest timestamp.
+        package var omittedCollections: [UInt32] = []
         /// Whether the result needs no mutation.
         package var wantsDigest: Bool = false
         /// The most bytes that all of it may come to: a row alone may have many more than are enough. Whoever merges the answers
@@ -72,6 +74,8 @@ package struct ReplicaRead: ~Copyable {
         package var usage: ReadUsage = ReadUsage()
         /// With `omitsTombstones`: a key shortly before the end of the first long run of them.
         package var checkpoint: [UInt8]?
+        /// The bytes that the elements of `omittedCollections` have in all sources.
+        package var omittedSize: Int = 0
     }
 
     private let run: Run
@@ -128,7 +132,10 @@ package struct ReplicaRead: ~Copyable {
             isReversed: run.isReversed,
             emitsDeletions: true
         )
-        return try checked(reader.finish(cursor), run, table)
+        if !run.omittedCollections.isEmpty { cursor.elementFilter = ElementFilter(columns: run.omittedCollections) }
+        var result = try reader.finish(cursor)
+        result.omittedSize = cursor.elementFilter?.removedSize ?? 0
+        return try checked(result, run, table)
     }
 
     /// The same answer, unless it is too large for whoever merges it.

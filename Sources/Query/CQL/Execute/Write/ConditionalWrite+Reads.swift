@@ -36,6 +36,12 @@ extension ConditionalWrite {
         return ColumnSet(of: plans[0].table, except: needed)
     }
 
+    /// The columns that a lone node does not read. It is worth finding them only in a table with collections.
+    static func omittedColumns(_ plans: [WritePlan], in rows: RowLookup) -> ColumnSet {
+        guard case .shard = rows, plans[0].table.regulars.contains(where: \.type.isMultiCell) else { return ColumnSet() }
+        return omittedColumns(plans)
+    }
+
     /// Whether the outcome of the conditions, or their answer, may depend on what the replicas have left out.
     static func needsAllColumns(_ plans: [WritePlan], isApplied: Bool, omission: MergedAnswers.Omission) -> Bool {
         guard omission != .nothing else { return false }

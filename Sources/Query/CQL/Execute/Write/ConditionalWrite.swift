@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Node
@@ -59,16 +60,18 @@ struct ConditionalWrite {
     ///
     /// - Parameter isBatch: whether the answer has to tell rows apart.
     static func evaluate(
-        _ writes: BoundWrites,
+        _ given: BoundWrites,
         partition: [UInt8],
         _ rows: RowLookup,
         _ processor: QueryProcessor,
         isBatch: Bool = false,
-        random: RepeatedRandom? = nil
+        random: RepeatedRandom? = nil,
+        readsAllColumns: Bool = false
     ) throws(CQLError) -> ConditionalWrite {
-        let writes = random?.applied(to: writes) ?? writes
+        let writes = random?.applied(to: given) ?? given
         let builder = WriteBuilder(processor.node)
-        var images = RowImages(rows, partition: partition)
+        let omitted = readsAllColumns ? ColumnSet() : omittedColumns(writes.plans, in: rows)
+        var images = RowImages(rows, partition: partition, omitting: omitted)
         var isApplied = true
         var tested: [(plan: WritePlan, image: ConditionImage)] = []
         if writes.plans.count > 1 { try checkMixture(writes, builder) }
@@ -82,7 +85,8 @@ struct ConditionalWrite {
             }
         }
         if needsAllColumns(writes.plans, isApplied: isApplied, omission: images.omission) {
-            return ConditionalWrite(mutation: nil, answer: nil, lacksColumns: true)
+            if omitted.isEmpty { return ConditionalWrite(mutation: nil, answer: nil, lacksColumns: true) }
+            return try evaluate(given, partition: partition, rows, processor, isBatch: isBatch, random: random, readsAllColumns: true)
         }
         let hasConditions = writes.plans.contains(where: \.condition.isConditional)
         guard isApplied else {
@@ -186,6 +190,7 @@ struct ConditionalWrite {
     private struct RowImages {
         private let rows: RowLookup
         private let partition: [UInt8]
+        private let omitted: ColumnSet
         /// The most that is unknown of any row so far.
         private(set) var omission: MergedAnswers.Omission = .nothing
         private var decoded: [[UInt8]?: RowImage] = [:]
@@ -211,7 +216,8 @@ struct ConditionalWrite {
             return try tested[ending, default: [:]][column.id, default: TestedValue(value: row.value(of: column))].passes(filter)
         }
 
-        init(_ rows: RowLookup, partition: [UInt8]) {
+        init(_ rows: RowLookup, partition: [UInt8], omitting omitted: ColumnSet) {
+            self.omitted = omitted
             self.rows = rows
             self.partition = partition
         }
@@ -220,7 +226,9 @@ struct ConditionalWrite {
         mutating func row(_ ending: [UInt8]?, of table: TableSchema, now: Int64) throws(CQLError) -> RowImage {
             if let image = decoded[ending] { return image }
             let key = ending.map { partition + [Key.clustered] + $0 } ?? partition + [Key.staticRow]
-            let image = try rows.row(key, partitionLength: partition.count, of: table, now: now)
+            let omitted = ending == nil ? ColumnSet() : self.omitted
+            let image = try rows.row(key, partitionLength: partition.count, of: table, now: now, omitting: omitted)
+            if image.exists, !omitted.isEmpty { omission = max(omission, .columns) }
             decoded[ending] = image
             omission = max(omission, rows.omission(at: key, of: table))
             return image

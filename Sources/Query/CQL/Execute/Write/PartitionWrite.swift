@@ -9,16 +9,22 @@ internal import Node
 internal import Storage
 
 extension RowLookup {
-    /// The image of a row by its whole key.
+    /// The image of a row by its whole key. A static row must have no `omitted` columns.
     func row(
         _ key: [UInt8],
         partitionLength: Int,
         of table: TableSchema,
-        now: Int64
+        now: Int64,
+        omitting omitted: ColumnSet
     ) throws(CQLError) -> RowImage {
+        var wanted: WantedColumns?
+        if !omitted.isEmpty {
+            let needed = table.regulars.filter { !omitted.contains($0.id) }
+            if !needed.contains(where: \.type.isMultiCell) { wanted = WantedColumns(needed.map(\.id).sorted(), now: now) }
+        }
         do throws(StorageError) {
-            return try withRow(key, partitionLength: partitionLength, of: table) { (fragment) throws(StorageError) in
-                let image: RowImage = try Self.image(fragment, of: table, now: now)
+            return try withRow(key, partitionLength: partitionLength, of: table, wanted: wanted) { (fragment) throws(StorageError) in
+                let image: RowImage = try Self.image(fragment, of: table, now: now, omitting: omitted)
                 if fragment != nil, case .shard(let shard) = self { shard.store.blocks.countRow(isLive: image.exists) }
                 return image
             }
@@ -31,10 +37,11 @@ extension RowLookup {
     static func image(
         _ fragment: ByteView?,
         of table: TableSchema,
-        now: Int64
+        now: Int64,
+        omitting omitted: ColumnSet = ColumnSet()
     ) throws(StorageError) -> RowImage {
         do throws(MalformedBytes) {
-            return try RowImage(fragment, of: table, now: now)
+            return try RowImage(fragment, of: table, now: now, omitting: omitted)
         } catch {
             throw .corruption(
                 CorruptionError(

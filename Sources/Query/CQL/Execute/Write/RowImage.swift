@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Cluster
 internal import Environment
 internal import Model
 
@@ -28,7 +29,7 @@ struct RowImage {
     init() {}
 
     /// The image of a fragment at `now` (seconds since 1970); nil as fragment is a row that isn't.
-    init(_ fragment: ByteView?, of table: TableSchema, now: Int64) throws(MalformedBytes) {
+    init(_ fragment: ByteView?, of table: TableSchema, now: Int64, omitting omitted: ColumnSet) throws(MalformedBytes) {
         guard let fragment else { return }
         let holdsColumn = table.droppedColumns.isEmpty ? [] : table.holdsColumn
         var reader = try RowFragment(fragment)
@@ -39,6 +40,7 @@ struct RowImage {
             let column = Int(cell.column)
             if column < holdsColumn.count, !holdsColumn[column] { continue }
             exists = true
+            if omitted.contains(cell.column) { continue }
             if cell.flags.contains(.path) {
                 let key = try reader.originalKey(of: cell)?.array
                 let element = Element(path: cell.path.array, value: cell.value.array, originalKey: key, timestamp: cell.timestamp)
