@@ -81,6 +81,8 @@ package struct ReplicaRead: ~Copyable {
     private let run: Run
     private let horizon: PurgeHorizon
     private var purge: RowPurge
+    /// Whether a column was dropped and added again.
+    private let hasHiddenCells: Bool
     private var writer: MutationWriter
     private var scratch = ByteWriter(capacity: 0)
     private var canonical = ByteWriter(capacity: 0)
@@ -98,6 +100,7 @@ package struct ReplicaRead: ~Copyable {
     private init(_ run: Run, _ table: TableSchema, _ horizon: PurgeHorizon) {
         self.run = run
         self.horizon = horizon
+        hasHiddenCells = table.dropTimes.affectsReads
         purge = RowPurge(graceHorizon: horizon.time(of: .min), table: table)
         writer = MutationWriter(capacity: run.rowsMax > 4 ? 8 << 10 : 512)
         purge.now = run.now
@@ -392,6 +395,10 @@ package struct ReplicaRead: ~Copyable {
 
     /// Adds what is left of a row; returns whether it is live.
     private mutating func add(row key: ByteView, _ value: ByteView) throws(MalformedBytes) -> Bool {
+        if run.hashesMutation, try isLiveAndRebased(value, at: key) {
+            add(key, value)
+            return true
+        }
         var value: ByteView = value
         if !purge.keepsAll(value) {
             scratch.removeAll()
@@ -400,12 +407,6 @@ package struct ReplicaRead: ~Copyable {
             try purge.purge(value, olderThan: MinTimestamps(write: run.keptFrom, liveness: .max), into: &scratch)
             if RowMerge.isEmpty(scratch.view) { return false }
             value = scratch.view
-        } else if run.hashesMutation, value.count < RowMerge.largeSizeMin,
-            value[0] == RowFragment.hasLiveness || value[0] == RowFragment.hasBase
-        {
-            // A `PlainRow` is live, and has that form already.
-            add(key, value)
-            return true
         }
         canonical.removeAll()
         canonical.reserve(value.count + 64)
@@ -415,6 +416,26 @@ package struct ReplicaRead: ~Copyable {
         add(key, value)
         ReplicaRead.note(key, canonical.view, in: &digest)
         return isLive
+    }
+
+    /// Whether all of a row is live and has one timestamp, so that neither a purge nor `add(rebased:at:)` would change it.
+    private mutating func isLiveAndRebased(_ value: ByteView, at key: ByteView) throws(MalformedBytes) -> Bool {
+        guard !hasHiddenCells, !value.isEmpty,
+            value[0] & ~RowFragment.hasExpiry == RowFragment.hasLiveness || value[0] == RowFragment.hasBase
+        else { return false }
+        var row = try RowFragment(value)
+        guard row.liveness?.isLive(at: run.now) ?? !row.hasNoCells else { return false }
+        var expiry = Int64.max
+        if let liveness = row.liveness, liveness.ttl != 0 { expiry = liveness.expiry }
+        while let cell = try row.nextCell() {
+            let column = Int(cell.column)
+            guard column < purge.columns.count, purge.columns[column] else { return false }
+            if cell.flags.rawValue == Cell.Flags.baseTimestamp.rawValue { continue }
+            guard cell.flags.contains(.baseTimestamp), cell.isLive(at: run.now) else { return false }
+            if cell.flags.hasLocalTime { expiry = min(expiry, cell.localTime) }
+        }
+        if expiry < .max { setHorizon(at: key) }
+        return expiry >= purge.graceHorizon
     }
 
     /// Adds a row with its latest cell's timestamp as the base, much as a merge does; returns whether it is live.
