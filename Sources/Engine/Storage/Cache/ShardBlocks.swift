@@ -13,6 +13,7 @@ package import Model
 package final class ShardBlocks: BlockSource {
     /// The blocks that are kept for whoever comes.
     package let cache: BlockCache
+    var tombstoneRunLimit: TombstoneRunLimit = TombstoneRunLimit()
     /// How many blocks were read at once since the system had them in memory.
     package private(set) var readAtOnceCount = 0
     /// How many were read while somebody waited, and ahead of somebody who reads in order.

@@ -279,6 +279,7 @@ package struct ReplicaRead: ~Copyable {
         }
         tombstones.endRun(work: cost.work)
         for segment in tombstones.found { table.tombstoneRuns.insert(segment) }
+        if !tombstones.found.isEmpty { table.blocks.tombstoneRunLimit.noteGrowth(of: table) }
         var result = result(horizon: last, cost: cost)
         result.digest.0 &+= tombstones.sum.x
         result.digest.1 &+= tombstones.sum.y

@@ -65,12 +65,11 @@ struct TombstoneRuns {
     }
 
     private static let segmentsMax: Int = 24
-    private static let bytesMax: Int = 2 << 20
 
     /// By token. Segments have whole keys, so partitions may share one.
     private var partitions: [UInt64: Partition] = [:]
     private var useCount: Int = 0
-    private var byteCount: Int = 0
+    fileprivate var byteCount: Int = 0
 
     mutating func removeAll() { self = TombstoneRuns() }
 
@@ -99,7 +98,6 @@ struct TombstoneRuns {
         partition.byteCount = partition.segments.reduce(128) { $0 + 192 + $1.lower.count + $1.upper.count }
         byteCount += partition.byteCount
         partitions[token] = partition
-        while byteCount > Self.bytesMax { evictOlderHalf() }
     }
 
     /// Removes the segments that an entry of a mutation may change.
@@ -130,10 +128,32 @@ struct TombstoneRuns {
         }
     }
 
-    private mutating func evictOlderHalf() {
+    fileprivate mutating func evictOlderHalf() {
         let median = partitions.values.map(\.lastUse).sorted()[partitions.count / 2]
         partitions = partitions.filter { $0.value.lastUse > median }
         byteCount = partitions.values.reduce(0) { $0 + $1.byteCount }
+    }
+}
+
+/// Limits the memory that the `TombstoneRuns` of all tables of a shard take together.
+struct TombstoneRunLimit {
+    private struct Member {
+        weak var table: TableStore?
+
+        var byteCount: Int { table?.tombstoneRuns.byteCount ?? 0 }
+    }
+
+    private static let bytesMax: Int = 4 << 20
+    private var members: [Member] = []
+
+    /// Shrinks the largest caches, after a table's has grown.
+    mutating func noteGrowth(of table: TableStore) {
+        members.removeAll { $0.table === table || $0.byteCount == 0 }
+        members.append(Member(table: table))
+        while members.reduce(0, { $0 + $1.byteCount }) > Self.bytesMax {
+            let largest = members.max { $0.byteCount < $1.byteCount }
+            largest?.table?.tombstoneRuns.evictOlderHalf()
+        }
     }
 }
 
