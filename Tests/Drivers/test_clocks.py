@@ -224,6 +224,48 @@ def test_a_conditional_batch_wins_over_future_rows_that_no_condition_reads(pair,
         assert pair.run(f"SELECT v FROM {table} WHERE p = {key} AND c = 1") == expected
 
 
+@pytest.mark.parametrize("cdc", ["false", "true"])
+def test_writes_to_a_transactional_table_win_over_future_rows_and_tombstones(lab, cdc):
+    table = lab.table(f"atomic_{cdc}")
+    future = f"USING TIMESTAMP {int(time.time() + DAY) * 1_000_000}"
+    row, update = f"UPDATE {table} {future} SET v = 1 WHERE c = 1 AND", f"UPDATE {table} SET v = 2 WHERE c = 1 AND"
+    pairs = [(row, update, [(2,)])]
+    for rows in ["", "c > 0 AND", "c = 1 AND"]:
+        pairs += [(row, f"DELETE FROM {table} WHERE {rows}", []), (f"DELETE FROM {table} {future} WHERE {rows}", update, [(2,)])]
+    forms = [
+        "{0} p = {1}",
+        f"BEGIN BATCH {{0}} p = {{1}}; UPDATE {table} SET w = 1 WHERE p = {{1}} AND c = 0 IF w = null; APPLY BATCH",
+        f"BEGIN BATCH {{0}} p = {{1}}; UPDATE {table} SET w = 1 WHERE p = -1 AND c = 0; APPLY BATCH",
+    ]
+    cases = list(enumerate((form, *each) for form in forms for each in pairs))
+    for key, (_, stored, _, _) in cases:
+        lab.run(f"{stored} p = {key}")
+    lab.run(f"ALTER TABLE {table} WITH transactional_mode = 'full' AND cdc = {cdc}")
+    for key, (form, stored, write, expected) in cases:
+        lab.run(form.format(write, key))
+        assert lab.run(f"SELECT v FROM {table} WHERE p = {key} AND c = 1") == expected, (stored, form.format(write, key))
+    assert lab.run(f"SELECT writetime(w) FROM {table} WHERE p = -1")[0][0] < (time.time() + DAY / 2) * 1_000_000
+
+
+def test_a_deletion_of_ranges_finds_a_future_row_beyond_its_first_round(pair):
+    table = pair.table("long")
+    future = int(time.time() + DAY) * 1_000_000
+    for key, last in enumerate([1, 700, 700]):
+        pair.run(f"UPDATE {table} SET v = 1 WHERE p = {key} AND c IN {tuple(range(700))}")
+        pair.run(f"UPDATE {table} USING TIMESTAMP {future} SET v = 1 WHERE p = {key} AND c = {last}")
+
+    def deletions(key):
+        # The ranges of a write share the entries of one round.
+        ranges = ["c >= 0", *(f"c > {-2 * n} AND c <= {1 - 2 * n}" for n in range(1, 128))]
+        return "".join(f"DELETE FROM {table} WHERE p = {key} AND {rows};" for rows in ranges)
+
+    for key in (0, 1):
+        assert pair.run(f"BEGIN BATCH {deletions(key)} DELETE FROM {table} WHERE p = {key} AND c = 0 IF EXISTS APPLY BATCH")[0][0]
+    pair.run(f"ALTER TABLE {table} WITH transactional_mode = 'full'")
+    pair.run(f"BEGIN TRANSACTION {deletions(2)} COMMIT TRANSACTION")
+    assert pair.run(f"SELECT p, c FROM {table}") == []
+
+
 def until(condition):
     deadline = time.monotonic() + 90
     while not condition():

@@ -9,7 +9,7 @@ package import Storage
 ///
 /// Other columns and rows do not count, so a timestamp from the future spreads no further than it must.
 package struct Overwritten {
-    /// The most entries of a deleted range that are looked at, since the shard cannot yield meanwhile.
+    /// The most entries of a deleted range that are looked at in one attempt, since the shard cannot yield meanwhile.
     private static let rangeWorkMax: Int = 1 << 16
     /// The most bytes that a replica sends of all ranges of one write.
     private static let rangeBytesMax: Int = 4 << 20
@@ -18,13 +18,15 @@ package struct Overwritten {
     package private(set) var latest: Int64?
     /// The written rows that the lookup lacks.
     package private(set) var unreadRows: [[UInt8]] = []
-    /// The deleted ranges and partitions that the lookup lacks, or that are too long.
+    /// The deleted ranges and partitions that the lookup lacks, and the remainders of those that are too long.
     package private(set) var unreadRanges: [KeyBounds] = []
     private let table: TableSchema
     private let timestamps: ClosedRange<Int64>
 
+    /// - Parameter ranges: looked at instead of the ranges that the mutation deletes.
     package init(
         by mutation: [UInt8],
+        ranges: [KeyBounds]? = nil,
         of table: TableSchema,
         in lookup: RowLookup,
         among timestamps: ClosedRange<Int64>
@@ -37,38 +39,48 @@ package struct Overwritten {
             }
         }
         var failure: StorageError?
+        var deleted: [KeyBounds] = []
         // Storage refuses a malformed mutation.
         try? MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
             let end = value[0] == RangeDeletion.header ? try RangeDeletion(start: key, value: value).end : nil
             // It goes on after a lookup that must wait for the disk, so that the blocks are read together.
             do throws(StorageError) {
                 if let end {
-                    try addRange(from: key.array, to: end.array, in: lookup)
+                    deleted.append(KeyBounds(lower: key.array, upper: end.array))
                 } else if value[0] != EntryHeader.partitionDeletion {
                     try addRow(key.array, written: value, in: lookup)
                 } else if table.clustering.isEmpty {
                     try addRow(Key.partition(of: key).array + [Key.clustered, Key.endRow], written: nil, in: lookup)
                 } else {
-                    try addRange(from: key.array, to: Key.partition(of: key).array + [Key.clustered + 1], in: lookup)
+                    deleted.append(KeyBounds(lower: key.array, upper: Key.partition(of: key).array + [Key.clustered + 1]))
                 }
             } catch {
                 failure = failure ?? error
             }
         }
+        for bounds in ranges ?? deleted {
+            do throws(StorageError) { try addRange(bounds, in: lookup) } catch { failure = failure ?? error }
+        }
         if let failure { throw failure }
+    }
+
+    /// The ranges and partitions that a mutation deletes.
+    package static func ranges(deletedBy mutation: [UInt8], of table: TableSchema) -> [KeyBounds] {
+        (try? Overwritten(by: mutation, of: table, in: .answers([], to: []), among: 0...0))?.unreadRanges ?? []
     }
 
     /// The requests for some `unreadRanges`.
     ///
     /// - Parameter timeout: in nanoseconds.
     static func reads(of ranges: [KeyBounds], in table: TableSchema, now: Int64, timeout: UInt64) -> [ReadRequest] {
-        ranges.map {
+        let sharers = max(ranges.count(where: { !$0.isOneRow }), 1)
+        return ranges.map {
             ReadRequest(
                 storageID: table.storageID,
                 bounds: $0,
                 rowsMax: rangeWorkMax,
-                bytesMax: rangeBytesMax / ranges.count,
-                workMax: max(rangeWorkMax / ranges.count, 1),
+                bytesMax: rangeBytesMax / sharers,
+                workMax: max(rangeWorkMax / sharers, 1),
                 now: now,
                 timeout: timeout / 1000
             )
@@ -79,30 +91,34 @@ package struct Overwritten {
         if let timestamp, timestamps.contains(timestamp) { latest = max(latest ?? timestamp, timestamp) }
     }
 
-    private mutating func addRange(from lower: [UInt8], to upper: [UInt8], in lookup: RowLookup) throws(StorageError) {
-        let bounds = KeyBounds(lower: lower, upper: upper)
+    private mutating func addRange(_ bounds: KeyBounds, in lookup: RowLookup) throws(StorageError) {
         switch lookup {
         case .shard(let shard):
             let store = shard.store.table(storageID: table.storageID)
             let start = timestamps.lowerBound
-            let rest = try store?.forEachEntry(writtenFrom: start, lower: lower, upper: upper, workMax: Self.rangeWorkMax) {
-                add($1)
-            }
-            if rest != nil { unreadRanges.append(bounds) }
+            let horizon = try store?.forEachTimestamp(from: start, in: bounds, workMax: Self.rangeWorkMax) { add($0) }
+            addRemainder(of: bounds, after: horizon)
         case .answers(let answers, let reads):
-            guard let (answer, _) = zip(answers, reads).first(where: { $1.bounds == bounds }) else {
+            guard let (answer, _) = zip(answers, reads).first(where: { $1.timestampsFrom != nil && $1.bounds == bounds }) else {
                 return unreadRanges.append(bounds)
             }
-            if answer.horizon != nil { unreadRanges.append(bounds) }
+            addRemainder(of: bounds, after: answer.horizon)
             add(answer.latestTimestamp)
+            if case .answer(let entries) = answer.entries, entries.isEmpty { return }
             // Below `ClusterFeature.trimmedReads`, replicas send the entries instead.
             let memtable = try answer.memtable
             let sources: [SourceCursor] = [.memtable(MemtableCursor(memtable), memtable)]
-            let cursor = MergeCursor(sources: sources, lower: lower, upper: upper, emitsDeletions: true)
+            let cursor = MergeCursor(sources: sources, lower: bounds.lower, upper: bounds.upper, emitsDeletions: true)
             while try cursor.next() { add(try? EntryHeader.latestTimestamp(key: cursor.key, value: cursor.value)) }
         case .overlay: unreadRanges.append(bounds)
         case .fragments: break
         }
+    }
+
+    private mutating func addRemainder(of bounds: KeyBounds, after horizon: [UInt8]?) {
+        guard let horizon else { return }
+        let next: [UInt8] = horizon + [0]
+        if next.lexicographicallyPrecedes(bounds.upper) { unreadRanges.append(KeyBounds(lower: next, upper: bounds.upper)) }
     }
 
     /// - Parameter written: the mutation's fragment; nil if it deletes the row's partition.
@@ -119,6 +135,7 @@ package struct Overwritten {
                 guard let place = RowLookup.place(of: key, in: table, among: reads), place < answers.count else {
                     return unreadRows.append(key)
                 }
+                add(answers[place].latestTimestamp)
                 guard answers[place].onlyRow(view, { add($0, under: written) }) == nil else { return }
                 let memtable = try answers[place].memtable
                 add(memtable.row(view), under: written)
@@ -143,5 +160,31 @@ package struct Overwritten {
             while let current = column, current < cell.column { column = try? new?.nextCell()?.column }
             if deletesRow || column == cell.column { add(cell.timestamp) }
         }
+    }
+}
+
+extension KeyBounds {
+    package static func oneRow(_ key: [UInt8]) -> KeyBounds { KeyBounds(lower: key, upper: key + [0]) }
+
+    fileprivate var isOneRow: Bool { self == Self.oneRow(lower) }
+}
+
+extension TableStore {
+    /// Calls `body` with the timestamps from `start` on in a range, or in one row and the deletions that cover it.
+    ///
+    /// - Returns: how far it has come, if it has stopped after `workMax` entries.
+    func forEachTimestamp(from start: Int64, in bounds: KeyBounds, workMax: Int, _ body: (Int64) -> Void) throws(StorageError) -> [UInt8]? {
+        guard maxTimestamp >= start else { return nil }
+        let length = bounds.lower.withView { Key.partitionLength(of: $0) }
+        guard bounds.isOneRow, length < bounds.lower.count else {
+            return try forEachEntry(writtenFrom: start, lower: bounds.lower, upper: bounds.upper, workMax: workMax) { body($1) }
+        }
+        var shadow: Deletion?
+        let own = try bounds.lower.withView { (key) throws(StorageError) -> Int64? in
+            guard let row = try self.get(key, partitionLength: length, shadow: &shadow), !row.isEmpty else { return nil }
+            return try? EntryHeader.latestTimestamp(key: key, value: row)
+        }
+        for case let timestamp? in [own, shadow?.timestamp] where timestamp >= start { body(timestamp) }
+        return nil
     }
 }

@@ -216,7 +216,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     private static func answer(to read: ReadRequest, of table: TableStore, sharers: Int) throws(StorageError) -> ReadAnswer {
-        if let answer = row(read, of: table) { return answer }
+        if read.timestampsFrom == nil, let answer = row(read, of: table) { return answer }
         var run = ReplicaRead.Run(read).forOneTurn(of: sharers)
         // A tombstone from the future hides a write until a compaction has purged it.
         if table.schema.collection == nil { run.keptFrom = Int64(UInt32(clamping: read.now)) * 1_000_000 }
@@ -226,13 +226,8 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
                 data: nil,
                 usage: read.wantsUsage ? ReadUsage() : nil
             )
-            let rest = try table.forEachEntry(
-                writtenFrom: start,
-                lower: run.bounds.lower,
-                upper: run.bounds.upper,
-                workMax: run.workMax
-            ) {
-                answer.latestTimestamp = max(answer.latestTimestamp ?? .min, $1)
+            let rest = try table.forEachTimestamp(from: start, in: run.bounds, workMax: run.workMax) {
+                answer.latestTimestamp = max(answer.latestTimestamp ?? .min, $0)
             }
             answer.data = ReadAnswer.Data(horizon: rest, rowCount: 0, mutation: [])
             return answer

@@ -163,6 +163,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
                 read.timestampsFrom = earliest
                 reads.append(read)
             }
+            // The sort is stable, so a lookup finds a whole row before the read of its timestamps.
             reads.sort { $0.bounds.lower.lexicographicallyPrecedes($1.bounds.lower) }
         }
         capture = tracked.flatMap { ChangeCapture(update, in: $0, of: proxy.node) }

@@ -17,6 +17,8 @@ package struct VersionedPartition: Sendable {
         package let version: Int64
         /// For the cells of a transaction: the same in all states of one call, and later than that of every earlier transaction.
         package fileprivate(set) var timestamp: Int64
+        fileprivate var latestOverwritten: Int64?
+        fileprivate var unreadRanges: [KeyBounds] = []
         /// The rows of `keys`, if they were asked for.
         package var fragments: [[UInt8]: [UInt8]] = [:]
         fileprivate var memory: [MemoryReservation] = []
@@ -32,6 +34,8 @@ package struct VersionedPartition: Sendable {
     package let key: [UInt8]
     /// The rows that are read with the version.
     package let keys: [[UInt8]]
+    /// The rows and ranges of which only the timestamps are read.
+    package var writtenRanges: [KeyBounds] = []
     fileprivate let lockRow: RowKey
     fileprivate let versionRow: RowKey
     fileprivate let intentRow: RowKey
@@ -125,11 +129,11 @@ private struct VersionedUpdate<Value: Sendable>: PartitionUpdate {
     let clock: (any Clock)?
     var expiryTime: Int64?
     var isDeletion: Bool = true
-    var ranges: [KeyBounds] = []
     let body: Decide
 
     var table: TableSchema { target.table }
     var partition: [UInt8] { target.key }
+    var ranges: [KeyBounds] { target.writtenRanges }
     func rowKeys() throws(ProxyError) -> [RowKey] { target.keys.map { RowKey(table, $0) } + [target.versionRow, target.intentRow] }
     func failure(_ error: ProxyError) -> ProxyError { error }
 
@@ -156,6 +160,16 @@ private struct VersionedUpdate<Value: Sendable>: PartitionUpdate {
 }
 
 extension VersionedPartition.State {
+    fileprivate mutating func readTimestamps(of target: VersionedPartition, from lookup: RowLookup) throws(ProxyError) {
+        do throws(StorageError) {
+            let stored = try Overwritten(by: [], ranges: target.writtenRanges, of: target.table, in: lookup, among: timestamp...Int64.max)
+            latestOverwritten = stored.latest
+            unreadRanges = stored.unreadRanges
+        } catch {
+            throw .storage(error)
+        }
+    }
+
     fileprivate mutating func readRows(
         of target: VersionedPartition,
         from lookup: RowLookup,
@@ -197,17 +211,23 @@ extension StorageProxy {
         versioned update: Update,
         options: UpdateOptions
     ) async throws(ProxyError) -> UpdateResult<Update.Value> {
-        let (seniority, keys): (Seniority, [[UInt8]])
-        do { (seniority, keys) = (Seniority(node), try update.rowKeys().map(\.key)) } catch { throw .caller(error) }
+        let seniority = Seniority(node)
+        let rows: [RowKey]
+        do { rows = try update.rowKeys() } catch { throw .caller(error) }
+        // In such a table, a row either is needed whole or is only written.
+        let isOnlyWritten = { (row: RowKey) in row.table.options.isTransactional && !row.omittedColumns.isEmpty }
+        let keys = rows.filter { !isOnlyWritten($0) }.map(\.key)
+        let ranges = update.ranges + rows.filter(isOnlyWritten).map { KeyBounds.oneRow($0.key) }
         var attempt: Int = 0
         while true {
-            let target: VersionedPartition = try VersionedPartition(update.table, update.partition, reading: keys, in: node.schema)
+            var target = try VersionedPartition(update.table, update.partition, reading: keys, in: node.schema)
+            target.writtenRanges = ranges
             var versioned: VersionedUpdate<Update.Value> = VersionedUpdate(
                 target: target,
                 seniority: seniority,
                 clock: node.environment.clock
             ) {
-                (lookup, _, _, next) throws(ProxyError) in
+                [target] (lookup, _, _, next) throws(ProxyError) in
                 do {
                     let decision: UpdateDecision<Update.Value> = try update.decide(lookup, timestamp: next.cellTime)
                     return .write(target.versioned(decision.mutation, as: next), decision.value)
@@ -216,7 +236,6 @@ extension StorageProxy {
                 }
             }
             (versioned.expiryTime, versioned.isDeletion) = (update.expiryTime, update.isDeletion)
-            versioned.ranges = update.ranges
             let outcome: Result<UpdateResult<Update.Value>, ProxyError> = await run([versioned], options: options)[0]
             guard case .failure(let error) = outcome, error.kind == .staleSchema, attempt < 20 else { return try outcome.get() }
             attempt += 1
@@ -246,6 +265,7 @@ extension StorageProxy {
                     (lookup, version, hasIntent, next) throws(ProxyError) in
                     var state = VersionedPartition.State(version: version, timestamp: next.cellTime)
                     if let reserve { try state.readRows(of: target, from: lookup, reserve) }
+                    try state.readTimestamps(of: target, from: lookup)
                     guard change == .announce || change == .withdraw && hasIntent else { return .keep(state) }
                     let value: [UInt8]? = change == .announce ? seniority.bytes : nil
                     return .write(VersionedPartition.mutation(of: target.intentRow, value: value, at: next.time), state)
@@ -262,6 +282,30 @@ extension StorageProxy {
         node.clock.raise(to: latest)
         for index in states.indices { states[index]?.timestamp = latest }
         return states.compactMap { $0 }
+    }
+
+    /// The timestamp for a transaction's cells in a partition, which is above all in its `writtenRanges`.
+    ///
+    /// A long range takes several rounds. A write in between changes the version, and so fails the commit.
+    package func timestamp(
+        forWriting partition: VersionedPartition,
+        after first: VersionedPartition.State,
+        for seniority: Seniority
+    ) async throws(ProxyError) -> Int64 {
+        var partition = partition
+        var state = first
+        var timestamp = first.timestamp
+        while true {
+            if let latest = state.latestOverwritten { timestamp = max(timestamp, min(latest, .max - 1) + 1) }
+            guard !state.unreadRanges.isEmpty else { return timestamp }
+            guard node.environment.clock.monotonicNanoseconds() < deadline else {
+                throw .paxos(.timeout(received: 0, required: 1, contended: 0))
+            }
+            await backOff(attempt: 1)
+            partition.writtenRanges = state.unreadRanges
+            state = try await states(of: [partition], for: seniority, yields: false)[0]
+            timestamp = max(timestamp, state.timestamp)
+        }
     }
 
     /// Returns when a serial read of the partition will find every group that was decided before the call.

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Cluster
 internal import Environment
 internal import Model
 internal import Node
@@ -15,6 +16,18 @@ struct TransactionBody: Sendable {
         /// The indices of its writes, and the keys of the rows that those read.
         var writes: [Int] = []
         var rows: Set<[UInt8]> = []
+        /// The rows and ranges whose timestamps those must exceed.
+        var writtenRanges: [KeyBounds] = []
+
+        /// The whole partition stands in for more ranges than these.
+        private static let rangesMax: Int = 1024
+
+        mutating func add(written ranges: [KeyBounds]) {
+            let whole = key.partition.withView { KeyBounds(partition: $0) }
+            guard writtenRanges != [whole] else { return }
+            writtenRanges += ranges
+            if writtenRanges.count > Self.rangesMax { writtenRanges = [whole] }
+        }
     }
 
     /// What an attempt keeps of its queries.
@@ -117,17 +130,31 @@ struct TransactionBody: Sendable {
                     if write.plan.readsRows {
                         partitions[place].rows.formUnion(try ConditionalWrite.keys(bound, partition: key, processor))
                     }
-                    try PartitionWrite.check(rowCount: partitions[place].rows.count, of: write.plan.table)
+                    partitions[place].add(written: try ranges(writtenBy: bound, in: key))
+                    let count = partitions[place].rows.count + partitions[place].writtenRanges.count
+                    try PartitionWrite.check(rowCount: count, of: write.plan.table)
                 }
             }
         }
         return partitions
     }
 
+    /// The rows and ranges that one statement writes in a partition. Without trimmed reads, they would travel whole.
+    private func ranges(writtenBy write: BoundWrites, in partition: [UInt8]) throws(CQLError) -> [KeyBounds] {
+        let plan = write.plans[0]
+        guard plan.table.options.isTransactional, processor.proxy.isAlone || processor.proxy.isEnabled(.trimmedReads) else { return [] }
+        guard plan.kind == .delete, plan.regular.isEmpty, plan.statics.isEmpty, ConditionalWrite.isOfStaticsOnly(plan) else {
+            return try ConditionalWrite.keys(write, partition: partition, processor) { $0.touchesRows }.map(KeyBounds.oneRow)
+        }
+        let deletion = try ConditionalWrite.evaluate(write, partition: partition, .fragments([:]), processor)
+        return Overwritten.ranges(deletedBy: deletion.mutation ?? [], of: plan.table)
+    }
+
     func evaluate(
         _ reads: Reads,
         _ partitions: [Partition],
         _ states: [VersionedPartition.State],
+        timestamps: [Int64],
         now: Int32
     ) throws(CQLError) -> Evaluated {
         if let failure = reads.failure { throw failure }
@@ -149,7 +176,7 @@ struct TransactionBody: Sendable {
             guard holds else { return Evaluated(outcome: outcome) }
         }
         var (mutations, size): ([[UInt8]], Int) = ([], 0)
-        for (partition, state) in zip(partitions, states) {
+        for (partition, (state, own)) in zip(partitions, zip(states, timestamps)) {
             guard !partition.writes.isEmpty else {
                 mutations.append([])
                 continue
@@ -157,7 +184,7 @@ struct TransactionBody: Sendable {
             let bound: BoundWrites = BoundWrites(
                 partition.writes.map { writes[$0] },
                 times: partition.writes.map { times[$0] },
-                timestamp: partition.table.options.isTransactional ? state.timestamp : timestamp ?? state.timestamp,
+                timestamp: partition.table.options.isTransactional ? own : timestamp ?? own,
                 nowInSeconds: now,
                 processor
             )

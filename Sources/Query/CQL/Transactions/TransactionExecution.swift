@@ -60,7 +60,8 @@ struct TransactionExecution: Sendable {
     private func run(_ partitions: [TransactionBody.Partition]) async throws(CQLError) {
         let keys: [PartitionQueue.Key] = partitions.map(\.key)
         let size: Int = partitions.reduce(0) { $1.rows.reduce($0 + 1024 + 4 * $1.key.partition.count) { $0 + 2 * $1.count + 64 } }
-        let reservation: MemoryReservation? = try memory.reserve(size, for: .plans)
+        let rangeSize = partitions.lazy.flatMap(\.writtenRanges).reduce(0) { (sum: Int, range: KeyBounds) in sum + 2 * range.upper.count }
+        let reservation: MemoryReservation? = try memory.reserve(size + rangeSize, for: .plans)
         await processor.transactionQueue.enter(keys)
         defer { withExtendedLifetime(reservation) { processor.transactionQueue.leave(keys) } }
         var (outcome, attempts): (StatementOutcome?, Int) = (nil, 0)
@@ -84,22 +85,28 @@ struct TransactionExecution: Sendable {
     private func targets(_ partitions: [TransactionBody.Partition]) throws(ProxyError) -> [VersionedPartition] {
         let schema: Schema = processor.node.schema
         return try partitions.map { (partition) throws(ProxyError) in
-            try VersionedPartition(
+            var target = try VersionedPartition(
                 partition.table,
                 partition.key.partition,
                 reading: partition.rows.sorted { $0.lexicographicallyPrecedes($1) },
                 in: schema
             )
+            target.writtenRanges = partition.writtenRanges
+            return target
         }
     }
 
     /// Nil if it has had no effect, and is to be repeated.
     private func attempt(_ partitions: [TransactionBody.Partition], announces: Bool) async throws(CQLError) -> StatementOutcome? {
         let (targets, states): ([VersionedPartition], [VersionedPartition.State])
+        var timestamps: [Int64] = []
         do throws(ProxyError) {
             targets = try self.targets(partitions)
             states = try await proxy.states(of: targets, for: seniority, yields: true, intent: announces ? .announce : .keep) {
                 [memory] in try memory.reserve(rows: $0)
+            }
+            for (target, state) in zip(targets, states) {
+                timestamps.append(try await proxy.timestamp(forWriting: target, after: state, for: seniority))
             }
         } catch {
             return try retry(after: error)
@@ -115,7 +122,9 @@ struct TransactionExecution: Sendable {
         defer { withExtendedLifetime(reads) {} }
         let evaluated: TransactionBody.Evaluated
         do throws(CQLError) {
-            evaluated = try await compute { () throws(CQLError) in try body.evaluate(reads, partitions, states, now: now) }
+            evaluated = try await compute { [timestamps] () throws(CQLError) in
+                try body.evaluate(reads, partitions, states, timestamps: timestamps, now: now)
+            }
         } catch {
             // Rows from different times can cause errors that no serial order would.
             guard await isUnchanged(targets, since: states) else { return nil }

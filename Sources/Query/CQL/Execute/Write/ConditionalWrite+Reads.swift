@@ -8,16 +8,17 @@ internal import Node
 extension ConditionalWrite {
     /// The rows that replicas are asked for, in key order, each with the columns whose values are not needed.
     ///
-    /// A conditional write also reads the timestamps of the rows that it only writes, since it must be later than those.
+    /// A conditional or transactional write also reads the timestamps of the rows that it only writes, to be later than those.
     static func reads(_ writes: BoundWrites, partition: [UInt8], _ processor: QueryProcessor) throws(CQLError) -> [RowKey] {
         let table = writes.plans[0].table
         let read = try keys(writes, partition: partition, processor)
-        guard !table.options.isTransactional, !processor.proxy.isAlone, processor.proxy.isEnabled(.trimmedReads) else {
+        guard !processor.proxy.isAlone, processor.proxy.isEnabled(.trimmedReads) else {
             return read.map { RowKey(table, $0) }
         }
-        let omitted = omittedColumns(writes.plans)
+        let omitted = table.options.isTransactional ? ColumnSet() : omittedColumns(writes.plans)
         let rows = read.map { RowKey(table, $0, omitting: omitted) }
-        guard writes.plans.count > 1, writes.plans.contains(where: \.condition.isConditional) else { return rows }
+        let isConditionalBatch = writes.plans.count > 1 && writes.plans.contains(where: \.condition.isConditional)
+        guard isConditionalBatch || table.options.isTransactional else { return rows }
         let written = Set(try keys(writes, partition: partition, processor) { !$0.readsRows && $0.touchesRows }).subtracting(read)
         guard rows.count + written.count <= PartitionWrite.rowsMax(of: table) else { return rows }
         let all = ColumnSet(of: table, except: [])

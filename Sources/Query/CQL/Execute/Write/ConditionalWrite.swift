@@ -19,7 +19,7 @@ struct ConditionalWrite {
     /// The timestamp that the node has chosen for a mutation that competes with the timestamps of clients.
     var timestamp: Int64?
     /// If set, nothing was decided: the write must begin again and read these too.
-    var unread: (rows: [[UInt8]], ranges: [KeyBounds])?
+    var unread: PartitionWrite.Unread?
     /// If true, nothing was decided: the write must begin again and read whole rows.
     var lacksColumns: Bool = false
 

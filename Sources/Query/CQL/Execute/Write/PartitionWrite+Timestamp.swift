@@ -10,6 +10,16 @@ internal import Storage
 
 /// Chooses the timestamp of a write that reads first (docs/internals/clocks.md).
 extension PartitionWrite {
+    /// What the next attempt must read.
+    struct Unread: Sendable {
+        var rows: [[UInt8]] = []
+        let ranges: [KeyBounds]
+        /// Above the ranges that were read so far.
+        let timestampMin: Int64
+    }
+
+    private static let rereadsMax: Int = 256
+
     /// Evaluates the write with a timestamp that is above all that it overwrites, and otherwise close to the clock.
     ///
     /// - Parameter proposed: a lone node's time, or a time above the partition's earlier conditional writes.
@@ -24,12 +34,10 @@ extension PartitionWrite {
         var timestamp = isAhead ? now : proposed
         let stored = try overwritten(by: mutation, in: rows, among: timestamp...max(timestamp, .max - 1))
         if !stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty, isAhead || readsOverwritten(now: now) {
-            let unread = (rows: stored.unreadRows, ranges: stored.unreadRanges)
-            if !readsWrittenRows, (try? reading(unread).rowKeys()) != nil {
-                return ConditionalWrite(mutation: nil, answer: nil, unread: unread)
-            }
+            if let unread = try unread(after: stored, now: now) { return ConditionalWrite(mutation: nil, answer: nil, unread: unread) }
             timestamp = proposed
         }
+        timestamp = max(timestamp, timestampMin)
         if let latest = stored.latest { timestamp = max(timestamp, min(latest, .max - 1) + 1) }
         if planted.contains(.stampAboveAllRows), case .shard(let shard) = rows {
             timestamp = max(timestamp, (shard.store.table(storageID: table.storageID)?.maxTimestamp ?? 0) &+ 1)
@@ -54,11 +62,33 @@ extension PartitionWrite {
         return try evaluate(rows, latest + 1)
     }
 
+    /// Nil if a further attempt could not read more.
+    private func unread(after stored: Overwritten, now: Int64) throws(CQLError) -> Unread? {
+        guard rereadCount < Self.rereadsMax else {
+            throw .invalid(
+                "the deleted range of \(table.qualifiedName) is too long to be searched for timestamps ahead of the clock in"
+                    + " \(Self.rereadsMax) rounds; nothing was written, delete smaller ranges"
+            )
+        }
+        var least = timestampMin
+        if let latest = stored.latest, !stored.unreadRanges.isEmpty {
+            // Each conditional write between two attempts can raise a row from the future by a microsecond.
+            let margin = latest > now + WriteClock.leadMax ? WriteClock.leadMax : 1
+            least = max(least, min(latest, .max - margin) + margin)
+        }
+        var next = Unread(ranges: stored.unreadRanges, timestampMin: least)
+        guard rereadCount == 0 else { return next.ranges.isEmpty ? nil : next }
+        next.rows = stored.unreadRows
+        return (try? reading(next).rowKeys()) == nil ? nil : next
+    }
+
     /// The same write, which also reads the rows and ranges that it only writes.
-    func reading(_ unread: (rows: [[UInt8]], ranges: [KeyBounds])) -> PartitionWrite {
+    func reading(_ unread: Unread) -> PartitionWrite {
         var write = self
-        write.readsWrittenRows = true
+        write.rereadCount += 1
         write.ranges = unread.ranges
+        write.timestampMin = unread.timestampMin
+        guard !unread.rows.isEmpty else { return write }
         write.keys = { [keys, table] () throws(CQLError) in
             let rows = try keys()
             let added = Set(unread.rows).subtracting(rows.map(\.key)).map { RowKey(table, $0) }
@@ -71,7 +101,6 @@ extension PartitionWrite {
     ///
     /// Without trimmed reads, those travel whole. So it asks only if this node's shard has a timestamp from the future in the table.
     private func readsOverwritten(now: Int64) -> Bool {
-        guard !table.options.isTransactional else { return false }
         if processor.proxy.isEnabled(.trimmedReads) { return true }
         let shard = processor.node.shard(of: partition.withView { Key.token(of: $0) })
         guard shard.executor.isCurrent, let store = shard.store.table(storageID: table.storageID) else { return false }
@@ -84,7 +113,7 @@ extension PartitionWrite {
         among timestamps: ClosedRange<Int64>
     ) throws(CQLError) -> Overwritten {
         do throws(StorageError) {
-            return try Overwritten(by: mutation, of: table, in: rows, among: timestamps)
+            return try Overwritten(by: mutation, ranges: rereadCount > 0 ? ranges : nil, of: table, in: rows, among: timestamps)
         } catch {
             throw CQLError(storage: error)
         }

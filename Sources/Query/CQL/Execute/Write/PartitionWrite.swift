@@ -77,10 +77,11 @@ struct PartitionWrite: Sendable {
     var evaluate: @Sendable (RowLookup, Int64?) throws(CQLError) -> ConditionalWrite
     /// What `QueryProcessor.stampsByRows` has said of the request.
     var stampsByRows: Bool = false
-    /// Whether it has begun again to read what it overwrites.
-    var readsWrittenRows: Bool = false
-    /// The ranges that it deletes, once `readsWrittenRows` is set.
+    /// How often it has begun again to read what it overwrites.
+    var rereadCount: Int = 0
+    /// Once it has: the deleted ranges that are still to be read, and a timestamp above those that were.
     var ranges: [KeyBounds] = []
+    var timestampMin: Int64 = .min
 
     func start() {
         let meter: ReadMeter = ReadMeter()
@@ -152,7 +153,10 @@ struct PartitionWrite: Sendable {
 
     func finish(_ outcome: Result<ConditionalWrite, CQLError>) {
         if case .success(let write) = outcome, let refusal = write.unanswered { return answer(refusal) }
-        if case .success(let write) = outcome, let unread = write.unread { return reading(unread).compareAndSet() }
+        if case .success(let write) = outcome, let unread = write.unread {
+            let shard = processor.node.shard(of: partition.withView { Key.token(of: $0) })
+            return shard.executor.yield { reading(unread).compareAndSet() }
+        }
         if case .success(let write) = outcome, write.lacksColumns { return readingAllColumns().compareAndSet() }
         let kind: StatementKind = isConditional ? .conditionalWrite : .write
         processor.node.commitWait(for: try? outcome.get().timestamp) { [completion] in
