@@ -3,6 +3,7 @@
 
 import contextlib
 import datetime
+import subprocess
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
@@ -184,6 +185,40 @@ def test_collections_and_databases_are_dropped(shop):
     shop.client.drop_database("other")
     assert "dropped" not in shop.list_collection_names()
     assert "other" not in shop.client.list_database_names()
+
+
+def test_a_node_that_is_cut_off_reports_its_full_journal_and_refuses_writes(full):
+    node, others = full[0], full[1:]
+    cql(node, "CREATE TABLE shop.names (k int, c text, PRIMARY KEY (k, c))")
+    deletion = f"DELETE FROM shop.names WHERE k = 0 AND c IN {tuple(str(n) * 50_000 for n in range(10))}"
+
+    def refusal():
+        try:
+            cql(node, deletion, deletion, deletion, level=ConsistencyLevel.ONE)
+        except WriteFailure as error:
+            return str(error)
+        return None
+
+    def doctor():
+        command = [node.binary, "admin", "--host", "127.0.0.1", "--port", str(node.admin_port), "doctor"]
+        return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+    def journals():
+        return list(node.folder.rglob("cluster/writes-*"))
+
+    for each in others:
+        each.kill()
+    if others:
+        wait_for(lambda: cql(node, "DELETE FROM shop.names WHERE k = 1", level=ConsistencyLevel.ONE) or journals(), "a journal")
+        assert "cut off from the cluster's voters is full" in wait_for(refusal, "a refusal")
+        assert "keeps a journal" in doctor()
+        node.wait_for_output("Writes are refused, because the journal")
+    for each in others:
+        each.launch()
+    for each in others:
+        each.wait_until_ready()
+    wait_for(lambda: not journals() and "keeps a journal" not in doctor(), "the journal's deletion")
+    assert refusal() is None
 
 
 def test_locks_are_resolved_on_a_full_disk(new_node):

@@ -28,6 +28,17 @@ extension Doctor {
         )
     }
 
+    mutating func checkWriteJournal(_ node: Node) {
+        guard let journal = node.member?.journalStatus else { return }
+        add(
+            "write_journal",
+            journal.refusal == nil ? .warning : .critical,
+            "This node keeps a journal of \(Self.size(journal.size)) with the writes that it took while cut off from the voters."
+                + (journal.refusal == nil ? "" : " It is full, so further such writes are refused."),
+            "Start the nodes that are down, or check the network. The journal may take half of the free disk space until then."
+        )
+    }
+
     mutating func checkLostRows(_ node: Node) {
         guard LostRows(node.environment.fileSystem, root: node.options.dataDirectory).arePending else { return }
         add(

@@ -47,6 +47,7 @@ struct Doctor {
         await doctor.checkFutureRows(context.node, for: privileges)
         doctor.checkRestores(in: context.node.schema)
         doctor.checkLostRows(context.node)
+        doctor.checkWriteJournal(context.node)
         await doctor.checkSchema(state, context)
         let featureLevel = await FeatureLevelFacts(context.node)
         // Below that level, a new view would be no better.

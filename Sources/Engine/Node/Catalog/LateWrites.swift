@@ -41,6 +41,8 @@ struct LateWrites: Sendable {
 
     func replay(_ path: String, number: UInt64, done: @escaping Completion) {
         guard !node.environment.planted.contains(.dropLateWrites) else { return done(nil) }
+        // Mostly the node has missed no change, and the file need not be read.
+        guard node.schema.tables.contains(where: { $0.options.lineage.absentNodes[node.hostID] != nil }) else { return done(nil) }
         node.environment.reading.execute {
             let (records, damage) = KeptHint.read(node.environment.fileSystem, path, number)
             if let damage {

@@ -65,6 +65,7 @@ extension ClusterMember {
             coordinator.leaseEnd.store(lease.end(voters: group.metadata.voters), ordering: .relaxed)
             if !coordinator.lacksLease { journal.replay(self) }
         case .write:
+            guard journalStatus?.refusal == nil else { return }
             guard let entry = WriteJournal.Entry(message.mutation, arrival: message.time, in: node.schema) else { return }
             journal.append(entry, self) { _ in }
         }

@@ -5,6 +5,15 @@ internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
+import Synchronization
+
+/// A journal of writes that an operator should know of.
+package struct WriteJournalStatus: Sendable {
+    /// In bytes.
+    package let size: Int
+    /// Why it takes no more writes; nil if it does.
+    package let refusal: String?
+}
 
 /// Stores the writes that a node acknowledges without a `SchemaLease`, each with its time of arrival.
 ///
@@ -33,6 +42,11 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     private static let prefix: String = "writes-"
     private static let segmentSize: Int = 4 << 20
     private static let retryDelay: UInt64 = 5_000_000_000
+    /// A start or a short pause leaves a journal for fewer seconds than these, which is not reported.
+    private static let quietSeconds: Int = 10
+
+    /// Nil while there is nothing to report. On any thread.
+    let status: Mutex<WriteJournalStatus?> = Mutex(nil)
 
     private let environment: Environment
     private let folder: String
@@ -44,6 +58,9 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     /// The definitions in the open file, by storage id.
     private var definitions: [UUID: TableSchema] = [:]
     private var queue: [(entry: Entry, done: @Sendable (Bool) -> Void)] = []
+    /// The bytes of the closed files.
+    private var closedSize: Int = 0
+    private var secondsWithoutLease: Int = 0
     private var isFailing: Bool = false
     private var isReplaying: Bool = false
 
@@ -55,11 +72,41 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         let numbers = names.compactMap { UInt64($0.dropFirst(Self.prefix.count)) }.sorted()
         files = numbers
         lastNumber = numbers.last ?? 0
+        for number in numbers { closedSize += size(of: number) }
     }
 
     var isEmpty: Bool { files.isEmpty && queue.isEmpty }
 
     private func path(_ number: UInt64) -> String { "\(folder)/\(Self.prefix)\(number)" }
+
+    private func size(of number: UInt64) -> Int {
+        guard case .file(let size)? = try? environment.fileSystem.kind(path(number)) else { return 0 }
+        return size
+    }
+
+    /// Call it once a second.
+    func tick(_ member: ClusterMember) {
+        secondsWithoutLease = member.coordinator.lacksLease ? secondsWithoutLease + 1 : 0
+        updateStatus(member)
+    }
+
+    private func updateStatus(_ member: ClusterMember) {
+        let old = status.withLock { $0 }
+        guard !files.isEmpty else {
+            if old != nil { LogLevel.info.write("The journal of writes is no longer needed, and was deleted", to: member.notice) }
+            return status.withLock { $0 = nil }
+        }
+        let size = closedSize + (writer?.size ?? 0)
+        // The other half of the free space is for the node's rows. One segment lets a full disk take deletions.
+        let isFull = size > Self.segmentSize && size > ((try? environment.fileSystem.freeSpace(folder)) ?? .max) - diskReserve
+        guard old != nil || isFull || secondsWithoutLease >= Self.quietSeconds else { return }
+        let refusal =
+            "the journal of writes that this node keeps while it is cut off from the cluster's voters is full: its \(size >> 20) MiB"
+            + " exceed the free space above disk_reserve; use another node, reconnect this one, or free disk space"
+        if old == nil { member.notice("Writes are kept in a journal in \(folder) until this node reaches the cluster's voters") }
+        if isFull, old?.refusal == nil { member.notice("Writes are refused, because \(refusal)") }
+        status.withLock { $0 = WriteJournalStatus(size: size, refusal: isFull ? refusal : nil) }
+    }
 
     /// `done` is told whether the entry is durable. Entries that come together share a sync.
     func append(_ entry: Entry, _ member: ClusterMember, done: @escaping @Sendable (Bool) -> Void) {
@@ -78,6 +125,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
             isFailing = true
             closeFile()
         }
+        if writer == nil, !member.isStopped { updateStatus(member) }
         for (_, done) in batch { done(!isFailing) }
     }
 
@@ -101,9 +149,6 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
 
     private func openFile() throws(FileError) -> RecordLogWriter {
         if let writer { return writer }
-        guard files.isEmpty || (try? environment.fileSystem.freeSpace(folder)) ?? .max > diskReserve else {
-            throw FileError(operation: .append, path: folder, reason: .diskFull)
-        }
         let number = lastNumber + 1
         // An earlier attempt may have failed.
         try? environment.fileSystem.remove(path(number) + ".tmp")
@@ -115,7 +160,9 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     }
 
     func closeFile() {
-        writer.take()?.close()
+        guard let log = writer.take() else { return }
+        log.close()
+        closedSize += size(of: lastNumber)
         definitions = [:]
     }
 
@@ -131,8 +178,10 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
                     member.notice("Cannot hand on the writes in \(path(number)); will retry: \(failure)")
                     return member.control.schedule(after: Self.retryDelay) { [self] in isReplaying = false }
                 }
+                closedSize -= size(of: number)
                 // A file that stays is replayed after the next start, with the same timestamps.
                 try? environment.fileSystem.remove(path(files.removeFirst()))
+                updateStatus(member)
                 isReplaying = false
                 if !member.coordinator.lacksLease { replay(member) }
             }
@@ -140,7 +189,19 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     }
 }
 
+extension ClusterMember {
+    /// On any thread.
+    package var journalStatus: WriteJournalStatus? { journal.status.withLock { $0 } }
+}
+
 extension Coordinator {
+    /// Why a write that needs a journal entry must not begin; nil if it may.
+    var journalRefusal: ReplicaOutcome? { node.member?.journalStatus?.refusal.map { ownFailure(RequestFailure(.diskFull, $0)) } }
+
+    private func ownFailure(_ failure: RequestFailure) -> ReplicaOutcome {
+        .failure(received: 0, required: 1, failures: [ReplicaFailure(local, failure)], hasData: false)
+    }
+
     /// The journal entry of a client's write that arrives now; nil if it needs none. On the executor of `owner`.
     func journalEntry(for mutation: ByteView, owner: Shard) -> WriteJournal.Entry? {
         guard lacksLease else { return nil }
@@ -168,7 +229,10 @@ extension Coordinator {
         guard let entry else { return completion }
         return { [self] outcome in
             guard outcome == .success else { return completion(outcome) }
-            journal(entry, owner: owner) { completion($0 ? .success : .timeout(received: 0, required: 1, hasData: false)) }
+            journal(entry, owner: owner) { [self] isDurable in
+                let text = "the write was applied, but cannot be stored in this node's journal of writes; see its log"
+                completion(isDurable ? .success : ownFailure(RequestFailure(.unknown, text)))
+            }
         }
     }
 

@@ -111,6 +111,7 @@ extension Coordinator {
             return completion(refusal)
         }
         let entry = request.isOfClient && request.restarts == 0 ? journalEntry(for: mutation, owner: owner) : nil
+        if entry != nil, let refusal = journalRefusal { return completion(refusal) }
         let finish = journaling(entry, owner: owner, completion)
         WriteDriver(request, over: route, coordinator: self, owner: owner, completion: finish).start(mutation)
     }

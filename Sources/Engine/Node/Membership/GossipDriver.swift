@@ -73,6 +73,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
         perform(gossiper.tick(now, using: &generator), member)
         learnLatest(member)
         member.renewLease()
+        member.journal.tick(member)
         member.absences.tick(member)
         member.clocks.measure(member.coordinator)
         member.control.schedule(after: Self.interval) { member.gossip.round(member) }

@@ -124,6 +124,9 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
 
     private func perform() {
         guard proxy.deadline == .max || clock.monotonicNanoseconds() < proxy.deadline else { return finish(notStarted) }
+        if coordinator.lacksLease, update.table.takesLateWrites, let refusal = coordinator.journalRefusal {
+            return finish(.failure(update.failure(.replicaWrite(refusal))))
+        }
         let rows: [RowKey]
         tracked = shard.tracking(of: update.table)
         do throws(Update.Failure) {
