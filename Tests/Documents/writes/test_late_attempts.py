@@ -2,6 +2,7 @@
 """An answered retryable write stops its other attempts, also if it matched nothing, changed nothing or failed."""
 
 import itertools
+import re
 import signal
 import socket
 import struct
@@ -373,8 +374,10 @@ def test_the_receipts_of_a_dropped_database_outlast_nodes_that_fail_or_leave(new
         command = deployment.retryable(insert(*[{"_id": key} for key in range(10)]))
         attempts.append((deployment, command, deployment.retry.run(command)))
 
-    lost, lost_command, _ = attempts.pop()
-    lost.db.c.drop()
+    unreachable = attempts.pop()
+    single = unreachable[0]
+    single.db.c.drop()
+    single.client.needs_three.c.insert_one({})
 
     def check():
         for deployment, command, answer in attempts:
@@ -388,14 +391,15 @@ def test_the_receipts_of_a_dropped_database_outlast_nodes_that_fail_or_leave(new
     nodes[2].terminate()
     wait_for(lambda: "\nDN " in nodes[0].admin("status"), "a node that is down")
     check()
-    lost.client.drop_database(lost.db.name)
-    assert lost.late.run(lost_command)["code"] == 217
-    lost.db.command("insert", "c", documents=[{"_id": "not retryable"}])
-    assert lost.late.run(lost_command)["code"] == 217
-    assert lost.db.c.count_documents({}) == 1
-    lost.close()
+    single.client.drop_database(single.db.name)
+    with pytest.raises(AssertionError, match="keyspace"):
+        nodes[0].admin("decommission")
+    with pytest.raises(AssertionError, match="there is no node"):
+        nodes[0].admin("removenode", uuid.uuid4())
     nodes[2].start(f"seeds: 127.0.0.1:{nodes[0].storage_port}\n")
     wait_for(lambda: all(each.admin("status").count("\nUN ") == 3 for each in nodes), "three nodes that are up")
+    single.client.drop_database("needs_three")
+    attempts.append(unreachable)
     for each in nodes[:0:-1]:
         each.admin("decommission")
         check()
@@ -404,7 +408,7 @@ def test_the_receipts_of_a_dropped_database_outlast_nodes_that_fail_or_leave(new
         deployment.close()
 
 
-def test_a_dropped_database_keeps_its_receipts_while_most_of_their_replicas_are_down(new_node):
+def test_a_dropped_database_keeps_its_receipts_until_their_replicas_are_removed(new_node, tmp_path):
     nodes = [new_node(num_tokens=4, num_shards=1, auto_repair="disabled", **PATIENT) for _ in range(5)]
 
     def start(some):
@@ -430,3 +434,19 @@ def test_a_dropped_database_keeps_its_receipts_while_most_of_their_replicas_are_
     deployment.db.c.insert_one({"_id": 2})
     assert list(deployment.db.c.find()) == [{"_id": 2}]
     deployment.close()
+
+    lost = Deployment(nodes[:1])
+    replication = {"class": "SimpleStrategy", "replication_factor": 1}
+    Tools(tmp_path, "system", nodes[0]).shell("-e", f"CREATE KEYSPACE {lost.db.name} WITH replication = {replication}")
+    command = lost.retryable(insert({"_id": 1}))
+    lost.retry.run(command)
+    lost.db.c.drop()
+    nodes[4].terminate()
+    down = wait_for(lambda: re.search(r"\nDN .*\s([0-9a-f-]{36})\s", nodes[0].admin("status")), "a node that is down")
+    lost.client.drop_database(lost.db.name)
+    nodes[0].admin("removenode", "--keep-last-copies", down[1])
+    assert lost.late.run(command)["code"] == 217
+    lost.db.command("insert", "c", documents=[{"_id": "not retryable"}])
+    assert lost.late.run(command)["code"] == 217
+    assert lost.db.c.count_documents({}) == 1
+    lost.close()

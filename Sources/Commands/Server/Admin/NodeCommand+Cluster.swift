@@ -77,12 +77,7 @@ extension NodeCommand {
                 .init("force", .flag, "Finish the running removal without waiting for streaming."),
                 .init("keep_last_copies", .flag, "Use former owners' outdated rows where no replica is left."),
             ]
-        ) { (arguments, context) throws(AdminFailure) in
-            if !arguments.flag("status", default: false) {
-                await context.documents.removeDroppedDatabases(isLeaving: false, losesDownNodes: true)
-            }
-            return try await remove(arguments, context)
-        },
+        ) { (arguments, context) throws(AdminFailure) in try await remove(arguments, context) },
         NodeCommand(
             "resetvoters",
             .change,
@@ -394,6 +389,7 @@ extension NodeCommand {
         let isForced = arguments.flag("force", default: false)
         var facts = RemovalFacts()
         var removed: MembershipChange?
+        let prepare: @Sendable () async -> Void = { await context.documents.removeDroppedDatabases(isLeaving: false, losesDownNodes: true) }
         let keepsLastCopies = arguments.flag("keep_last_copies", default: false)
         if isForced || arguments.flag("status", default: false) {
             guard !keepsLastCopies else { throw AdminFailure(.badRequest, "keep_last_copies needs a host id, not status or force") }
@@ -405,11 +401,14 @@ extension NodeCommand {
                 guard let id = removals.first(where: { $0.node.state == .leaving })?.node.id.uuid else {
                     throw AdminFailure(.badRequest, "there is no running removal to force")
                 }
+                await prepare()
                 removed = try await change(context, id) { done in member.forceRemoval(done: done) }
             }
         } else {
             let id = try hostID(arguments)
-            removed = try await change(context, id) { member.removeNode(NodeID(id), keepsLastCopies: keepsLastCopies, done: $0) }
+            removed = try await change(context, id) {
+                member.removeNode(NodeID(id), keepsLastCopies: keepsLastCopies, prepare: prepare, done: $0)
+            }
         }
         facts.hostId = removed?.hostId
         facts.milliseconds = removed?.milliseconds ?? 0

@@ -62,11 +62,26 @@ extension ClusterMember {
                 membership.onLeft.append(done)
                 return
             }
-            carryOut(.startLeave(id, force: force)) { [self] failure in
+            // The receipts of dropped databases move like other rows, but may end up with fewer replicas.
+            let isForced = force || isLegalButForDroppedDatabases(.startLeave(id, force: false))
+            carryOut(.startLeave(id, force: isForced)) { [self] failure in
                 if let failure { return done(failure) }
                 membership.onLeft.append(done)
                 tickMembership()
             }
+        }
+    }
+
+    /// Whether dropped databases have left keyspaces, and a change would be legal without those.
+    private func isLegalButForDroppedDatabases(_ change: MetadataChange) -> Bool {
+        var metadata = group.metadata
+        let schema = metadata.schema
+        let drops = schema.keyspaceNames.filter { !schema.hasKeyspace($0) }.map { SchemaEdit.dropKeyspace(name: $0) }
+        guard !drops.isEmpty else { return false }
+        let changes: [MetadataChange] = [.schema(drops, base: schema.epoch, version: schema.version), change]
+        return changes.enumerated().allSatisfy { number, change in
+            let request = MetadataRequestID(proposer: id, number: UInt64(number))
+            return (try? metadata.apply(MetadataEntry(request: request, change: change))) != nil
         }
     }
 
@@ -117,8 +132,15 @@ extension ClusterMember {
     /// Removes a node that is down for good: what it had the others get from each other; `done` is called with nil
     /// when it is gone. The others go on with it also without this one.
     ///
-    /// - Parameter keepsLastCopies: whether former owners' rows may count again in ranges that have no other replica.
-    package func removeNode(_ other: NodeID, keepsLastCopies: Bool = false, done: @escaping @Sendable (String?) -> Void) {
+    /// - Parameters:
+    ///   - keepsLastCopies: whether former owners' rows may count again in ranges that have no other replica.
+    ///   - prepare: runs just before the node's rows are given up.
+    package func removeNode(
+        _ other: NodeID,
+        keepsLastCopies: Bool = false,
+        prepare: (@Sendable () async -> Void)? = nil,
+        done: @escaping @Sendable (String?) -> Void
+    ) {
         control.execute { [self] in
             guard let record = group.metadata.node(other) else { return done("there is no node \(other)") }
             guard other != id else {
@@ -131,11 +153,18 @@ extension ClusterMember {
             if record.state == .registered || record.state == .left || record.state == .joining && !record.isHandedOver {
                 return carryOut(.remove(other), done)
             }
-            guard !keepsLastCopies, lastCopyObstacle(toRemoving: other) != nil else { return remove(other, by: .giveUp(other), done) }
+            guard !keepsLastCopies, lastCopyObstacle(toRemoving: other) != nil else {
+                guard let prepare, isLegalButForDroppedDatabases(.giveUp(other)) else { return remove(other, by: .giveUp(other), done) }
+                Task(executorPreference: control) { [self] in
+                    await prepare()
+                    control.execute { [self] in remove(other, by: .giveUp(other), done) }
+                }
+                return
+            }
             // Gossip may not have spread the news of a cleanup yet.
             control.schedule(after: 3_000_000_000) { [self] in
                 if let obstacle = lastCopyObstacle(toRemoving: other) { return done(obstacle) }
-                removeNode(other, done: done)
+                removeNode(other, prepare: prepare, done: done)
             }
         }
     }

@@ -18,7 +18,7 @@ extension Catalog {
     /// The edits that drop everything in a keyspace but its receipts, which late attempts of writes must still find.
     func dropping(keyspace: KeyspaceSchema, in schema: Schema, closesName: Bool = true) -> [SchemaEdit] {
         let name = keyspace.name
-        guard let receipts = keyspace.tables[CollectionTables.receiptsName], isReusable(keyspace) else {
+        guard let receipts = keyspace.tables[CollectionTables.receiptsName], isReusable(keyspace) || expectsRetries(keyspace) else {
             return discarding(keyspace)
         }
         var edits = CatalogEvents.revokingGrants(on: name, in: schema)
@@ -52,14 +52,24 @@ extension Catalog {
             && proxy.members.allSatisfy { !$0.state.isUnderWay }
     }
 
+    /// Such receipts stay unless they are lost. While their replicas are only down, a retry fails for lack of a quorum.
+    private func expectsRetries(_ keyspace: KeyspaceSchema) -> Bool { refusalEnd(afterDiscarding: keyspace) != nil }
+
+    /// Whether a receipt, or all replicas of a data center, may go with the nodes that are down.
+    private func dependsOnDownNodes(_ keyspace: KeyspaceSchema) -> Bool {
+        let owners = node.proxy.members.filter(\.state.ownsTokens)
+        let down = owners.filter { !node.proxy.isAlive($0.id) }.map(\.location.dataCenter)
+        let up = owners.filter { node.proxy.isAlive($0.id) }.map(\.location.dataCenter)
+        return down.count > (node.proxy.replicaCount(of: keyspace.name) ?? .max) / 2
+            || down.contains { keyspace.replication[$0] != nil && !up.contains($0) }
+    }
+
     /// Whether a new database could take the keyspace over. While a node is down, it must work with the replicas that the receipts have.
-    private func isReusable(_ keyspace: KeyspaceSchema, losesDownNodes: Bool = false) -> Bool {
+    private func isReusable(_ keyspace: KeyspaceSchema) -> Bool {
         guard let replicaCount = node.proxy.replicaCount(of: keyspace.name) else { return true }
         let owners = node.proxy.otherOwners
         let downCount = owners.count { !node.proxy.isAlive($0) }
         if downCount == 0 { return replicaCount > 0 }
-        // A receipt may be on none of the other nodes. While its replicas are only down, a retry fails for lack of a quorum.
-        if losesDownNodes, downCount > replicaCount / 2 { return false }
         let usual = newReplication
         if keyspace.replication == usual, replicaCount == usual.values.compactMap({ Int($0) }).reduce(0, +) { return true }
         return min(replicaCount, owners.count + 1) - downCount > replicaCount / 2
@@ -78,11 +88,13 @@ extension Catalog {
     /// Removes the keyspaces of dropped databases that are of no more use, or that would keep this node from leaving.
     fileprivate func removeDroppedDatabases(isLeaving: Bool, losesDownNodes: Bool) async throws(DocumentError) {
         let expiry: Int64 = node.environment.expiryClock.finalSeconds - Int64(Attempt.lifetime)
+        let isLosing = losesDownNodes || node.proxy.members.contains { $0.isLost || $0.state == .joining && $0.replaces != nil }
         let names: @Sendable (Schema) -> [String] = { [self] schema in
             let due = schema.keyspaces.values.filter { keyspace in
                 guard let time = keyspace.dropTime else { return false }
+                if time < expiry || isLosing && dependsOnDownNodes(keyspace) { return true }
                 let isObstacle = isLeaving && keyspace.replication != newReplication(without: node.hostID)
-                return time < expiry || isObstacle || !isReusable(keyspace, losesDownNodes: losesDownNodes)
+                return !expectsRetries(keyspace) && (isObstacle || !isReusable(keyspace))
             }
             return due.map(\.name).sorted()
         }

@@ -14,13 +14,19 @@ extension Catalog {
 
     private var now: Int64 { node.wallTime / 1_000_000 }
 
-    /// The edits that drop a keyspace with its receipts.
-    func discarding(_ keyspace: KeyspaceSchema) -> [SchemaEdit] {
-        let drop = SchemaEdit.dropKeyspace(name: keyspace.name)
+    /// Until when a keyspace's name would refuse retryable writes if its receipts were discarded; nil if it would not.
+    func refusalEnd(afterDiscarding keyspace: KeyspaceSchema) -> Int64? {
         let end = min(keyspace.dropTime ?? now, now) + Self.retryPeriod
         guard end > now, keyspace.tables[CollectionTables.receiptsName] != nil, node.proxy.replicaCount(of: keyspace.name) != 0,
             node.proxy.isEnabled(.lostReceipts)
-        else { return [drop] }
+        else { return nil }
+        return end
+    }
+
+    /// The edits that drop a keyspace with its receipts.
+    func discarding(_ keyspace: KeyspaceSchema) -> [SchemaEdit] {
+        let drop = SchemaEdit.dropKeyspace(name: keyspace.name)
+        guard let end = refusalEnd(afterDiscarding: keyspace) else { return [drop] }
         return [drop, .setting(name: Schema.lostReceiptsPrefix + keyspace.name, value: "\(end)")]
     }
 
