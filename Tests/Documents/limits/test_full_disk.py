@@ -21,12 +21,13 @@ TABLE_OPTIONS = {"plain": "comment = ''", "atomic": "transactional_mode = 'full'
 
 
 def cql(node, *statements, level=ConsistencyLevel.QUORUM):
-    """Returns the rows of the last statement."""
+    """Returns the rows of the last statement. A tuple is a statement to prepare and its values."""
     policy = WhiteListRoundRobinPolicy(["127.0.0.1"])
     profile = ExecutionProfile(policy, consistency_level=level, request_timeout=60)
     with Cluster(["127.0.0.1"], port=node.cql_port, execution_profiles={EXEC_PROFILE_DEFAULT: profile}) as driver:
         session = driver.connect()
-        return [list(session.execute(each)) for each in statements][-1]
+        bound = (each if isinstance(each, str) else session.prepare(each[0]).bind(each[1:]) for each in statements)
+        return [list(session.execute(each)) for each in bound][-1]
 
 
 def is_full(node):
@@ -128,6 +129,16 @@ def test_conditional_deletes_of_rows_apply_and_inserts_do_not(full):
     with pytest.raises((NoHostAvailable, WriteFailure)):
         cql(full[0], "INSERT INTO shop.rows (k) VALUES (5) IF NOT EXISTS")
     assert cql(full[0], "SELECT k FROM shop.rows WHERE k IN (0, 1, 2, 5)") == [(2,)]
+
+
+@pytest.mark.parametrize("name", TABLE_OPTIONS)
+def test_a_bound_null_is_a_deletion(full, name):
+    update = f"UPDATE bank.{name} SET v = ? WHERE c = 0 AND k"
+    writes = [f"{update} = 0", f"{update} = 1 IF v = 1", f"{update} IN (2, 3)", f"BEGIN BATCH {update} = 4 IF v = 1 APPLY BATCH"]
+    with pytest.raises((NoHostAvailable, WriteFailure)):
+        cql(full[0], (f"{update} IN (6, 7)", 2))
+    rows = cql(full[0], *((each, None) for each in writes), f"SELECT k, v FROM bank.{name}")
+    assert dict(rows) == {key: None if key < 5 else 1 for key in range(10)}
 
 
 @pytest.mark.parametrize("name", TABLE_OPTIONS)

@@ -32,10 +32,14 @@ struct CellChange: Sendable {
     let column: ColumnSchema
     let action: Action
 
-    /// Whether it writes only tombstones, whatever values are bound.
-    var isDeletion: Bool {
+    /// Whether it writes only tombstones.
+    ///
+    /// - Parameter isNull: whether a marker is null or unset.
+    func isDeletion(_ isNull: (Int) -> Bool) -> Bool {
         switch action {
         case .delete, .deleteElement, .remove, .set(.null), .setElement(_, .null): true
+        case .set(.marker(let marker, _)), .set(.orderedMarker(let marker, _)): isNull(marker)
+        case .setElement(_, .marker(let marker, _)), .setElement(_, .orderedMarker(let marker, _)): isNull(marker)
         default: false
         }
     }
@@ -138,7 +142,18 @@ final class WritePlan: Sendable {
     let defaultTimeToLive: Int32
 
     /// Whether it writes only tombstones, and so may use `disk_reserve`.
-    var isDeletion: Bool { kind != .insert && regular.allSatisfy(\.isDeletion) && statics.allSatisfy(\.isDeletion) }
+    func isDeletion(where isNull: (Int) -> Bool) -> Bool {
+        kind != .insert && regular.allSatisfy { $0.isDeletion(isNull) } && statics.allSatisfy { $0.isDeletion(isNull) }
+    }
+
+    func isDeletion(with values: MarkerValues) -> Bool {
+        isDeletion { marker in
+            // The references of a transaction come after the request's values.
+            guard marker < values.count else { return false }
+            if case .value = values[marker] { return false }
+            return true
+        }
+    }
 
     init(
         table: TableSchema,

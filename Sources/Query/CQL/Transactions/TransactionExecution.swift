@@ -144,7 +144,7 @@ struct TransactionExecution: Sendable {
     {
         let random: any RandomSource = processor.node.environment.random
         let id: [UInt8] = UUID(random: random.next(), random.next()).bytes
-        let isDeletion = body.writes.allSatisfy(\.plan.isDeletion)
+        let isDeletion = body.writes.allSatisfy { $0.isDeletion(processor) }
         let options = UpdateOptions(tracked: body.consistency)
         switch await proxy.commit(parts, id: id, home: home, age: seniority.age, isDeletion: isDeletion, options: options) {
         case .committed: return outcome

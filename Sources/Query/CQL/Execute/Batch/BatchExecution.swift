@@ -182,7 +182,7 @@ struct BatchExecution: Sendable {
                 ) { (bindings) throws(CQLError) in try part.plan.restrictions.partitions(part.plan.table, bindings) }
                 partitions.formUnion(own)
             }
-            return try onlyPartition(partitions, parts.map(\.plan))
+            return try onlyPartition(partitions, parts.map(\.plan), isDeletion: parts.allSatisfy { $0.isDeletion(processor) })
         } then: { partition in
             guard let partition else { return write(parts, timestamp, request.nowInSeconds, request.kind, origin) }
             write(parts, to: partition, timestamp, request)
@@ -223,7 +223,9 @@ struct BatchExecution: Sendable {
                 for plan in batch.writes {
                     partitions.formUnion(try plan.restrictions.partitions(plan.table, bindings))
                 }
-                return (timestamp: timestamp, partition: try onlyPartition(partitions, batch.writes))
+                let values = bindings.values
+                let isDeletion = batch.writes.allSatisfy { $0.isDeletion(with: values) }
+                return (timestamp: timestamp, partition: try onlyPartition(partitions, batch.writes, isDeletion: isDeletion))
             }
         } then: { found in
             if let partition = found.partition { return write(batch, to: partition, found.timestamp, statement, parameters) }
@@ -292,7 +294,8 @@ struct BatchExecution: Sendable {
     /// The one partition that all writes are of; nil if there are several, which conditions don't allow.
     private func onlyPartition(
         _ partitions: Set<[UInt8]>,
-        _ writes: [WritePlan]
+        _ writes: [WritePlan],
+        isDeletion: Bool
     ) throws(CQLError) -> OnePartition? {
         let isConditional = writes.contains(where: \.condition.isConditional)
         let isOneTable = Set(writes.map(\.table.id)).count == 1
@@ -300,7 +303,7 @@ struct BatchExecution: Sendable {
             for write in writes { try write.restrictions.requireOneRow(write.kind == .delete ? "deletions" : "updates") }
         }
         if isOneTable, partitions.count == 1, let key = partitions.first {
-            return OnePartition(key: key, table: writes[0].table, isDeletion: writes.allSatisfy(\.isDeletion))
+            return OnePartition(key: key, table: writes[0].table, isDeletion: isDeletion)
         }
         guard isConditional else { return nil }
         throw .invalid("Batch with conditions cannot span multiple \(isOneTable ? "partitions" : "tables")")

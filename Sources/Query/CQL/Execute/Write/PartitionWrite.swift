@@ -244,7 +244,7 @@ extension PartitionWrite {
             table: plan.table,
             partition: partition,
             isConditional: plan.condition.isConditional,
-            isDeletion: plan.isDeletion,
+            isDeletion: part.isDeletion(processor),
             nowInSeconds: nowInSeconds,
             consistency: consistency,
             serialConsistency: serialConsistency,

@@ -18,6 +18,13 @@ struct SpreadWrites: Sendable {
         /// The same values, if they are bound already.
         var copied: CopiedValues?
 
+        /// Whether it writes only tombstones. The values are bound only if that depends on them.
+        func isDeletion(_ processor: QueryProcessor) -> Bool {
+            guard plan.isDeletion(where: { _ in true }) else { return false }
+            if plan.isDeletion(where: { _ in false }) { return true }
+            return (try? bind(processor, timestamp: nil, nowInSeconds: nil, time: 0) { plan.isDeletion(with: $0.values) }) ?? false
+        }
+
         /// Does what `QueryProcessor.bind` does.
         func bind<R>(
             _ processor: QueryProcessor,
