@@ -173,7 +173,12 @@ extension TableStore {
     /// Calls `body` with the timestamps from `start` on in a range, or in one row and the deletions that cover it.
     ///
     /// - Returns: how far it has come, if it has stopped after `workMax` entries.
-    func forEachTimestamp(from start: Int64, in bounds: KeyBounds, workMax: Int, _ body: (Int64) -> Void) throws(StorageError) -> [UInt8]? {
+    func forEachTimestamp(
+        from start: Int64,
+        in bounds: KeyBounds,
+        workMax: Int,
+        _ body: (Int64) -> Void
+    ) throws(StorageError) -> [UInt8]? {
         guard maxTimestamp >= start else { return nil }
         let length = bounds.lower.withView { Key.partitionLength(of: $0) }
         guard bounds.isOneRow, length < bounds.lower.count else {

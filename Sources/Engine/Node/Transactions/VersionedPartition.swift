@@ -162,7 +162,13 @@ private struct VersionedUpdate<Value: Sendable>: PartitionUpdate {
 extension VersionedPartition.State {
     fileprivate mutating func readTimestamps(of target: VersionedPartition, from lookup: RowLookup) throws(ProxyError) {
         do throws(StorageError) {
-            let stored = try Overwritten(by: [], ranges: target.writtenRanges, of: target.table, in: lookup, among: timestamp...Int64.max)
+            let stored = try Overwritten(
+                by: [],
+                ranges: target.writtenRanges,
+                of: target.table,
+                in: lookup,
+                among: timestamp...Int64.max
+            )
             latestOverwritten = stored.latest
             unreadRanges = stored.unreadRanges
         } catch {

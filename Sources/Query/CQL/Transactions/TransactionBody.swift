@@ -142,7 +142,9 @@ struct TransactionBody: Sendable {
     /// The rows and ranges that one statement writes in a partition. Without trimmed reads, they would travel whole.
     private func ranges(writtenBy write: BoundWrites, in partition: [UInt8]) throws(CQLError) -> [KeyBounds] {
         let plan = write.plans[0]
-        guard plan.table.options.isTransactional, processor.proxy.isAlone || processor.proxy.isEnabled(.trimmedReads) else { return [] }
+        guard plan.table.options.isTransactional, processor.proxy.isAlone || processor.proxy.isEnabled(.trimmedReads) else {
+            return []
+        }
         guard plan.kind == .delete, plan.regular.isEmpty, plan.statics.isEmpty, ConditionalWrite.isOfStaticsOnly(plan) else {
             return try ConditionalWrite.keys(write, partition: partition, processor) { $0.touchesRows }.map(KeyBounds.oneRow)
         }

@@ -60,7 +60,9 @@ struct TransactionExecution: Sendable {
     private func run(_ partitions: [TransactionBody.Partition]) async throws(CQLError) {
         let keys: [PartitionQueue.Key] = partitions.map(\.key)
         let size: Int = partitions.reduce(0) { $1.rows.reduce($0 + 1024 + 4 * $1.key.partition.count) { $0 + 2 * $1.count + 64 } }
-        let rangeSize = partitions.lazy.flatMap(\.writtenRanges).reduce(0) { (sum: Int, range: KeyBounds) in sum + 2 * range.upper.count }
+        let rangeSize = partitions.lazy.flatMap(\.writtenRanges).reduce(0) { (sum: Int, range: KeyBounds) in
+            sum + 2 * range.upper.count
+        }
         let reservation: MemoryReservation? = try memory.reserve(size + rangeSize, for: .plans)
         await processor.transactionQueue.enter(keys)
         defer { withExtendedLifetime(reservation) { processor.transactionQueue.leave(keys) } }

@@ -34,7 +34,9 @@ extension PartitionWrite {
         var timestamp = isAhead ? now : proposed
         let stored = try overwritten(by: mutation, in: rows, among: timestamp...max(timestamp, .max - 1))
         if !stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty, isAhead || readsOverwritten(now: now) {
-            if let unread = try unread(after: stored, now: now) { return ConditionalWrite(mutation: nil, answer: nil, unread: unread) }
+            if let unread = try unread(after: stored, now: now) {
+                return ConditionalWrite(mutation: nil, answer: nil, unread: unread)
+            }
             timestamp = proposed
         }
         timestamp = max(timestamp, timestampMin)
