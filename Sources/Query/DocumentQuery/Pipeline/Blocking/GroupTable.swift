@@ -247,6 +247,7 @@ final class GroupTable {
     }
 
     /// Fills `key`, and returns the key's value if it had to be computed for that.
+    @inline(__always)
     private func encodeKey(of document: Document) throws -> Value? {
         key.removeAll()
         if let constantKey {
@@ -292,6 +293,7 @@ final class GroupTable {
     /// The group of `key`, made if it is new.
     ///
     /// Of equal keys such as 1 and 1.0, it keeps the one with the least `position`.
+    @inline(__always)
     private func find(_ value: () throws -> Value) throws -> Int {
         let tag: UInt64 = Checksum.xxh3(key.view, seed: seed) >> 32
         var slot: Int = Int(tag) & (slots.count - 1)
