@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Runs every test on each change. A tag also builds the .deb, the tarball and the container image, and attaches them to a release.
+# Runs the test suite on each change. A tag also builds the .deb, the tarball and the container image, and attaches them to a release.
 name: CI
 
 on:
