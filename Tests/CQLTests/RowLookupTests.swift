@@ -56,7 +56,7 @@ struct RowLookupTests {
         let answers = [Self.answer([(keys[0], 1)]), Self.answer([]), Self.answer([(keys[0], 9), (keys[2], 3)])]
         let lookup = RowLookup.answers(answers, to: reads)
         let values = try keys.map { key in
-            try lookup.row(key, partitionLength: start.count, of: Self.table, now: 0).value(of: Self.value)
+            try lookup.row(key, partitionLength: start.count, of: Self.table, now: 0, omitting: .init()).value(of: Self.value)
         }
         #expect(values == [[1], nil, [3]])
     }
