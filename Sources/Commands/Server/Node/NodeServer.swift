@@ -209,6 +209,7 @@ package final class NodeServer: Sendable {
         }
         for warning in node.orphanWarnings { notice(warning) }
         node.tasks.onNotice(notice)
+        for early in node.tasks.earlyNotices { notice(early) }
     }
 
     /// The node's surroundings, with the threads that it has beside those of its shards.

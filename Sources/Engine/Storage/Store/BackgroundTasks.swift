@@ -154,6 +154,7 @@ package final class BackgroundTasks: Sendable {
         var finished: [FinishedCompaction] = []
         var admissions: [Int: WriteAdmission] = [:]
         var notice: (@Sendable (String) -> Void)?
+        var earlyNotices: [String] = []
     }
 
     /// So many of the compactions that are done are remembered.
@@ -189,7 +190,16 @@ package final class BackgroundTasks: Sendable {
     }
 
     /// Passes a sentence on to whoever listens.
-    package func tell(_ notice: String) { state.withLock { $0.notice }?(notice) }
+    package func tell(_ notice: String) {
+        let listener = state.withLock { state in
+            if state.notice == nil, state.earlyNotices.count < 100 { state.earlyNotices.append(notice) }
+            return state.notice
+        }
+        listener?(notice)
+    }
+
+    /// The first notices from before `onNotice`. Background work starts while a node opens.
+    package var earlyNotices: [String] { state.withLock { $0.earlyNotices } }
 
     package func begin(_ task: BackgroundTask) { state.withLock { $0.tasks[task.id] = task } }
 
