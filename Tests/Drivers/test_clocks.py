@@ -5,6 +5,7 @@ import contextlib
 import datetime
 import glob
 import json
+import pathlib
 import struct
 import subprocess
 import time
@@ -35,9 +36,12 @@ class Lab:
     def start(self):
         self.session = self.node.start(self.lines).connect(schema_metadata_enabled=False).connect()
 
-    def restart(self):
+    def stop(self):
         self.session.cluster.shutdown()
         assert self.node.terminate() == 0
+
+    def restart(self):
+        self.stop()
         self.start()
 
     def run(self, statement, by_node=False):
@@ -56,10 +60,13 @@ class Lab:
         finally:
             self.clock.shift(0)
 
-    def future_rows(self, table):
+    def problems(self, kind):
         command = [self.node.binary, "admin", "--host", "127.0.0.1", "--port", str(self.node.admin_port), "doctor", "--json"]
         problems = json.loads(subprocess.run(command, capture_output=True, check=False).stdout)["problems"]
-        return [each["text"] for each in problems if each["kind"] == "future_timestamps" and f" {table} " in each["text"]]
+        return [each["text"] for each in problems if each["kind"] == kind]
+
+    def future_rows(self, table):
+        return [text for text in self.problems("future_timestamps") if f" {table} " in text]
 
 
 @pytest.fixture(scope="module")
@@ -305,3 +312,21 @@ def test_a_ttl_index_applies_a_doubted_clock_only_to_documents_that_agree_with_i
             client.admin.command("setParameter", ttlMonitorSleepSecs=1)
             until(lambda: not client.d.c.count_documents({"_id": {"$in": ["fast client", "expired"]}}))
             assert sorted(client.d.c.distinct("_id")) == ["before", "right client"]
+
+
+@pytest.mark.parametrize("boot", ["same", "earlier"])
+def test_a_clock_that_stays_a_year_ahead_deletes_no_year_of_rows(lone, boot):
+    table = lone.table(f"year_{boot}", "WITH gc_grace_seconds = 0")
+    for key in range(3):
+        lone.run(f"INSERT INTO {table} (p, c, v) VALUES (0, {key}, 1) USING TTL {30 * DAY * key}")
+    with lone.shifted(365 * DAY):
+        lone.stop()
+        # In this record, the time for which the jump is ignored is over.
+        record = pathlib.Path(lone.node.data) / "expiry-clock"
+        _, name, uptime, offset, *_ = record.read_text().split()
+        record.write_text(f"1 {name if boot == 'same' else boot} {uptime} {offset} {int(offset) + 365 * DAY * 10**6} 0")
+        lone.start()
+        lone.node.admin("compact", "k", f"year_{boot}")
+        assert lone.problems("expiry_lag")
+    assert lone.run(f"SELECT v FROM {table}") == [(1,)] * 3
+    assert not lone.problems("expiry_lag")

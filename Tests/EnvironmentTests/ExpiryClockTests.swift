@@ -25,7 +25,19 @@ private final class Machine: BootClock {
         #expect(clock.seconds(.short) == 9031)
         #expect(clock.seconds(.long) == 1031)
         wall.advance(nanoseconds: 86_400_000_000_000)
+        #expect(clock.lagSeconds == 7876)
+        wall.advance(nanoseconds: 2_000_000_000_000)
         #expect(clock.seconds(.long) == wall.secondsSinceEpoch())
+    }
+
+    @Test func aJumpOfAYearCountsGraduallyEvenIfOtherNodesConfirmIt() {
+        let clock = ExpiryClock(wall)
+        wall.set(microsecondsSinceEpoch: 31_537_000_000_000)
+        clock.limit(toOffset: 31_537_000_000_000)
+        #expect(clock.finalSeconds == 1000)
+        wall.advance(nanoseconds: 86_500_000_000_000)
+        #expect(clock.finalSeconds == 87_900)
+        #expect(clock.confirmedSeconds == wall.secondsSinceEpoch())
     }
 
     @Test func aBackwardJumpCountsAtOnce() {
@@ -44,7 +56,7 @@ private final class Machine: BootClock {
     }
 
     @Test(arguments: [
-        ("1 this 0 1000000000", 1000, 4600), ("1 earlier 400000000 600000000", 1000, 12_600),
+        ("1 this 0 1000000000", 1000, 4600), ("1 earlier 400000000 600000000", 1000, 4600),
         ("1 earlier 0 1000000000 8000000000 7200000000", 1000, 4600), ("1 this 0 1000000000 9000000000 5", 1000, 12_600),
         ("1 this 0 9000000000", 9000, 12_600), ("1 this 0 -9223372036854775808", 9000, 12_600), ("", 9000, 12_600),
     ])

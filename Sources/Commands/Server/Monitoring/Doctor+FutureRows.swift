@@ -8,7 +8,7 @@ import Model
 internal import Node
 import Storage
 
-/// Finds the rows that were written under a fast clock.
+/// Finds the effects of a fast clock.
 extension Doctor {
     private struct FutureRows: Sendable {
         /// The first few.
@@ -26,6 +26,18 @@ extension Doctor {
     /// The console asks every few seconds, so the search of a table ends after so many steps on each shard.
     private static let stepsMax: Int = 50
     private static let entriesPerStep: Int = 2000
+
+    mutating func checkExpiryLag(_ node: Node) {
+        let hours = (node.environment.expiryClock.lagSeconds + 1800) / 3600
+        guard hours >= 2 else { return }
+        add(
+            "expiry_lag",
+            .warning,
+            "Expired data is deleted \(hours) hours late, because the clock has jumped ahead or the machine was off.",
+            "Check the clock. Within a day, the node begins to catch up by \(ExpiryClock.catchUpRate) hours each hour. If the clock is right"
+                + " and you cannot wait, stop the node, delete the file expiry-clock in its data folder, and start it."
+        )
+    }
 
     mutating func checkFutureRows(_ node: Node, for privileges: Privileges) async {
         // Views add timestamps up, and the writes of the other tables that are left out are ordered without a clock.

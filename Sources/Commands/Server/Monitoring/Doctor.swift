@@ -45,6 +45,7 @@ struct Doctor {
         doctor.checkInternodeEncryption(state, context)
         doctor.checkCertificates(context.certificateExpiries, now: context.node.environment.clock.secondsSinceEpoch())
         await doctor.checkFutureRows(context.node, for: privileges)
+        doctor.checkExpiryLag(context.node)
         doctor.checkRestores(in: context.node.schema)
         doctor.checkLostRows(context.node)
         doctor.checkWriteJournal(context.node)

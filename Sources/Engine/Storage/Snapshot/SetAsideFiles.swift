@@ -67,7 +67,11 @@ extension ShardStore {
     /// The times before which a compaction may purge for good.
     func finalHorizon(of table: TableStore) -> PurgeHorizon {
         guard files.setAsideFiles.latestDueTime(of: table.schema) == nil else { return .never }
-        return table.compactionHorizon(now: environment.expiryClock.finalSeconds)
+        let clock = environment.expiryClock
+        let hasExpiringValues =
+            !table.schema.holdsPaxosStates
+            && table.sstables.contains { $0.reader.statistics.expiringCellCount > 0 || $0.reader.statistics.expiringRowCount > 0 }
+        return table.compactionHorizon(now: hasExpiringValues ? clock.finalSeconds : clock.confirmedSeconds)
     }
 
     /// The times before which whole SSTables may be set aside; nil if none may.
