@@ -316,4 +316,5 @@ def test_a_history_follows_a_join_and_restarts_when_its_only_replica_is_lost(new
         first.admin("cleanup", "--last-copies", "discard")
         first.admin("removenode", lost)
         assert is_lost(things, token)
-        assert not is_lost(things, token_before_a_write(things))
+        with first.connect(retryWrites=False) as without_retries:
+            assert not is_lost(things, token_before_a_write(without_retries.shop.things))

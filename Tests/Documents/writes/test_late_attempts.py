@@ -450,3 +450,31 @@ def test_a_dropped_database_keeps_its_receipts_until_their_replicas_are_removed(
     assert lost.late.run(command)["code"] == 217
     assert lost.db.c.count_documents({}) == 1
     lost.close()
+
+
+def test_a_replacement_that_loses_receipts_stops_retries_also_at_a_held_level(new_node, tmp_path):
+    settings = {"num_tokens": 4, "num_shards": 1, "auto_repair": "disabled", "feature_level": 4, **PATIENT}
+    first = new_node(**settings)
+    first.settings["seeds"] = settings["seeds"] = f"127.0.0.1:{first.storage_port}"
+    first.start()
+    second = new_node(**settings).start()
+    wait_for(lambda: first.admin("status").count("\nUN ") == 2, "two nodes that are up")
+    live, dropped, safe = deployments = [Deployment([first]) for _ in range(3)]
+    commands = [each.retryable(insert(*[{"_id": key} for key in range(10)])) for each in deployments]
+    for each, command in zip(deployments, commands, strict=True):
+        replication = {"class": "SimpleStrategy", "replication_factor": 2 if each is safe else 1}
+        Tools(tmp_path, "system", first).shell("-e", f"CREATE KEYSPACE {each.db.name} WITH replication = {replication}")
+        assert each.retry.run(command)["n"] == 10
+        each.db.c.delete_many({})
+    dropped.db.c.drop()
+    second.terminate()
+    wait_for(lambda: "\nDN " in first.admin("status"), "a node that is down")
+    dropped.client.drop_database(dropped.db.name)
+    new_node(**settings, replace_address_first_boot=f"127.0.0.1:{second.storage_port}").start()
+    wait_for(lambda: first.admin("status").count("\nUN ") == 2, "the replacement")
+    for each, command in zip(deployments, commands, strict=True):
+        code = 217 if each in (live, dropped) else None
+        assert [each.late.run(command).get("code") for _ in range(2)] == [code, code]
+        assert each.late.run(each.retryable(insert({"_id": "new"})))["n"] == 1
+        assert list(each.db.c.find()) == [{"_id": "new"}]
+        each.close()

@@ -45,7 +45,6 @@ package enum ClusterFeature: String, Sendable {
     case vectorIndexes = "vector indexes"
     case replicationChanges = "changing the replication of a keyspace"
     case firstReplicas = "giving replicas to a keyspace that has none"
-    case lostReceipts = "records of dropped databases whose receipts are lost"
     case readDigests = "digests of index pages and of versions"
     case trimmedReads = "answers without tombstones and unselected columns"
     case keyLists = "reads of many keys in one message"
@@ -77,7 +76,6 @@ package enum ClusterFeature: String, Sendable {
         case .clockOffsets, .restoreEvents: .majorities
         case .writeMarks: .safeguards
         case .tableLineage: .safeguards
-        case .lostReceipts: .safeguards
         case .documentRoles: .replicationChanges
         case .pendingIndexes, .writeIntents: .majorities
         case .exactRestores: .safeguards

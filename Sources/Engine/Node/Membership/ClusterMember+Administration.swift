@@ -195,7 +195,7 @@ extension ClusterMember {
                 let voters = group.metadata.voters.map(\.description).joined(separator: ", ")
                 notice("The metadata log's voters are now \(voters). A majority of the previous voters was declared lost")
                 whenAdopted { [self] in
-                    restartHistories(of: node.schema.keyspaceNames) { failure in
+                    restartHistories(of: node.schema.keyspaceNames, losesReceipts: false) { failure in
                         done(failure.map { "the voters were reset, but \($0)" })
                     }
                 }

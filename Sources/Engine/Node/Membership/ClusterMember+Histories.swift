@@ -18,23 +18,29 @@ extension Schema {
     }
 }
 
-/// Makes snapshot reads and change streams fail, rather than skip writes that were lost with nodes.
+/// Makes snapshot reads and change streams fail rather than skip writes that were lost with nodes, and retries rather than repeat them.
 extension ClusterMember {
     /// The keyspaces with a range of which `lost` nodes may have had the only copies of a write at `QUORUM`.
     func keyspaces(endangeredBy lost: [NodeID]) -> [String] {
         guard !lost.isEmpty else { return [] }
-        return coordinator.view.replicated.filter { (keyspace, placement) in
-            TrackedKeyspace(keyspace, in: node.schema) != nil
-                && placement.map.ranges.contains { part in
-                    part.replicas.natural.count { lost.contains($0) } > part.replicas.natural.count / 2
-                }
+        return coordinator.view.replicated.filter { (_, placement) in
+            placement.map.ranges.contains { part in
+                part.replicas.natural.count { lost.contains($0) } > part.replicas.natural.count / 2
+            }
         }.map(\.keyspace)
     }
 
+    private func lossEdits(_ keyspaces: [String], ofReceipts: Bool = true, in schema: Schema) -> [SchemaEdit] {
+        schema.restartingHistories(of: keyspaces) + (ofReceipts ? node.refusingRetries(in: keyspaces, of: schema) : [])
+    }
+
     /// Restarts the histories of some keyspaces; `done` is called on the control executor with nil, or with what has failed.
-    func restartHistories(of keyspaces: [String], done: @escaping @Sendable (String?) -> Void) {
-        guard !node.schema.restartingHistories(of: keyspaces).isEmpty else { return done(nil) }
-        changeSchema({ (schema) throws(Never) in schema.restartingHistories(of: keyspaces) }) { [self] result in
+    ///
+    /// - Parameter losesReceipts: whether they must also refuse the retries of earlier writes.
+    func restartHistories(of keyspaces: [String], losesReceipts: Bool = true, done: @escaping @Sendable (String?) -> Void) {
+        let edits: @Sendable (Schema) -> [SchemaEdit] = { [self] in lossEdits(keyspaces, ofReceipts: losesReceipts, in: $0) }
+        guard !edits(node.schema).isEmpty else { return done(nil) }
+        changeSchema({ (schema) throws(Never) in edits(schema) }) { [self] result in
             let failure: String? =
                 switch result {
                 case .success: nil
@@ -46,10 +52,10 @@ extension ClusterMember {
         }
     }
 
-    /// Hands the ranges of a movement over, once no history can hide that writes were lost.
+    /// Hands the ranges of a movement over, once the schema records that writes may be lost.
     func handOver(_ mover: NodeRecord) {
         let keyspaces: [String] = keyspaces(endangeredBy: Movement.node(mover).purpose.lost(coordinator.view.nodes))
-        guard !node.schema.restartingHistories(of: keyspaces).isEmpty else {
+        guard !lossEdits(keyspaces, in: node.schema).isEmpty else {
             return step(.handOver(mover.id, movement: mover.movement))
         }
         membership.isBusy = true

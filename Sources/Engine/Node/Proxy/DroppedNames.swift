@@ -7,9 +7,6 @@ extension Schema {
     /// The key in the `extensions` of a dropped database's receipts that makes CQL refuse its name.
     package static let closedMark: String = "closed"
 
-    /// With a database's name, the key in `settings` of the second until which it refuses retryable writes.
-    package static let lostReceiptsPrefix: String = "lost_receipts."
-
     /// A keyspace that CQL may name. In a cluster, `dropDatabase` leaves the name usable, as programs for 0.3.0 expect.
     package func usableKeyspace(_ name: String) -> KeyspaceSchema? {
         guard let keyspace = keyspaces[name] else { return nil }

@@ -53,7 +53,7 @@ extension Catalog {
     }
 
     /// Such receipts stay unless they are lost. While their replicas are only down, a retry fails for lack of a quorum.
-    private func expectsRetries(_ keyspace: KeyspaceSchema) -> Bool { refusalEnd(afterDiscarding: keyspace) != nil }
+    private func expectsRetries(_ keyspace: KeyspaceSchema) -> Bool { node.retryEnd(of: keyspace) != nil }
 
     /// Whether a receipt, or all replicas of a data center, may go with the nodes that are down.
     private func dependsOnDownNodes(_ keyspace: KeyspaceSchema) -> Bool {

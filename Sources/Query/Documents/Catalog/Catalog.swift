@@ -28,6 +28,7 @@ final class Catalog: Sendable {
     /// The last parsed form of each collection, by table id. It hands its counts of index uses on when others' schemas change.
     private let lastParsed: Mutex<[UUID: Collection]> = Mutex([:])
     private let cache = Mutex<(epoch: UInt64, sources: [Namespace: Source])>((0, [:]))
+    let refusedWrites: RefusedWrites = RefusedWrites()
 
     init(node: Node, keepsAllHistories: Bool = false) {
         self.node = node
