@@ -78,17 +78,26 @@ def lone(tmp_path_factory):
         lab.session.cluster.shutdown()
 
 
-@pytest.fixture(scope="module")
-def pair(tmp_path_factory):
+def start_pair(tmp_path_factory, lines=""):
     """Two nodes with one clock."""
     port = free_port()
-    seeds = f"seeds: 127.0.0.1:{port}\nnum_tokens: 4\ncas_contention_timeout: 10s\nwrite_request_timeout: 10s\n"
+    seeds = f"{lines}seeds: 127.0.0.1:{port}\nnum_tokens: 4\ncas_contention_timeout: 10s\nwrite_request_timeout: 10s\n"
     with Node(tmp_path_factory.mktemp("pair"), started=False) as first, Node(first.folder / "second", started=False) as second:
         lab = Lab(first, f"{seeds}storage_port: {port}\n")
         second.prefix = first.prefix
         second.start(f"{seeds}storage_port: {second.storage_port}\n")
         yield lab
         lab.session.cluster.shutdown()
+
+
+@pytest.fixture(scope="module")
+def pair(tmp_path_factory):
+    yield from start_pair(tmp_path_factory)
+
+
+@pytest.fixture(scope="module")
+def held_pair(tmp_path_factory):
+    yield from start_pair(tmp_path_factory, "feature_level: 4\n")
 
 
 @pytest.fixture(params=["lone", "pair"])
@@ -232,6 +241,7 @@ def test_a_conditional_batch_wins_over_future_rows_that_no_condition_reads(pair,
 
 
 @pytest.mark.parametrize("cdc", ["false", "true"])
+@pytest.mark.parametrize("lab", ["lone", "pair", "held_pair"], indirect=True)
 def test_writes_to_a_transactional_table_win_over_future_rows_and_tombstones(lab, cdc):
     table = lab.table(f"atomic_{cdc}")
     future = f"USING TIMESTAMP {int(time.time() + DAY) * 1_000_000}"
@@ -252,6 +262,25 @@ def test_writes_to_a_transactional_table_win_over_future_rows_and_tombstones(lab
         lab.run(form.format(write, key))
         assert lab.run(f"SELECT v FROM {table} WHERE p = {key} AND c = 1") == expected, (stored, form.format(write, key))
     assert lab.run(f"SELECT writetime(w) FROM {table} WHERE p = -1")[0][0] < (time.time() + DAY / 2) * 1_000_000
+
+
+def test_at_a_held_level_a_coordinator_without_the_partition_finds_its_future_rows(held_pair):
+    table = held_pair.table("remote")
+    future = int(time.time() + DAY) * 1_000_000
+    for row, host in enumerate(held_pair.session.cluster.metadata.all_hosts(), 1):
+        held_pair.run(f"UPDATE {table} USING TIMESTAMP {future} SET v = 1 WHERE p = 0 AND c = {row}")
+        update = f"UPDATE {table} SET v = 2 WHERE p = 0 AND c ="
+        held_pair.session.execute(f"BEGIN BATCH {update} {-row} IF v = null; {update} {row}; APPLY BATCH", host=host)
+    assert held_pair.run(f"SELECT v FROM {table}") == [(2,)] * 4
+
+
+def test_the_highest_timestamp_does_not_spread_through_a_transaction(lone):
+    table = lone.table("highest")
+    lone.run(f"UPDATE {table} USING TIMESTAMP {2**63 - 1} SET w = 1 WHERE p = 0 AND c = 0")
+    lone.run(f"ALTER TABLE {table} WITH transactional_mode = 'full'")
+    for value in (2, 1):
+        lone.run(f"BEGIN TRANSACTION UPDATE {table} SET v = {value} WHERE p = 0 AND c IN (0, 1); COMMIT TRANSACTION")
+    assert lone.run(f"SELECT v FROM {table}") == [(1,), (1,)]
 
 
 def test_a_deletion_of_ranges_finds_a_future_row_beyond_its_first_round(pair):

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Cluster
+internal import Environment
 package import Model
 package import Storage
 
@@ -191,5 +192,25 @@ extension TableStore {
         }
         for case let timestamp? in [own, shadow?.timestamp] where timestamp >= start { body(timestamp) }
         return nil
+    }
+}
+
+extension StorageProxy {
+    /// Whether a write reads the rows and ranges that it only overwrites. Call it on the partition's shard.
+    ///
+    /// Without trimmed reads, those travel whole. So a replica does without them if its table has no timestamp from the future.
+    package func readsOverwritten(in table: TableSchema, at token: Token) -> Bool {
+        guard !isEnabled(.trimmedReads), !isAlone, let coordinator = node.coordinator,
+            coordinator.view.placement(of: table.keyspace)?.map.replicas(of: token).natural.contains(coordinator.local) == true,
+            case let shard = node.shard(of: token), shard.executor.isCurrent, let store = shard.store.table(storageID: table.storageID)
+        else { return true }
+        return store.maxTimestamp > node.wallTime + WriteClock.leadMax
+    }
+
+    /// The same from any executor.
+    package func readsOverwritten(in table: TableSchema, partition: [UInt8]) async -> Bool {
+        guard !isEnabled(.trimmedReads), !isAlone else { return true }
+        let token = partition.withView { Key.token(of: $0) }
+        return await completion { done in node.shard(of: token).run { _ in done(self.readsOverwritten(in: table, at: token)) } }
     }
 }

@@ -167,7 +167,7 @@ extension VersionedPartition.State {
                 ranges: target.writtenRanges,
                 of: target.table,
                 in: lookup,
-                among: timestamp...Int64.max
+                among: timestamp...max(timestamp, .max - 1)
             )
             latestOverwritten = stored.latest
             unreadRanges = stored.unreadRanges

@@ -26,7 +26,7 @@ struct TransactionBody: Sendable {
             let whole = key.partition.withView { KeyBounds(partition: $0) }
             guard writtenRanges != [whole] else { return }
             writtenRanges += ranges
-            if writtenRanges.count > Self.rangesMax { writtenRanges = [whole] }
+            if writtenRanges.count > min(Self.rangesMax, max(PartitionWrite.rowsMax(of: table) - rows.count, 0)) { writtenRanges = [whole] }
         }
     }
 
@@ -139,12 +139,10 @@ struct TransactionBody: Sendable {
         return partitions
     }
 
-    /// The rows and ranges that one statement writes in a partition. Without trimmed reads, they would travel whole.
+    /// The rows and ranges that one statement writes in a partition.
     private func ranges(writtenBy write: BoundWrites, in partition: [UInt8]) throws(CQLError) -> [KeyBounds] {
         let plan = write.plans[0]
-        guard plan.table.options.isTransactional, processor.proxy.isAlone || processor.proxy.isEnabled(.trimmedReads) else {
-            return []
-        }
+        guard plan.table.options.isTransactional else { return [] }
         guard plan.kind == .delete, plan.regular.isEmpty, plan.statics.isEmpty, ConditionalWrite.isOfStaticsOnly(plan) else {
             return try ConditionalWrite.keys(write, partition: partition, processor) { $0.touchesRows }.map(KeyBounds.oneRow)
         }

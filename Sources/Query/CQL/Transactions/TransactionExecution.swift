@@ -99,7 +99,11 @@ struct TransactionExecution: Sendable {
     }
 
     /// Nil if it has had no effect, and is to be repeated.
-    private func attempt(_ partitions: [TransactionBody.Partition], announces: Bool) async throws(CQLError) -> StatementOutcome? {
+    private func attempt(_ planned: [TransactionBody.Partition], announces: Bool) async throws(CQLError) -> StatementOutcome? {
+        var partitions = planned
+        for (index, partition) in planned.enumerated() where !partition.writtenRanges.isEmpty {
+            if await !proxy.readsOverwritten(in: partition.table, partition: partition.key.partition) { partitions[index].writtenRanges = [] }
+        }
         let (targets, states): ([VersionedPartition], [VersionedPartition.State])
         var timestamps: [Int64] = []
         do throws(ProxyError) {
@@ -124,7 +128,7 @@ struct TransactionExecution: Sendable {
         defer { withExtendedLifetime(reads) {} }
         let evaluated: TransactionBody.Evaluated
         do throws(CQLError) {
-            evaluated = try await compute { [timestamps] () throws(CQLError) in
+            evaluated = try await compute { [partitions, timestamps] () throws(CQLError) in
                 try body.evaluate(reads, partitions, states, timestamps: timestamps, now: now)
             }
         } catch {

@@ -33,7 +33,7 @@ extension PartitionWrite {
             proposed > now + WriteClock.leadMax && !table.options.isTransactional && !planted.contains(.stampByBallot)
         var timestamp = isAhead ? now : proposed
         let stored = try overwritten(by: mutation, in: rows, among: timestamp...max(timestamp, .max - 1))
-        if !stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty, isAhead || readsOverwritten(now: now) {
+        if !stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty, isAhead || readsOverwritten {
             if let unread = try unread(after: stored, now: now) {
                 return ConditionalWrite(mutation: nil, answer: nil, unread: unread)
             }
@@ -81,7 +81,11 @@ extension PartitionWrite {
         var next = Unread(ranges: stored.unreadRanges, timestampMin: least)
         guard rereadCount == 0 else { return next.ranges.isEmpty ? nil : next }
         next.rows = stored.unreadRows
-        return (try? reading(next).rowKeys()) == nil ? nil : next
+        if (try? reading(next).rowKeys()) != nil { return next }
+        // One message cannot name so many rows, so the whole partition stands in for them.
+        let whole = Unread(ranges: [partition.withView { KeyBounds(partition: $0) }], timestampMin: least)
+        _ = try reading(whole).rowKeys()
+        return whole
     }
 
     /// The same write, which also reads the rows and ranges that it only writes.
@@ -99,15 +103,7 @@ extension PartitionWrite {
         return write
     }
 
-    /// Whether it asks replicas for the rows and ranges that it only writes.
-    ///
-    /// Without trimmed reads, those travel whole. So it asks only if this node's shard has a timestamp from the future in the table.
-    private func readsOverwritten(now: Int64) -> Bool {
-        if processor.proxy.isEnabled(.trimmedReads) { return true }
-        let shard = processor.node.shard(of: partition.withView { Key.token(of: $0) })
-        guard shard.executor.isCurrent, let store = shard.store.table(storageID: table.storageID) else { return false }
-        return store.maxTimestamp > now + WriteClock.leadMax
-    }
+    private var readsOverwritten: Bool { processor.proxy.readsOverwritten(in: table, at: partition.withView { Key.token(of: $0) }) }
 
     private func overwritten(
         by mutation: [UInt8],
