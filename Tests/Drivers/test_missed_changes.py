@@ -73,10 +73,11 @@ def test_writes_after_a_missed_change_are_kept(nodes):
         "DROP TABLE k.dropped",
         "CREATE TABLE east.hinted (k int PRIMARY KEY)",
         "CREATE KEYSPACE spread WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 4}",
-        *(COUNTS.replace("k.counts", f"spread.{name}") for name in COUNTERS),
+        *(COUNTS.replace("k.counts", f"spread.{name}") for name in (*COUNTERS, "deleted_at_one")),
         TABLE.format("timed") + " WITH gc_grace_seconds = 1 AND tombstone_gc = {'mode': 'timeout'}",
     )
     run(nodes.connect(4, level=ConsistencyLevel.ALL), *(INCREMENT.format(name, 1000, 0) for name in COUNTERS))
+    east.execute(INCREMENT.format("deleted_at_one", 1000, 0))
     for seconds in range(1, 40, 3):
         east.execute(f"INSERT INTO k.ahead (k, c) VALUES (0, {seconds}) USING TIMESTAMP {int(time.time() + seconds) * 10**6}")
     with pymongo.MongoClient(f"{nodes.net}.1", 27017, directConnection=True) as client:
@@ -114,6 +115,7 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     alone = nodes.connect(4, level=ConsistencyLevel.ONE)
     run(alone, INCREMENT.format("truncated", 7, 1), "DELETE FROM spread.truncated WHERE k = 1")
     run(alone, *(INCREMENT.format(name, 1, key) for name in COUNTERS for key in (0, 1) for _ in range(20)))
+    alone.execute("DELETE FROM spread.deleted_at_one WHERE k = 0")
     nodes.connect(4, level=ConsistencyLevel.ANY).execute("INSERT INTO east.hinted (k) VALUES (1)")
     admin(nodes, 4, "disablehandoff")
     for name in changes:
@@ -125,8 +127,11 @@ def test_writes_after_a_missed_change_are_kept(nodes):
         west.execute(SimpleStatement(conditional, serial_consistency_level=ConsistencyLevel.LOCAL_SERIAL))
     wait_for(lambda: "tombstones in k.timed are kept" in doctor(nodes, 4))
     nodes.run("kill", 4)
-    for number in (1, 2, 3, 4):
+    for number in (1, 2, 3):
         nodes.run("start", number)
+    wait_for(lambda: admin(nodes, 1, "status").count("UN ") == 3)
+    nodes.connect(1, level=ConsistencyLevel.ONE).execute(INCREMENT.format("deleted_at_one", 1, 0))
+    nodes.run("start", 4)
     wait_until_all_are_up(nodes)
 
     east = nodes.connect(1, level=ConsistencyLevel.ALL)
@@ -137,6 +142,7 @@ def test_writes_after_a_missed_change_are_kept(nodes):
     wait_for(lambda: not list(nodes.folder.rglob("cluster/writes-*")))
     for name in COUNTERS:
         wait_for_value(lambda name=name: rows(east, f"SELECT k, n FROM spread.{name}"), [(0, 20), (1, 20)])
+    assert rows(east, "SELECT n FROM spread.deleted_at_one") == [(1,)]
     assert rows(east, "SELECT k FROM k.dropped") == rows(east, "SELECT k FROM k.ahead") == []
     east.execute(COUNTS)
 

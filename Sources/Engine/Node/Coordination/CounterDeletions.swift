@@ -54,7 +54,6 @@ struct CounterDeletionRead: Sendable {
     private let owner: Shard
     private let view: ClusterView
     private let rule: ConsistencyRule
-    private let placement: ClusterView.Placement
     /// The other replicas, and those of them that are asked.
     private let others: [NodeID]
     private let peers: [NodeID]
@@ -63,7 +62,6 @@ struct CounterDeletionRead: Sendable {
     init(_ token: Token, _ placement: ClusterView.Placement, _ level: Consistency, _ view: ClusterView, _ coordinator: Coordinator)
     {
         let rule = ConsistencyRule(level == .one ? .localOne : level, placement.factors, localDataCenter: view.localDataCenter)
-        self.placement = placement
         others = placement.map.replicas(of: token).natural.filter { $0 != view.local }
         peers = others.filter { rule.counts(view.dataCenter(of: $0) ?? "") }
         owner = coordinator.node.shard(of: token)
@@ -103,13 +101,12 @@ struct CounterDeletionRead: Sendable {
         }
     }
 
-    /// Notes if this replica is cut off from all others, or from a quorum in some data center.
+    /// Any one replica may have acknowledged a deletion at `ONE`.
     private func noteUnheard(besides answered: [NodeID]) {
-        let unheard = others.filter {
+        let isAnyUnheard = others.contains {
             peers.contains($0) ? !answered.contains($0) : !coordinator.isReachable($0) || coordinator.lacksLease
         }
-        guard !unheard.isEmpty, unheard == others || view.canMeet(.localQuorum, with: unheard, placement) else { return }
-        found.change { $0.areIncomplete = true }
+        if isAnyUnheard { found.change { $0.areIncomplete = true } }
     }
 
     private func isEnough(_ answered: [NodeID]) -> Bool {
