@@ -95,7 +95,12 @@ package final class ExpiryClock: Sendable {
             let seen = clock.microsecondsSinceEpoch() - now
             for kind in [Delay.short, .long] {
                 let due = now + kind.rawValue * 1_000_000
-                followers[kind, default: Follower(offset: seen, time: now)].observe(seen, at: now, due: due, isGradual: kind == .long)
+                followers[kind, default: Follower(offset: seen, time: now)].observe(
+                    seen,
+                    at: now,
+                    due: due,
+                    isGradual: kind == .long
+                )
             }
             return now + min(followers[delay]?.offset ?? seen, seen)
         }

@@ -32,7 +32,8 @@ extension Node {
     /// The edits that must precede the loss of some keyspaces' receipts.
     func refusingRetries(in keyspaces: [String], of schema: Schema) -> [SchemaEdit] {
         keyspaces.compactMap { name -> SchemaEdit? in
-            guard let end = schema.keyspaces[name].flatMap(retryEnd), end - Self.extensionMin > schema.retryRefusalEnd(of: name) ?? 0
+            guard let end = schema.keyspaces[name].flatMap(retryEnd),
+                end - Self.extensionMin > schema.retryRefusalEnd(of: name) ?? 0
             else { return nil }
             return .setting(name: Schema.lostReceiptsPrefix + name, value: "\(end)")
         }

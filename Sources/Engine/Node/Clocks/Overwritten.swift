@@ -202,7 +202,8 @@ extension StorageProxy {
     package func readsOverwritten(in table: TableSchema, at token: Token) -> Bool {
         guard !isEnabled(.trimmedReads), !isAlone, let coordinator = node.coordinator,
             coordinator.view.placement(of: table.keyspace)?.map.replicas(of: token).natural.contains(coordinator.local) == true,
-            case let shard = node.shard(of: token), shard.executor.isCurrent, let store = shard.store.table(storageID: table.storageID)
+            case let shard = node.shard(of: token), shard.executor.isCurrent,
+            let store = shard.store.table(storageID: table.storageID)
         else { return true }
         return store.maxTimestamp > node.wallTime + WriteClock.leadMax
     }

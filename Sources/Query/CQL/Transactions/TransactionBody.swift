@@ -26,7 +26,9 @@ struct TransactionBody: Sendable {
             let whole = key.partition.withView { KeyBounds(partition: $0) }
             guard writtenRanges != [whole] else { return }
             writtenRanges += ranges
-            if writtenRanges.count > min(Self.rangesMax, max(PartitionWrite.rowsMax(of: table) - rows.count, 0)) { writtenRanges = [whole] }
+            if writtenRanges.count > min(Self.rangesMax, max(PartitionWrite.rowsMax(of: table) - rows.count, 0)) {
+                writtenRanges = [whole]
+            }
         }
     }
 

@@ -102,7 +102,9 @@ struct TransactionExecution: Sendable {
     private func attempt(_ planned: [TransactionBody.Partition], announces: Bool) async throws(CQLError) -> StatementOutcome? {
         var partitions = planned
         for (index, partition) in planned.enumerated() where !partition.writtenRanges.isEmpty {
-            if await !proxy.readsOverwritten(in: partition.table, partition: partition.key.partition) { partitions[index].writtenRanges = [] }
+            if await !proxy.readsOverwritten(in: partition.table, partition: partition.key.partition) {
+                partitions[index].writtenRanges = []
+            }
         }
         let (targets, states): ([VersionedPartition], [VersionedPartition.State])
         var timestamps: [Int64] = []
