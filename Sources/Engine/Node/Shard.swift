@@ -29,6 +29,7 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
     let hotRows: HotRows = HotRows()
     let openWrites: OpenWriteTracker = OpenWriteTracker()
     let openPromises: OpenPromises = OpenPromises()
+    let confirmations: Confirmations = Confirmations()
     /// As of the schema that the store is ready for.
     private(set) var trackedKeyspaces: [String: TrackedKeyspace] = [:]
 

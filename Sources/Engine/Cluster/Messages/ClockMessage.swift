@@ -6,13 +6,15 @@ package import Model
 /// A request about a node's hybrid clock or its open writes (docs/internals/transactions.md).
 ///
 ///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) 2 ballots (16 each) | 04
-///          | 10 key (4)* | 11 keyspace (UTF-8) | 12 storage-id (16)
+///          | 10 key (4)* | 11 keyspace (UTF-8) | 12 storage-id (16) | 13 time (8) keyspace (UTF-8)
 package enum ClockMessage: MessageBody, Hashable {
     /// Asks for a `ClockAnswer` at once.
     case read
     /// Asks for one when the node has no open write in the keyspace that could get this timestamp or an earlier one.
     /// The time 0 stands for the node's own clock, and so for all its open writes.
     case close(time: Int64, keyspace: String)
+    /// Closes the later of this time and the node's clock, which the answer then has. It needs `ClusterFeature.sharedRounds`.
+    case closePresent(atLeast: Int64, keyspace: String)
     /// Ends the open writes of a partition with some ballots. It has no answer.
     case release(TablePartition, ClosedRange<Ballot>)
     /// Asks for a `ClockAnswer` that has the wall clock in place of the hybrid one. It needs `ClusterFeature.clockOffsets`.
@@ -54,6 +56,10 @@ package enum ClockMessage: MessageBody, Hashable {
             writer.append(2)
             writer.appendBigEndian(time)
             writer.append(utf8: keyspace)
+        case .closePresent(let time, let keyspace):
+            writer.append(0x13)
+            writer.appendBigEndian(time)
+            writer.append(utf8: keyspace)
         case .release(let partition, let ballots):
             writer.append(3)
             partition.append(to: &writer)
@@ -76,6 +82,10 @@ package enum ClockMessage: MessageBody, Hashable {
         case 2:
             let time: Int64 = try reader.readBigEndian()
             self = .close(time: time, keyspace: String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
+        case 0x13:
+            let time: Int64 = try reader.readBigEndian()
+            let keyspace = String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self)
+            self = .closePresent(atLeast: time, keyspace: keyspace)
         case 3:
             let partition: TablePartition = try TablePartition(from: &reader)
             let (first, last): (Ballot, Ballot) = (try reader.readBallot(), try reader.readBallot())

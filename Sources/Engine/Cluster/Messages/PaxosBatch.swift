@@ -29,6 +29,8 @@ package struct PaxosBatch: MessageBody {
         case read
         /// A proposal that no other replica has accepted yet.
         case accept
+        /// Tells that a majority has applied the commits of the items' ballots. It needs `ClusterFeature.confirmations`, and has no answer.
+        case confirm
 
         package var promises: Bool { self == .prepare || self == .read }
     }

@@ -34,6 +34,8 @@ package enum ClusterFeature: String, Sendable {
     case collections = "document collections"
     case chainedRounds = "chained rounds of Paxos"
     case mixedBatches = "batched rounds of Paxos for transactions, and commits without a copy"
+    case sharedRounds = "closes, releases and promises that share other rounds, and lists of open writes"
+    case confirmations = "confirming writes to the replicas that have promised them"
     case turns = "taking turns at contended rows"
     case forwardedWrites = "forwarding writes within a data center"
     case roles = "roles and users"
@@ -69,6 +71,7 @@ package enum ClusterFeature: String, Sendable {
         switch self {
         case .historyDeltas: .majorities
         case .paxosSurveys, .mixedBatches, .turns: .majorities
+        case .sharedRounds, .confirmations: .safeguards
         case .chainedRounds, .readDigests: .replicationChanges
         case .trimmedReads: .safeguards
         case .keyLists, .replicaScans: .majorities

@@ -46,6 +46,9 @@ package struct BatchProposer: Hashable, Sendable {
         self.isRemote = isRemote
     }
 
+    /// Leaves out the own replica's first look. A difference between the replicas then shows only at the proposal.
+    package mutating func skipLook() { if step == 0, !areFollowUps, !isRemote { step = 1 } }
+
     private var steps: [Step] { areFollowUps ? Self.followUpSteps : isRemote ? Self.remoteSteps : Self.writeSteps }
 
     /// The round, and whether it is for the head or the partner; nil at the end.
@@ -61,8 +64,13 @@ package struct BatchProposer: Hashable, Sendable {
             return (exchange(&open, with: []), round.promises || areFollowUps ? .untouched : .unknown)
         }
         guard !isCompleting else { return (exchange(&open, with: []), .applied) }
-        let expected: [UInt64] = round == .prepare && !isHead ? votes : new
+        let expected: [UInt64] = round == .prepare && !isHead && !votes.isEmpty ? votes : new
         let stays: (Int) -> Bool = { new[$0] != 0 && new[$0] == expected[$0] && (round != .accept || new[$0] != Self.declined) }
+        guard !open.indices.allSatisfy(stays) else {
+            votes = new
+            step += 1
+            return ([], .untouched)
+        }
         let all: [Int] = open
         let staying: [Int] = all.indices.filter(stays)
         open = staying.map { all[$0] }

@@ -10,15 +10,19 @@ package import Model
 /// the promise, or a commit that came after it. A round of Paxos that proposes nothing new then finishes or ends the write.
 /// If that replica shows a commit, the write is decided, but it may be missing at the others: so the commits are compared too.
 /// When all replicas answer, a whole majority of promises is among them, and the open promises are enough.
+/// So are a majority's unconfirmed promises, since the replica that has promised keeps those until a majority has applied a commit.
 ///
-///     body = timeout (varint, microseconds) count (varint) storage-id (16)* start (the rest)
+///     body = timeout (varint, microseconds) count (varint) storage-id (16)* (start (the rest) | 01)
 package struct PaxosSurvey: MessageBody, Hashable {
     package var timeout: UInt64
     package let storageIDs: [UUID]
     /// The key of `system.paxos` at which a page of all states starts; nil asks for the open promises alone, without pages.
     package var start: [UInt8]?
+    /// Without a `start`, asks for all unconfirmed promises. It needs `ClusterFeature.confirmations`.
+    package let wantsUnconfirmed: Bool
 
-    package init(timeout: UInt64, storageIDs: [UUID], start: [UInt8]? = nil) {
+    package init(timeout: UInt64, storageIDs: [UUID], start: [UInt8]? = nil, wantsUnconfirmed: Bool = false) {
+        self.wantsUnconfirmed = wantsUnconfirmed
         self.timeout = timeout
         self.storageIDs = storageIDs
         self.start = start
@@ -28,13 +32,17 @@ package struct PaxosSurvey: MessageBody, Hashable {
         writer.appendVarint(timeout)
         writer.appendVarint(storageIDs.count)
         for id in storageIDs { writer.appendUUID(id) }
-        writer.append(start ?? [])
+        writer.append(start ?? (wantsUnconfirmed ? [1] : []))
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
         timeout = try reader.readVarint()
         storageIDs = try (0..<reader.readCount(max: reader.remaining / 16)).map { (_) throws(MalformedBytes) in
             try reader.readUUID()
+        }
+        wantsUnconfirmed = reader.remaining == 1
+        if wantsUnconfirmed, try reader.readByte() != 1 {
+            throw MalformedBytes(offset: reader.offset - 1, expected: "the kind of a survey")
         }
         start = try reader.readKeyToEnd()
     }
@@ -57,7 +65,7 @@ package struct PaxosSurveyAnswer: MessageBody, Hashable {
     }
 
     package var findings: [Finding]
-    /// Where the next page starts; nil after the last.
+    /// Where the next page starts; nil after the last. A replica that cannot list its unconfirmed promises names the first page.
     package var next: [UInt8]?
 
     package init(findings: [Finding] = [], next: [UInt8]? = nil) {
@@ -101,6 +109,9 @@ extension PaxosState {
         guard let promisedWrite, committed.map({ $0.ballot < promisedWrite }) ?? true else { return nil }
         return promisedWrite
     }
+
+    /// Whether a write was promised that a majority may not have applied. A final commit or a confirmation ends that.
+    package var hasUnconfirmedPromise: Bool { openPromise != nil || promisedWrite != nil && committed?.value.isEmpty == false }
 }
 
 extension ByteReader {

@@ -25,6 +25,10 @@ package struct ThriftyRounds: Hashable, Sendable {
         private var duration: Int64 = 0
         /// How many operations may begin before the replicas race again.
         fileprivate var countToRace: Int = 0
+        /// The same two for batches, which have no races of their own.
+        private var batchDuration: Int64 = 0
+        fileprivate var batchesToRace: Int = 0
+        fileprivate var hasLocalWonLast: Bool = false
 
         package init() {}
 
@@ -32,13 +36,25 @@ package struct ThriftyRounds: Hashable, Sendable {
         package var patience: Int64 { min(2 * duration + 1000, 100_000) }
 
         /// Passes a replica over until it wins again.
-        package mutating func demote(_ id: NodeID) { lastWins[id] = -ThriftyRounds.localBonus - 1 }
+        package mutating func demote(_ id: NodeID) {
+            lastWins[id] = -ThriftyRounds.localBonus - 1
+            hasLocalWonLast = false
+        }
 
-        /// Makes the next operation a race if there has been none lately, and returns whether that is so.
+        /// Call it before a batch. It makes the next operation a race if one is due, and returns whether that is so.
         package mutating func callsForRace(at now: Int64) -> Bool {
-            guard lastWins.values.allSatisfy({ $0 < now - ThriftyRounds.racePause }) else { return false }
+            batchesToRace -= 1
+            guard batchesToRace <= 0, lastWins.values.allSatisfy({ $0 < now - ThriftyRounds.racePause }) else { return false }
+            batchesToRace = ThriftyRounds.raceInterval
             countToRace = 1
             return true
+        }
+
+        /// A batch that takes much longer than usual makes a race due.
+        package mutating func note(batchDuration latest: Int64) {
+            if batchDuration == 0 { batchDuration = min(latest, 100_000) }
+            if latest > 2 * batchDuration + 1000 { batchesToRace = 0 }
+            batchDuration += (min(latest, 100_000) - batchDuration) / 16
         }
 
         package mutating func note(duration latest: Int64) { duration += (min(latest, 100_000) - duration) / 16 }
@@ -63,6 +79,7 @@ package struct ThriftyRounds: Hashable, Sendable {
     private var withheld: PaxosRequest?
     /// How many more answers make a majority in a round that all replicas have got.
     private var winnersLeft: Int = 0
+    private var hasLocalWon: Bool = false
 
     /// - Parameter partner: it and `local` must be a majority.
     package init(local: NodeID, partner: NodeID? = nil, spares: [NodeID] = []) {
@@ -138,5 +155,13 @@ package struct ThriftyRounds: Hashable, Sendable {
         guard spares.isEmpty, unawaited.isEmpty, winnersLeft > 0 else { return }
         winnersLeft -= 1
         statistics.lastWins[id] = now
+        if id == local { hasLocalWon = true }
+        guard winnersLeft == 0 else { return }
+        if !hasLocalWon, statistics.hasLocalWonLast {
+            // Races may be rare, so the bonus counts from the first that this node loses.
+            statistics.lastWins[local] = now
+        }
+        if !hasLocalWon { statistics.batchesToRace = 0 }
+        statistics.hasLocalWonLast = hasLocalWon
     }
 }

@@ -35,6 +35,8 @@ package struct OpenWrites: Hashable, Sendable {
         package var since: UInt64
         /// Whether it is known to be in a group's home, which has no data.
         package var isHome: Bool = false
+        /// Whether it is stored in one row with the other writes of its batch, and has no row of its own.
+        package var isListed: Bool = false
 
         /// Whether a close must wait for it. The parts of a group have open writes of their own, so only a drain waits for a home.
         package func blocks(_ time: Int64, isDrain: Bool) -> Bool { clock < time && (isDrain || !isHome) }
@@ -52,9 +54,10 @@ package struct OpenWrites: Hashable, Sendable {
     /// Returns false if the ballot is open already.
     @discardableResult
     package mutating func open(_ write: Write, in partition: TablePartition) -> Bool {
-        guard partitions[partition]?.contains(where: { $0.ballot == write.ballot }) != true else { return false }
-        partitions[partition, default: []].append(write)
-        return true
+        guard let earlier = partitions.updateValue([write], forKey: partition) else { return true }
+        let isNew = !earlier.contains { $0.ballot == write.ballot }
+        partitions[partition] = isNew ? earlier + [write] : earlier
+        return isNew
     }
 
     /// Removes and returns the writes of a partition with some ballots.

@@ -19,6 +19,8 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
     private static let patience: UInt64 = 40_000_000
 
     private let groups: [[NodeID]]
+    /// Those that count without being asked.
+    private let known: [NodeID]
     private let view: ClusterView
     private let coordinator: Coordinator
     private let owner: Shard
@@ -28,7 +30,8 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
     /// Set until the spares are asked: what does that, and its number in `PendingRequests`.
     private var spares: (ask: @Sendable () -> Void, number: UInt64)?
 
-    init(_ groups: [[NodeID]], _ view: ClusterView, _ coordinator: Coordinator) {
+    init(_ groups: [[NodeID]], known: [NodeID], _ view: ClusterView, _ coordinator: Coordinator) {
+        self.known = known
         self.groups = groups
         owner = coordinator.node.shards.first { $0.executor.isCurrent } ?? coordinator.node.shards[0]
         self.view = view
@@ -40,7 +43,8 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
         await withUnsafeContinuation { continuation in
             owner.run { [self] _ in
                 done = { continuation.resume(returning: $0) }
-                waiting = Set(groups.joined()).filter(coordinator.isReachable)
+                if !known.isEmpty, lack(among: []) == nil { return end(.answered([:])) }
+                waiting = Set(groups.joined()).filter { !known.contains($0) && coordinator.isReachable($0) }
                 if let lack = lack(among: waiting) { return end(.failed(.unavailable(required: lack.required, alive: lack.found))) }
                 let ask: @Sendable (Set<NodeID>) -> Void = { [self] ids in
                     for id in ids.sorted() {
@@ -94,8 +98,12 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
 
     /// The worst shortfall of some nodes against the majorities of the ranges; nil if there is none.
     private func lack(among nodes: Set<NodeID>) -> (found: Int, required: Int)? {
-        let needs: [(found: Int, required: Int)] = groups.map { ($0.count(where: nodes.contains), $0.count / 2 + 1) }
-        return needs.filter { $0.found < $0.required }.min { $0 < $1 }
+        var worst: (found: Int, required: Int)?
+        for group in groups {
+            let need = (found: group.count { known.contains($0) || nodes.contains($0) }, required: group.count / 2 + 1)
+            if need.found < need.required, worst.map({ need < $0 }) ?? true { worst = need }
+        }
+        return worst
     }
 
     private func end(_ outcome: Outcome) {
@@ -107,12 +115,15 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
 extension StorageProxy {
     /// Asks the replicas until a majority of every range has answered; nil on a lone node.
     ///
-    /// - Parameter keyspace: nil for a majority of all nodes.
+    /// - Parameters:
+    ///   - keyspace: nil for a majority of all nodes.
+    ///   - known: the nodes whose answers the caller has. They count as long as the epoch is the same.
     /// - Returns: the answers, and the view by which they are a majority.
     func askMajorities<Answer: MessageBody>(
         _ kind: MessageKind,
         _ body: [UInt8],
         in keyspace: String?,
+        known: (ids: [NodeID], epoch: UInt64) = ([], 0),
         timeout: UInt64
     ) async throws(ProxyError) -> (answers: [NodeID: Answer], view: ClusterView)? {
         var restarts: Int = 0
@@ -124,7 +135,8 @@ extension StorageProxy {
                     [view.nodes.filter(\.state.ownsTokens).map(\.id)]
                 }
             guard let groups else { break }
-            switch await MajorityRound(groups, view, coordinator).ask(kind, body, timeout: limit(timeout)) {
+            let round = MajorityRound(groups, known: known.epoch == view.epoch ? known.ids : [], view, coordinator)
+            switch await round.ask(kind, body, timeout: limit(timeout)) {
             case .answered(let messages):
                 var answers: [NodeID: Answer] = [:]
                 for (id, answer) in messages {

@@ -70,7 +70,8 @@ struct BatchChains {
         }
     }
 
-    private mutating func findGroup(at token: Token, of table: TableSchema) -> Int? {
+    /// The place in `groups` of those that have the chain of a token. It may add an empty group.
+    mutating func findGroup(at token: Token, of table: TableSchema) -> Int? {
         guard
             let route = coordinator.paxosRoute(
                 to: token,
@@ -95,6 +96,12 @@ struct BatchChains {
 }
 
 extension Coordinator {
+    /// Sends a round that has no answer.
+    func tell(_ id: NodeID, _ round: PaxosBatch.Round, _ items: [PaxosBatch.Item], _ view: ClusterView) {
+        let batch = PaxosBatch(round, items, timeout: options.writeTimeout / 1000)
+        send(InternodeMessage(.paxosBatch, epoch: 0, body: batch.bytes), to: id, view)
+    }
+
     /// `done` gets the votes on the executor of `owner`, or nil after a failure or a timeout.
     ///
     /// - Parameter takeRows: gets the rows of the round `read` before that, and returns whether they are well-formed.
@@ -122,6 +129,7 @@ extension Coordinator {
         owner: Shard,
         timeout: UInt64,
         proposal: PaxosBatchStep.Proposal? = nil,
+        isUnsynced: Bool = false,
         onTimeout: (@Sendable () -> Void)? = nil,
         done: @escaping @Sendable ([UInt64]?) -> Void
     ) {
@@ -132,10 +140,13 @@ extension Coordinator {
             onTimeout?()
             once.call(nil)
         }
-        PaxosBatchStep(batch, RequestTerms(epoch: view.epoch), replica, isOwn: true, proposal: proposal).start { result in
+        let terms = RequestTerms(epoch: view.epoch)
+        let step = PaxosBatchStep(batch, terms, replica, isOwn: true, proposal: proposal, isUnsynced: isUnsynced)
+        step.start { [isSmall = batch.items.count <= 16] result in
             owner.run { _ in
                 requests.remove(number)
-                owner.executor.yield { once.call(try? result.get().votes) }
+                let next: @Sendable () -> Void = { once.call(try? result.get().votes) }
+                if isSmall { owner.executor.execute(next) } else { owner.executor.yield(to: next) }
             }
         }
     }

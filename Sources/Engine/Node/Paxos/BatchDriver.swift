@@ -19,6 +19,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         let index: Int
         /// As in the prepare.
         let item: PaxosBatch.Item
+        var isTracked: Bool = false
         var decision: UpdateDecision<Update.Value>?
     }
 
@@ -41,6 +42,10 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     /// The latest clock of the promises, and the latest timestamp of the values.
     private var clock: Int64 = 0
     private var time: Int64 = 0
+    /// When the batch began, on the monotonic clock.
+    private var begun: UInt64 = 0
+    /// Set if the partner is asked to promise it with this batch.
+    private var home: PreparedHome?
 
     private init(_ source: ShardUpdates<Update>, _ coordinator: Coordinator, _ group: BatchChains.Group) {
         (self.source, self.coordinator, self.group, waiting) = (source, coordinator, group, group.indices[...])
@@ -50,6 +55,16 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     /// Starts the updates that can share their rounds, and returns the others.
     static func start(_ indices: ArraySlice<Int>, of source: ShardUpdates<Update>, _ coordinator: Coordinator) -> ArraySlice<Int> {
         let (shard, options): (Shard, UpdateOptions) = (source.shard, source.options)
+        if let home = options.preparedHome, let index = indices.first, home.isDecided(by: source.updates[index]) {
+            if let promise = home.promise.take() {
+                let driver = BatchDriver(source, coordinator, promise.group)
+                driver.waiting = indices
+                driver.startBatch(after: promise)
+            } else {
+                runAlone(indices, of: source, coordinator)
+            }
+            return []
+        }
         guard let first = indices.first, indices.count > 1 || source.updates[first].followUp != nil, options.queues,
             coordinator.refusal(shard) == nil
         else { return indices }
@@ -72,9 +87,17 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         others += chains.others
         let now: Int64 = Int64(coordinator.node.environment.clock.monotonicNanoseconds() / 1000)
         // Ordered updates wait for each other's promises, so their batches run side by side.
-        for (place, group) in (source.order == nil ? chains.groups : chains.batches).enumerated() {
+        let groups = source.order == nil ? chains.groups : chains.batches
+        var homePlace: Int?
+        if let home = options.preparedHome, home.shard === shard, home.row.table.keyspace == groups.first?.table.keyspace {
+            homePlace = chains.findGroup(at: home.token, of: home.row.table)
+        }
+        for (place, group) in groups.enumerated() {
             let driver: BatchDriver = BatchDriver(source, coordinator, group)
-            // A batch does not show which replicas are the fastest. A group's decision does, since it goes alone.
+            // A batch does not show which replicas are the fastest. An update or a group's decision that goes alone does.
+            if place == homePlace, !group.isRemote, group.indices.count > 1, !shard.paxosStatistics.callsForRace(at: now) {
+                driver.home = options.preparedHome
+            }
             if place == 0, !source.updates[first].managesLocks, !group.areFollowUps, shard.paxosStatistics.callsForRace(at: now) {
                 others.append(driver.waiting.removeFirst())
             }
@@ -87,28 +110,51 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         return others.sorted()[...]
     }
 
+    private static func runAlone(_ indices: ArraySlice<Int>, of source: ShardUpdates<Update>, _ coordinator: Coordinator) {
+        guard let first = indices.first else { return }
+        guard let home = source.options.preparedHome, home.isDecided(by: source.updates[first]) else {
+            return source.runAlone(indices, coordinator)
+        }
+        home.afterLocksAreDurable { isDurable in
+            guard !isDurable else { return source.runAlone(indices, coordinator) }
+            let error = ProxyError.paxos(.timeout(received: 1, required: 2, contended: 0))
+            source.batch.finish(indices) { _ in .failure(source.updates[first].failure(error)) }
+        }
+    }
+
     private var shard: Shard { source.shard }
     private var node: Node { coordinator.node }
 
-    private func startBatch() {
+    private func startBatch(after promise: PreparedHome.Promise? = nil) {
+        begun = node.environment.clock.monotonicNanoseconds()
         if let registration = opened.take()?.registration { node.transactions.end(registration) }
-        guard !waiting.isEmpty, node.environment.clock.monotonicNanoseconds() < source.proxy.deadline else {
-            return source.runAlone(waiting, coordinator)
-        }
+        guard !waiting.isEmpty, begun < source.proxy.deadline else { return Self.runAlone(waiting, of: source, coordinator) }
         let wall: Int64 = max(node.environment.clock.microsecondsSinceEpoch(), 0)
-        let ballot: Ballot = Ballot(micros: UInt64(wall), tag: node.environment.random.next())
+        let ballot: Ballot = promise?.ballot ?? Ballot(micros: UInt64(wall), tag: node.environment.random.next())
         if tracked != nil, !group.areFollowUps {
-            opened = (node.newOpenWrite(ballot, of: group.view.local), node.transactions.begin(at: wall))
+            opened = (shard.openWrites.newWrite(ballot, of: group.view.local, shard, node), node.transactions.begin(at: wall))
         }
         (members, size, clock, time) = ([], 0, opened?.write.clock ?? 0, 0)
         var alone: [Int] = []
         var keys: MutationWriter = MutationWriter()
+        members.reserveCapacity(min(waiting.count, PaxosBatch.countMax))
         while members.count < PaxosBatch.countMax, size < Self.sizeMax, let index = waiting.popFirst() {
             let member: Member? = group.areFollowUps ? followUp(index, wall: wall) : write(index, ballot, &keys)
             if let member { members.append(member) } else { alone.append(index) }
         }
         proposer = BatchProposer(count: members.count, areFollowUps: group.areFollowUps, isRemote: group.isRemote)
-        source.runAlone(alone[...], coordinator)
+        if let write = opened?.write, !group.isRemote {
+            // Closes wait from now on, so the timestamp need only be above the clock as it is now.
+            let partitions = members.lazy.filter(\.isTracked).map(\.item.partition)
+            shard.openWrites.open(write, inAll: partitions, of: group.table.keyspace, shard, node)
+        }
+        // Locks need no order, and a group repeats those that the own replica fails to accept.
+        if source.options.preparedHome != nil { proposer.skipLook() }
+        if let promise, !members.isEmpty {
+            clock = max(clock, promise.clock)
+            _ = proposer.take([promise.digest])
+        }
+        Self.runAlone(alone[...], of: source, coordinator)
         proceed()
     }
 
@@ -116,19 +162,20 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         let update: Update = source.updates[index]
         var item: PaxosBatch.Item = PaxosBatch.Item(TablePartition(update.table.storageID, update.partition), ballot: ballot)
         guard var rows = try? update.rowKeys(), shard.paxosQueues.enterIfFree(item.partition) else { return nil }
-        if let write = opened?.write, let tracked = shard.tracking(of: update.table) {
-            // Closes wait from now on, so the timestamp need only be above the clock as it is now.
-            if !group.isRemote { shard.openWrites.open(write, in: item.partition, of: update.table.keyspace, shard, node) }
-            if !update.managesLocks { rows.append(tracked.lockRow(of: item.partition)) }
-        }
+        let tracked = opened == nil ? nil : shard.tracking(of: update.table)
+        if let tracked, !update.managesLocks { rows.append(tracked.lockRow(of: item.partition)) }
+        item.payload = Self.payload(reading: rows, &keys)
+        if source.options.fencesIndexes { item.indexFence = update.table.nextIndexID }
+        return Member(index: index, item: item, isTracked: tracked != nil)
+    }
+
+    private static func payload(reading rows: [RowKey], _ keys: inout MutationWriter) -> [UInt8] {
         keys.removeAll()
         for row in rows {
             keys.begin(table: row.table.storageID)
             row.key.withView { keys.add(key: $0, value: .empty) }
         }
-        item.payload = keys.bytes.array
-        if source.options.fencesIndexes { item.indexFence = update.table.nextIndexID }
-        return Member(index: index, item: item)
+        return keys.bytes.array
     }
 
     /// Nil if the follow-up is large, or so old that it could bring back what was deleted.
@@ -210,6 +257,11 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         } done: { [self] votes in
             var votes: [UInt64]? = votes
             if round.promises, opened != nil { clock = max(clock, Int64(clamping: min(votes?.popLast() ?? 0, .max / 4))) }
+            if round == .prepare, let home {
+                let digest = votes?.count == proposer.open.count + 1 ? votes?.popLast() ?? 0 : 0
+                home.promise = PreparedHome.Promise(group: group, ballot: members[0].item.ballot, digest: digest, clock: clock)
+                if digest == 0 { home.release() }
+            }
             take(votes)
         }
     }
@@ -222,19 +274,22 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             // After a timeout, the step may still go on.
             members.first?.item.ballot == ballot ? value(at: offset, digest: digest) : nil
         }
+        let isUnsynced = round == .commit && home?.promise != nil
+        if isUnsynced { home?.hasUnsyncedLocks = true }
         coordinator.runLocally(
             batch(round, timeout: timeout),
             group.view,
             owner: shard,
             timeout: limit,
             proposal: round == .propose ? proposal : nil,
+            isUnsynced: isUnsynced,
             onTimeout: { [self] in missesWriteConcern = limit < timeout },
             done: { [self] in take($0) }
         )
     }
 
     private func batch(_ round: PaxosBatch.Round, of positions: [Int]? = nil, timeout: UInt64) -> PaxosBatch {
-        let items: [PaxosBatch.Item] = (positions ?? proposer.open).map { position in
+        var items: [PaxosBatch.Item] = (positions ?? proposer.open).map { position in
             var item: PaxosBatch.Item = members[position].item
             guard !round.promises, round != .propose else { return item }
             item.payload = members[position].decision?.mutation ?? []
@@ -242,6 +297,12 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             item.indexFence = .max
             item.isFinal = group.isMixed && proposer.isCompleting && members[position].decision?.leavesLock == false
             return item
+        }
+        if round == .prepare, let home {
+            var keys = MutationWriter()
+            var item = PaxosBatch.Item(home.partition, ballot: items[0].ballot)
+            item.payload = Self.payload(reading: [home.row], &keys)
+            items.append(item)
         }
         var batch: PaxosBatch = PaxosBatch(round, items, timeout: timeout / 1000)
         batch.coordinator = tracked == nil ? nil : group.view.local
@@ -284,6 +345,11 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
 
     private func take(_ votes: [UInt64]?) {
         let (positions, outcome): ([Int], BatchProposer.Outcome) = proposer.take(votes)
+        guard !positions.isEmpty || votes == nil else { return proceed() }
+        if outcome == .applied, !group.areFollowUps {
+            shard.paxosStatistics.note(batchDuration: Int64((node.environment.clock.monotonicNanoseconds() - begun) / 1000))
+            if tracked == nil { confirm(positions) }
+        }
         release(positions, after: outcome)
         for position in positions where !group.areFollowUps { shard.leaveQueue(of: members[position].item.partition) }
         let ended: [Int] = positions.map { members[$0].index }
@@ -301,8 +367,15 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
                 )
             }
         }
-        source.runAlone(alone[...], coordinator)
+        Self.runAlone(alone[...], of: source, coordinator)
         proceed()
+    }
+
+    /// Only the partner has got no final commit.
+    private func confirm(_ positions: [Int]) {
+        let wanted = positions.filter { Confirmations.areWanted(for: source.updates[members[$0].index].table, in: group.view) }
+        let items = wanted.map { PaxosBatch.Item(members[$0].item.partition, ballot: members[$0].item.ballot) }
+        shard.confirmations.add(items, for: group.chain.partner, coordinator, shard)
     }
 
     /// Ends the open writes that the last commit has not ended. Those of an unknown outcome stay until they are settled.
@@ -313,10 +386,9 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             item.isFinal = outcome == .applied
             return item.isFinal && members[position].decision?.leavesLock != false ? nil : item
         }
-        for item in items { shard.openWrites.release(item, shard, node) }
+        guard !items.isEmpty else { return }
+        shard.openWrites.release(items, shard, node)
         let others: [NodeID] = (group.isRemote ? [group.chain.head] : []) + (group.areFollowUps ? [] : [group.chain.partner])
-        guard !items.isEmpty, !others.isEmpty else { return }
-        let batch: PaxosBatch = PaxosBatch(.release, items, timeout: coordinator.options.writeTimeout / 1000)
-        for id in others { coordinator.send(InternodeMessage(.paxosBatch, epoch: 0, body: batch.bytes), to: id, group.view) }
+        for id in others { coordinator.tell(id, .release, items, group.view) }
     }
 }

@@ -21,17 +21,22 @@ final class OpenPromises: @unchecked Sendable {  // Owner: the shard's executor.
     private static let tokenCountMax: Int = 128
     /// A scan of all states is cheaper than seeking more ranges than these.
     private static let rangeCountMax: Int = 4096
+    /// Comparing the states is cheaper than settling more partitions than these.
+    private static let unconfirmedCountMax: Int = 1024
 
     private var promises: [TablePartition: Ballot] = [:]
     private var size: Int = 0
     /// The tokens of each table's states. `tokenCountMax` of them stand for all tokens.
     private var tokens: [UUID: Set<Token>] = [:]
+    /// The last table that was found to have that many.
+    private var largeTable: UUID?
     /// Memtables may have states without a note until a flush has followed the latest reset.
     private var resetCount: Int = 0
     private var flushedResetCount: Int = 0
 
     func noteState(of partition: TablePartition) {
-        guard tokens[partition.storageID]?.count ?? 0 < Self.tokenCountMax else { return }
+        guard partition.storageID != largeTable else { return }
+        guard tokens[partition.storageID]?.count ?? 0 < Self.tokenCountMax else { return largeTable = partition.storageID }
         tokens[partition.storageID, default: []].insert(partition.key.withView { Key.token(of: $0) })
         if tokens.count > Self.tableCountMax { reset() }
     }
@@ -56,6 +61,7 @@ final class OpenPromises: @unchecked Sendable {  // Owner: the shard's executor.
         promises = [:]
         size = 0
         tokens = [:]
+        largeTable = nil
         resetCount += 1
     }
 
@@ -79,7 +85,40 @@ final class OpenPromises: @unchecked Sendable {  // Owner: the shard's executor.
             }
         }
         let noted = Set(promises.keys.filter { ids.contains($0.storageID) })
-        let ranges = Self.joined(Self.storedRanges(\.openPromises, of: ids, in: table)).common(with: shard.store.tokenRanges)
+        let stored = Self.storedRanges(\.openPromises, of: ids, in: table)
+        Self.search(stored, of: ids, besides: noted, countsUnconfirmed: false, deadline: deadline, shard, node, done)
+    }
+
+    /// Finds the partitions with a `PaxosState.hasUnconfirmedPromise` from before the call.
+    func findUnconfirmed(in ids: Set<UUID>, deadline: UInt64, _ shard: Shard, _ node: Node, done: @escaping Completion) {
+        guard let table = shard.store.table(storageID: PaxosStore.table.storageID) else { return done([]) }
+        @Sendable func searchFiles(and noted: [TokenRange]) {
+            guard let table = shard.store.table(storageID: PaxosStore.table.storageID) else { return done(nil) }
+            let ranges = noted + Self.storedRanges(\.unconfirmed, of: ids, in: table)
+            Self.search(ranges, of: ids, besides: [], countsUnconfirmed: true, deadline: deadline, shard, node, done)
+        }
+        let noted = ids.compactMap { tokens[$0] }
+        if flushedResetCount == resetCount, noted.allSatisfy({ $0.count < Self.tokenCountMax }) {
+            return searchFiles(and: noted.joined().map { TokenRange($0, $0) })
+        }
+        shard.store.flush(table) { [self, resetCount] error in
+            guard error == nil, resetCount == self.resetCount else { return done(nil) }
+            flushedResetCount = resetCount
+            searchFiles(and: [])
+        }
+    }
+
+    private static func search(
+        _ candidates: [TokenRange],
+        of ids: Set<UUID>,
+        besides noted: Set<TablePartition>,
+        countsUnconfirmed: Bool,
+        deadline: UInt64,
+        _ shard: Shard,
+        _ node: Node,
+        _ done: @escaping Completion
+    ) {
+        let ranges = joined(candidates).common(with: shard.store.tokenRanges)
         guard !ranges.isEmpty else { return done(noted) }
 
         @Sendable func read(from start: [UInt8], after earlier: Set<TablePartition>) {
@@ -88,10 +127,18 @@ final class OpenPromises: @unchecked Sendable {  // Owner: the shard's executor.
                 earlier.reduce(0, { $0 + $1.key.count + Self.entrySize }) <= Self.sizeMax
             else { return done(nil) }
             shard.store.read { () throws(StorageError) in
-                try PaxosStore.survey(ids, in: ranges, from: start, on: shard, now: clock.secondsSinceEpoch())
+                try PaxosStore.survey(
+                    ids,
+                    in: ranges,
+                    from: start,
+                    on: shard,
+                    now: clock.secondsSinceEpoch(),
+                    countsUnconfirmed: countsUnconfirmed
+                )
             } done: { result in
                 guard case .success(let page) = result else { return done(nil) }
                 let found = earlier.union(page.findings.filter(\.isOpen).map(\.partition))
+                if countsUnconfirmed, found.count > unconfirmedCountMax { return done(nil) }
                 if let next = page.next { return shard.executor.yield { read(from: next, after: found) } }
                 // A commit ends a promise only once it is durable.
                 shard.store.whenDurable { done($0 == nil ? found : nil) }
@@ -125,15 +172,24 @@ extension ReplicaService {
         if let start = survey.start { return readStates(of: ids, from: start, terms, done: done) }
         let found: Collected<[TablePartition]> = Collected([])
         let gate = Countdown<RequestFailure>(node.shards.count) { [self] failure in
+            // A refusal would make the coordinator wait for the other replicas, and one of them may hang.
+            if failure != nil, survey.wantsUnconfirmed {
+                return done(.success(PaxosSurveyAnswer(next: KeyBounds(TokenRange.all).lower)))
+            }
             if let failure = failure ?? staleness(of: terms) { return done(.failure(failure)) }
             done(.success(PaxosSurveyAnswer(findings: found.value.sorted().map { .init($0, isOpen: true) })))
         }
         for shard in node.shards {
             shard.executor.execute { [node] in
-                shard.openPromises.find(in: ids, deadline: terms.deadline, shard, node) { open in
+                let take: OpenPromises.Completion = { open in
                     guard let open else { return gate.finish(RequestFailure(.overloaded, "the open promises are not known")) }
                     found.change { $0 += open }
                     gate.finish()
+                }
+                if survey.wantsUnconfirmed {
+                    shard.openPromises.findUnconfirmed(in: ids, deadline: terms.deadline, shard, node, done: take)
+                } else {
+                    shard.openPromises.find(in: ids, deadline: terms.deadline, shard, node, done: take)
                 }
             }
         }

@@ -61,8 +61,18 @@ final class PaxosBatchStep: Sendable {
     /// Whether this node is the coordinator. Its values need no check, and its prepare promises nothing.
     private let isOwn: Bool
     private let proposal: Proposal?
+    /// Whether a commit of locks is answered before it is durable (`PreparedHome`).
+    private let isUnsynced: Bool
 
-    init(_ batch: PaxosBatch, _ terms: RequestTerms, _ service: ReplicaService, isOwn: Bool = false, proposal: Proposal? = nil) {
+    init(
+        _ batch: PaxosBatch,
+        _ terms: RequestTerms,
+        _ service: ReplicaService,
+        isOwn: Bool = false,
+        proposal: Proposal? = nil,
+        isUnsynced: Bool = false
+    ) {
+        self.isUnsynced = isUnsynced
         (self.batch, self.terms, self.service, self.isOwn, self.proposal) = (batch, terms, service, isOwn, proposal)
         rows = batch.round == .read ? Collected([]) : nil
     }
@@ -82,14 +92,22 @@ final class PaxosBatchStep: Sendable {
         }
         let begin: @Sendable (String?) -> Void = { [self] failure in
             if let failure { return done(.failure(RequestFailure(.unknown, ProxyError.clock(failure).description))) }
-            votes.start(on: node, keyAt: { batch.items[$0].partition.key }) { [self] in run($0[...], on: $1, $2) }
+            func owner(_ item: PaxosBatch.Item) -> Int {
+                node.shardMap.shard(of: item.partition.key.withView { Key.token(of: $0) })
+            }
+            let first = owner(batch.items[0])
+            guard isOwn || batch.items.allSatisfy({ owner($0) == first }) else {
+                return votes.start(on: node, keyAt: { batch.items[$0].partition.key }) { [self] in run($0[...], on: $1, $2) }
+            }
+            node.shards[first].run { [self] in run(ArraySlice(batch.items.indices), on: $0, votes) }
         }
         // A snapshot must be later than any visible write, so the clock covers a write before it is committed.
         if batch.time == 0 { begin(nil) } else { node.clock.raise(to: batch.time, done: begin) }
     }
 
     private func run(_ indices: ArraySlice<Int>, on shard: Shard, _ votes: ShardedBatch<Vote>) {
-        guard batch.round != .release else { return indices.forEach { shard.openWrites.release(batch.items[$0], shard, node) } }
+        guard batch.round != .release else { return shard.openWrites.release(indices.map { batch.items[$0] }, shard, node) }
+        guard batch.round != .confirm else { return Confirmations.store(indices.map { batch.items[$0] }, shard, node) }
         guard !service.isExpired(terms) else { return }
         let (own, rest): (ArraySlice<Int>, ArraySlice<Int>) = (indices.prefix(Self.runLength), indices.dropFirst(Self.runLength))
         shard.store.read { [self] () throws(RequestFailure) in
@@ -100,16 +118,12 @@ final class PaxosBatchStep: Sendable {
             case .success(let run):
                 rows?.change { $0 += run.rows }
                 if let (write, keyspace, partitions) = run.opened {
-                    for partition in partitions { shard.openWrites.open(write, in: partition, of: keyspace, shard, node) }
+                    shard.openWrites.open(write, inAll: partitions, of: keyspace, shard, node)
+                    shard.openWrites.noteRows(of: write, in: partitions, node)
                 }
-                write(run.mutation, run.timing, on: shard) { [self] failure in
-                    for (index, vote) in zip(own, run.votes) where failure == nil && batch.round.commits && vote != 0 {
-                        shard.openPromises.noteCommit(batch.items[index].ballot, in: batch.items[index].partition)
-                        if batch.items[index].isFinal, batch.coordinator != nil {
-                            shard.openWrites.release(batch.items[index], shard, node)
-                        }
-                    }
-                    votes.finish(own) { offset in failure.map { .failure($0) } ?? .success(run.votes[offset]) }
+                write(run.mutation, run.timing, on: shard) { [self, cast = run.votes] failure in
+                    if failure == nil, batch.round.commits, !isUnsynced { noteCommits(of: own, cast, on: shard) }
+                    votes.finish(own) { offset in failure.map { .failure($0) } ?? .success(cast[offset]) }
                 }
                 guard !rest.isEmpty else { return }
                 // Decisions may take long. Other runs follow at once, to share the sync.
@@ -117,6 +131,14 @@ final class PaxosBatchStep: Sendable {
                 shard.executor.yield { self.run(rest, on: shard, votes) }
             }
         }
+    }
+
+    private func noteCommits(of indices: ArraySlice<Int>, _ votes: [UInt64], on shard: Shard) {
+        let items = batch.items
+        let committed = zip(indices, votes).compactMap { $1 == 0 ? nil : $0 }
+        for index in committed { shard.openPromises.noteCommit(items[index].ballot, in: items[index].partition) }
+        guard batch.coordinator != nil else { return }
+        shard.openWrites.release(committed.lazy.filter { items[$0].isFinal }.map { items[$0] }, shard, node)
     }
 
     private func write(
@@ -166,8 +188,9 @@ final class PaxosBatchStep: Sendable {
         if batch.round.commits { plan.record.reserveCapacity(2 * size) }
         plan.states.begin(table: PaxosStore.table.storageID)
         plan.interim.begin(table: PaxosStore.table.storageID)
-        let opening: OpenWrites.Write? = proposal?.opened ?? opening()
+        let opening: OpenWrites.Write? = proposal?.opened ?? opening(on: shard)
         var (votes, opened, key): ([UInt64], [TablePartition], [UInt8]) = ([], [], [])
+        votes.reserveCapacity(indices.count)
         var failure: RequestFailure?
         var table: Table = try table(of: batch.items[indices[indices.startIndex]], on: shard)
         for index in indices {
@@ -210,7 +233,7 @@ final class PaxosBatchStep: Sendable {
             switch batch.round {
             case .conclude: .hiddenUntilDurable(interim: plan.interim.bytes.array)
             case .unawaitedCommit where shard.store.syncsInGroups: .unhurried
-            default: .prompt
+            default: isUnsynced ? .unsynced : .prompt
             }
         return Run(
             votes: votes,
@@ -222,15 +245,15 @@ final class PaxosBatchStep: Sendable {
     }
 
     /// The write that the promises to another node open in a tracked keyspace. All items of a prepare have one ballot.
-    private func opening() -> OpenWrites.Write? {
+    private func opening(on shard: Shard) -> OpenWrites.Write? {
         guard batch.round.promises, !isOwn, let coordinator = batch.coordinator else { return nil }
-        return node.newOpenWrite(batch.items[0].ballot, of: coordinator)
+        return shard.openWrites.newWrite(batch.items[0].ballot, of: coordinator, shard, node)
     }
 
     /// The items are all over the memtables, so their cache misses must overlap.
     private func prefetch(_ indices: ArraySlice<Int>, states: TableStore, on shard: Shard) {
         let round: PaxosBatch.Round = batch.round
-        for index in indices where round != .propose {
+        for index in indices {
             let rows: TableStore? = round == .conclude ? nil : shard.store.table(storageID: batch.items[index].partition.storageID)
             batch.items[index].partition.key.withView { key in
                 if round != .probe { states.prefetch(key) }
@@ -274,7 +297,7 @@ final class PaxosBatchStep: Sendable {
                     let accepted = PaxosAcceptor.propose(vote(for: value), state: next, floor: floor).state
                 else { return 0 }
                 next = accepted
-                if let tracked = table.tracked { node.writeTimes.note(value, in: tracked) }
+                note(value, in: item.partition, of: table, on: shard)
             } else if isOwn {
                 return digest
             }
@@ -285,7 +308,7 @@ final class PaxosBatchStep: Sendable {
             let transition: PaxosTransition = PaxosAcceptor.propose(vote(for: item.payload), state: stored, floor: floor)
             if case .declined = transition.answer { return BatchProposer.declined }
             guard let next = transition.state else { return 0 }
-            if let tracked = table.tracked { node.writeTimes.note(item.payload, in: tracked) }
+            note(item.payload, in: item.partition, of: table, on: shard)
             add(next, to: &plan.states, &plan.row)
             shard.openPromises.note(next, of: item.partition)
             return 1
@@ -294,15 +317,23 @@ final class PaxosBatchStep: Sendable {
             add(next, to: &plan.interim, &plan.row)
             (state, stored.accepted) = (next, next.accepted)
         case .commit, .unawaitedCommit: break
-        case .probe, .release: invariantFailure("a round without a step has reached the state of Paxos")
+        case .probe, .release, .confirm: invariantFailure("a round without a step has reached the state of Paxos")
         }
         if let next = PaxosAcceptor.commit(vote(for: item.payload), state: state, isFinal: item.isFinal).state {
             add(next, to: &plan.states, &plan.row)
             shard.openPromises.noteState(of: item.partition)
         }
-        if let tracked = table.tracked { node.writeTimes.note(item.payload, in: tracked) }
+        // The own replica has noted the value when it accepted it.
+        if !isOwn || stored.accepted?.ballot != item.ballot { note(item.payload, in: item.partition, of: table, on: shard) }
         plan.record += item.payload
         return 1
+    }
+
+    private func note(_ value: [UInt8], in partition: TablePartition, of table: Table, on shard: Shard) {
+        guard let tracked = table.tracked else { return }
+        node.writeTimes.note(value, in: tracked)
+        guard partition.storageID == tracked.locks.storageID, tracked.isLock(value) else { return }
+        shard.openWrites.noteValue(ofSize: value.count, isHome: true, in: partition, of: table.schema.keyspace, node)
     }
 
     /// Never 0; nil if the rows are not of the item's partition, of no table here, or too large to send.

@@ -342,6 +342,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         // Any other replica and the partner are a majority.
         if case .commit(let vote) = request, let conclusion, conclusion.isApplied, conclusion.ballot == vote.ballot {
             message.isFinal = view.featureLevel >= ClusterFeature.mixedBatches.level && !isLock(vote.value)
+            if message.isFinal { operation.onFinalCommit?(conclusion.partner) }
         }
         if case .prepare = request, operation.onPromises != nil || view.featureLevel >= ClusterFeature.paxosSurveys.level {
             if operation.onPromises != nil { message.coordinator = view.local }

@@ -46,6 +46,8 @@ package struct PaxosOperation: Sendable {
     var followUp: PaxosVote?
     /// Called before a request is sent.
     var onSend: (@Sendable (PaxosRequest) -> Void)?
+    /// Called with the partner of a chain before the other replicas get a final commit.
+    var onFinalCommit: (@Sendable (NodeID) -> Void)?
 
     /// - Parameter decide: nil gives up: the caller knows why.
     package init(

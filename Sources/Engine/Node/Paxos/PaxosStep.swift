@@ -104,6 +104,9 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
             shard.store.write(view, atOnce: true, usesReserve: message.usesReserve, viewChanges, timing: timing) { [self] error in
                 if let error { return done(.failure(RequestFailure(error))) }
                 if case .committed(let ballot) = answer { shard.openPromises.noteCommit(ballot, in: partition) }
+                if message.isFinal, time != 0, case .committed(let ballot) = answer {
+                    shard.openWrites.release(partition, ballot.andEarlier, shard, node)
+                }
                 if case .propose(let vote) = message.request, case .committed = answer { shard.recentProposals.note(vote) }
                 // The commit has become visible only now, so a new owner may have copied the rows without it.
                 if message.concludes, let failure = service.staleness(of: terms) { return done(.failure(failure)) }

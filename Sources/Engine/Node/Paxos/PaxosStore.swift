@@ -126,7 +126,8 @@ package enum PaxosStore {
         in ranges: [TokenRange],
         from start: [UInt8],
         on shard: Shard,
-        now: Int64
+        now: Int64,
+        countsUnconfirmed: Bool = false
     ) throws(StorageError) -> PaxosSurveyAnswer {
         guard let store = shard.store.table(storageID: table.storageID) else { return PaxosSurveyAnswer() }
         // A state's key is the partition's and a suffix that names the table.
@@ -145,7 +146,7 @@ package enum PaxosStore {
                 let partition = Key.partition(of: cursor.key)
                 if let id = ids[cursor.key.dropFirst(partition.count).array] {
                     let state = try checkedState(cursor.value, now: now)
-                    let isOpen = state.openPromise != nil
+                    let isOpen = countsUnconfirmed ? state.hasUnconfirmedPromise : state.openPromise != nil
                     findings.append(.init(TablePartition(id, partition.array), isOpen: isOpen, commit: state.committed?.ballot))
                 }
                 budget -= cursor.value.count + 256
@@ -277,6 +278,14 @@ package enum PaxosStore {
             begin(Column.commit, vote.ballot, size: vote.byteCount)
             vote.encode(to: &row)
         }
+    }
+
+    /// Appends the fragment that deletes the promises to writes up to a ballot, whose commit a majority has applied.
+    static func appendConfirmation(of ballot: Ballot, now: Int64, to row: inout ByteWriter) {
+        // It leaves with the promise. Until then, a compaction for its sake would be wasted.
+        let cell = Cell(column: Column.promisedWrite, flags: .tombstone, timestamp: timestamp(ballot), localTime: now + lifetimeMin)
+        RowEncoder.begin(liveness: nil, base: cell.timestamp, to: &row)
+        RowEncoder.append(cell, base: cell.timestamp, to: &row)
     }
 
     /// Of a mutation of `system.paxos` what concerns some tables, and beside each state the write that it says was decided:

@@ -85,6 +85,8 @@ package struct UpdateOptions: Equatable, Sendable {
     /// Those behind one that must wait fail with `ProxyError.locked`, but one that is refused later loses its place. A call has at most
     /// `StorageProxy.orderedCountMax` updates.
     package var isOrdered: Bool = false
+    /// Set for the first attempt of a group's locks, and for its decision.
+    var preparedHome: PreparedHome?
     /// Lets a lone node report a write before it is durable.
     ///
     /// A start after a crash must make it again, or the writes that depend on it must have it as `PartitionUpdate.carried`.

@@ -34,6 +34,8 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     private var registration: UInt64?
     /// The last commit that was sent: the time that its value was decided at, and its ballot.
     private var committed: (time: Int64, ballot: Ballot)?
+    /// Set if all other replicas have got that commit as a final one, which needs no release and no confirmation.
+    private var partner: NodeID?
     /// In a tracked keyspace: the ballots of its attempts, and whether one has met a lock that may be abandoned.
     private var ballots: [Ballot] = []
     private var doubtsLock: Bool = false
@@ -192,9 +194,11 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
         operation.fencesIndexes = options.fencesIndexes
         operation.isDeletion = update.isDeletion
         operation.onSend = { [self] request in
+            partner = nil
             if case .commit(let vote) = request { committed = (Int64(vote.value.origin.micros), vote.ballot) }
             if case .prepare(let ballot, _) = request, tracked != nil { ballots.append(ballot) }
         }
+        if update.table.collection != nil { operation.onFinalCommit = { [self] in partner = $0 } }
         if let followUp = update.followUp {
             let vote: PaxosVote = PaxosVote(following: followUp.ballot, with: followUp.decision.mutation)
             operation.followUp = vote
@@ -220,6 +224,8 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
             if let registration {
                 release(after: result)
                 proxy.node.transactions.end(registration)
+            } else if case .finished(.applied, _) = result {
+                confirm()
             }
             if lacksRows, case .abandoned = result {
                 (lacksRows, ballots) = (false, [])
@@ -258,13 +264,25 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
 
     private func release(_ ballots: ClosedRange<Ballot>) {
         let view: ClusterView = coordinator.view
-        guard let placement = view.placement(of: update.table.keyspace) else { return }
         shard.openWrites.release(partition, ballots, shard, proxy.node)
         let message: InternodeMessage = InternodeMessage(.clock, epoch: 0, body: ClockMessage.release(partition, ballots).bytes)
-        let replicas: ReplicaSet = placement.map.replicas(of: update.partition.withView { Key.token(of: $0) })
-        for id in replicas.natural + replicas.pending where id != view.local && coordinator.isReachable(id) {
+        for id in replicasToTell(in: view) where id != view.local && coordinator.isReachable(id) {
             coordinator.send(message, to: id, view)
         }
+    }
+
+    private func confirm() {
+        guard let ballot = committed?.ballot, update.followUp == nil, options.commit == .quorum || options.commit == .all,
+            case let view = coordinator.routes(shard).view, Confirmations.areWanted(for: update.table, in: view)
+        else { return }
+        let items = [PaxosBatch.Item(partition, ballot: ballot)]
+        for id in replicasToTell(in: view) { shard.confirmations.add(items, for: id, coordinator, shard) }
+    }
+
+    private func replicasToTell(in view: ClusterView) -> [NodeID] {
+        if let partner, view.featureLevel >= ClusterFeature.sharedRounds.level { return [partner] }
+        let replicas = view.placement(of: update.table.keyspace)?.map.replicas(of: update.partition.withView { Key.token(of: $0) })
+        return replicas.map { $0.natural + $0.pending } ?? []
     }
 
     /// - Parameter all: `lookup`, and what was read for `capture`.

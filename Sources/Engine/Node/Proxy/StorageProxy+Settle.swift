@@ -26,6 +26,8 @@ extension StorageProxy {
                 }
             } else if let open = await openPromises(of: tables, on: view.placement(of: keyspace)?.map, coordinator) {
                 try await settle(open, coordinator)
+            } else if let unconfirmed = await unconfirmedPromises(of: tables, coordinator) {
+                try await settle(unconfirmed, coordinator)
             } else {
                 try await compareStates(of: tables, in: keyspace, coordinator)
             }
@@ -56,6 +58,17 @@ extension StorageProxy {
         }
         // The request has carried the epoch of a later view, if there is one.
         guard answers.count == replicas.count, coordinator.view.placement(of: tables[0].keyspace)?.map === map else { return nil }
+        return Set(answers.flatMap(\.findings).map(\.partition)).sorted()
+    }
+
+    /// The partitions in which a replica of some majority has an unconfirmed promise; nil if they are unknown or too many.
+    private func unconfirmedPromises(of tables: [TableSchema], _ coordinator: Coordinator) async -> [TablePartition]? {
+        guard tables.contains(where: { Confirmations.areWanted(for: $0, in: coordinator.view) }) else { return nil }
+        let timeout = coordinator.options.rangeTimeout
+        let survey = PaxosSurvey(timeout: timeout / 1000, storageIDs: tables.map(\.storageID), wantsUnconfirmed: true)
+        let result: (answers: [NodeID: PaxosSurveyAnswer], view: ClusterView)? =
+            try? await askMajorities(.survey, survey.bytes, in: tables[0].keyspace, timeout: timeout)
+        guard let answers = result?.answers.values, answers.allSatisfy({ $0.next == nil }) else { return nil }
         return Set(answers.flatMap(\.findings).map(\.partition)).sorted()
     }
 

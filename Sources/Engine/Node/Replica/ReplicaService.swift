@@ -335,6 +335,9 @@ final class ReplicaService: Sendable {
         if looksUp, let answer = ReplicaService.readRow(request, on: shard) {
             return done(.success(answer.omitting(request.omittedColumns)))
         }
+        if request.storageID == OpenWriteStore.table.storageID, !shard.openWrites.prepareForStreaming(shard, node) {
+            return done(.failure(RequestFailure(.overloaded, "the open writes cannot be read or stored yet")))
+        }
         let measured = shard.store.beginRead(of: shard.store.table(storageID: request.storageID))
         shard.store.read { () throws(RequestFailure) -> ReadAnswer? in
             // It may have waited for one block of the disk after the other.

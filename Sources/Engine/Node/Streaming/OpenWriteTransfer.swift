@@ -13,7 +13,7 @@ extension OpenWriteStore {
         var open: MutationWriter = MutationWriter()
         open.begin(table: table.storageID)
         try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
-            guard let (partition, _) = try write(key: key, fragment: value), ids.contains(partition.storageID) else { return }
+            guard let (partition, _, _) = try write(key: key, fragment: value), ids.contains(partition.storageID) else { return }
             open.add(key: key, value: value)
         }
         open.dropEmptyGroup()

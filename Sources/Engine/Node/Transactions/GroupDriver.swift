@@ -106,6 +106,8 @@ struct GroupDriver: Sendable {
     /// The locks that this driver has written through Paxos, with the steps' replies; the home's has no partition.
     private var locks: [TablePartition?: (record: LockRecord, ballot: Ballot, reply: GroupReply)] = [:]
     private var isAborted: Bool = false
+    private var preparedHome: PreparedHome?
+    private var isRepeating: Bool = false
     private var lastError: ProxyError?
     /// Set if fewer replicas than the client asked for have confirmed a part.
     private var unconfirmed: ProxyError?
@@ -126,12 +128,14 @@ struct GroupDriver: Sendable {
         let number: UInt64 = node.transactions.begin(at: start)
         defer { node.transactions.end(number) }
         var conflict: ProxyError?
+        if (2...PreparedHome.partsMax).contains(parts.count) { preparedHome = PreparedHome(of: group, on: node) }
         while let first = machine.steps.first {
             if first == .finish, !parts.isEmpty {
                 finishLater()
                 break
             }
             isAborted = machine.outcome == .aborted
+            isRepeating = machine.repetitions > 0
             if machine.repetitions > 0 { await proxy.backOff(attempt: machine.repetitions) }
             if case .apply = first, proxy.isAlone {
                 node.transactions.beginApplying(number, in: Set(machine.steps.compactMap { table(of: $0)?.keyspace }))
@@ -144,6 +148,7 @@ struct GroupDriver: Sendable {
             }
             if case .lock = first { conflict = replies.contains(.failed) ? lastError : nil }
             machine.take(replies)
+            if case .lock = first, machine.repetitions > 0 || machine.outcome == .aborted { preparedHome?.release() }
             if machine.repetitions == 0 || machine.steps.isEmpty { node.transactions.endApplying(number) }
         }
         switch machine.outcome {
@@ -157,6 +162,7 @@ struct GroupDriver: Sendable {
     private mutating func finishLater() {
         (parts, partitions) = ([:], [])
         locks = locks.filter { $0.key == nil }
+        preparedHome = nil
         let finish: @Sendable ([GroupDriver]) async -> Void = { [node] in await Self.finish($0, on: node) }
         node.transactions.unfinished.add([self], on: node, run: finish)
         if node.transactions.drainTime.load(ordering: .sequentiallyConsistent) >= begun {
@@ -265,7 +271,9 @@ struct GroupDriver: Sendable {
         switch step {
         case .lock:
             terms.fencesIndexes = true
+            if !isRepeating { terms.preparedHome = preparedHome }
             return (proxy, terms)
+        case .decide: terms.preparedHome = preparedHome
         case .apply:
             if options.commit == .all { (terms.commit, terms.commitTimeout) = (.all, options.commitTimeout) }
             // The locks and the decision are durable. `finish` waits for the sync, and so does anybody else who applies the group.

@@ -8,6 +8,7 @@ internal import Storage
 /// The durable form of a replica's open writes: `system.open_writes`, with a row for each.
 ///
 /// A row is in a partition of the same key as its write, and so of the same shard and log record.
+/// The writes of a batch first share one row, a *list*. Most are released before they would get rows of their own.
 package enum OpenWriteStore {
     private static let column: UInt32 = 3
 
@@ -40,11 +41,12 @@ package enum OpenWriteStore {
         /// Valid until the next change.
         var bytes: ByteView { writer.bytes.view }
 
-        ///     write = storage-id (16) ballot (16) clock (8)
-        mutating func open(_ write: OpenWrites.Write, in partition: TablePartition) {
+        ///     write = storage-id (16) ballot (16) clock (8) member*
+        mutating func open(_ write: OpenWrites.Write, in partition: TablePartition, members: [TablePartition] = []) {
             let keyCount: Int = beginRow(write.ballot, in: partition)
             let time = Int64(write.ballot.micros)
             value.appendBigEndian(write.clock)
+            for member in members { member.append(to: &value) }
             RowEncoder.begin(liveness: nil, base: time, to: &row)
             RowEncoder.append(
                 Cell(column: OpenWriteStore.column, flags: [], timestamp: time, value: value.view),
@@ -85,16 +87,32 @@ package enum OpenWriteStore {
     static func opening(_ write: OpenWrites.Write, in partitions: [TablePartition]) -> [UInt8] {
         var mutation = Mutation()
         defer { extendLifetime(mutation) }
-        for partition in partitions { mutation.open(write, in: partition) }
+        if write.isListed, let first = partitions.first {
+            mutation.open(write, in: list(startingWith: first), members: partitions)
+        } else {
+            for partition in partitions { mutation.open(write, in: partition) }
+        }
         return mutation.bytes.array
     }
 
+    /// Where a list is stored. No table has that id, and a replica promises a ballot only once for a partition.
+    static func list(startingWith first: TablePartition) -> TablePartition {
+        TablePartition(UUID(high: ~first.storageID.high, low: first.storageID.low), first.key)
+    }
+
+    /// Only a list has members.
+    typealias Row = (partition: TablePartition, write: OpenWrites.Write, members: [TablePartition])
+
     /// The open write in a row; nil if it was released.
-    static func write(key: ByteView, fragment: ByteView) throws(MalformedBytes) -> (TablePartition, OpenWrites.Write)? {
+    static func write(key: ByteView, fragment: ByteView) throws(MalformedBytes) -> Row? {
         var row: RowFragment = try RowFragment(fragment)
         guard let cell = try row.nextCell(), cell.flags.hasValue, row.deletion?.covers(cell.timestamp) != true else { return nil }
         var reader: ByteReader = ByteReader(cell.value)
         let partition: TablePartition = TablePartition(try reader.readUUID(), Key.partition(of: key).array)
-        return (partition, OpenWrites.Write(ballot: try reader.readBallot(), clock: try reader.readBigEndian()))
+        var write = OpenWrites.Write(ballot: try reader.readBallot(), clock: try reader.readBigEndian())
+        write.isListed = !reader.isAtEnd
+        var members: [TablePartition] = []
+        while !reader.isAtEnd { members.append(try TablePartition(from: &reader)) }
+        return (partition, write, members)
     }
 }

@@ -16,6 +16,10 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     private static let patiencePerByte: UInt64 = 200
     private static let patiencePerWrite: UInt64 = 30_000
     private static let releasedSizeMax: Int = 32 << 10
+    /// Lists are replaced once they have so many members, since a start after a crash settles them all.
+    private static let listedCountMax: Int = 1024
+    /// So many open writes are those of a large commit, which would outlast their lists.
+    private static let listableCountMax: Int = 2048
 
     private struct Close {
         let keyspace: String
@@ -31,6 +35,11 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     private var closes: [Close] = []
     /// A mutation that deletes the rows of released writes.
     private var released: OpenWriteStore.Mutation = OpenWriteStore.Mutation()
+    /// The same for the lists, and how many members they have.
+    private var listDeletions: OpenWriteStore.Mutation = OpenWriteStore.Mutation()
+    private var listedCount: Int = 0
+    /// Whether the members of the lists from before the start have reached their shards.
+    let hasReadLists: Atomic<Bool> = Atomic(false)
     private var isLoaded: Bool = false
     /// Counts the reads of the table; only the latest completes the mirror.
     private var loadCount: Int = 0
@@ -54,10 +63,22 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
 
     /// Mirrors a write whose row (`OpenWriteStore.Mutation`) is written in the same turn.
     func open(_ write: OpenWrites.Write, in partition: TablePartition, of keyspace: String, _ shard: Shard, _ node: Node) {
-        guard keyspaces[keyspace, default: OpenWrites()].open(write, in: partition) else { return }
+        open(write, inAll: CollectionOfOne(partition), of: keyspace, shard, node)
+    }
+
+    func open(
+        _ write: OpenWrites.Write,
+        inAll partitions: some Sequence<TablePartition>,
+        of keyspace: String,
+        _ shard: Shard,
+        _ node: Node
+    ) {
+        func add(to writes: inout OpenWrites) -> Int { partitions.count { writes.open(write, in: $0) } }
+        let count = add(to: &keyspaces[keyspace, default: OpenWrites()])
+        guard count > 0 else { return }
         latestBallot = max(latestBallot, write.ballot)
         for index in closes.indices where closes[index].keyspace == keyspace {
-            if write.blocks(closes[index].time, isDrain: closes[index].isDrain) { closes[index].blockers += 1 }
+            if write.blocks(closes[index].time, isDrain: closes[index].isDrain) { closes[index].blockers += count }
         }
         sweepLater(shard, node)
     }
@@ -88,8 +109,21 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         answerCloses(node)
     }
 
-    func release(_ item: PaxosBatch.Item, _ shard: Shard, _ node: Node) {
-        release(item.partition, item.isFinal ? item.ballot.andEarlier : item.ballot...item.ballot, shard, node)
+    /// The items must be of one keyspace.
+    func release(_ items: some Sequence<PaxosBatch.Item>, _ shard: Shard, _ node: Node) {
+        guard !keyspaces.isEmpty else { return }
+        var known: (keyspace: String, index: Dictionary<String, OpenWrites>.Index)?
+        for item in items {
+            if known == nil, let keyspace = shard.store.table(storageID: item.partition.storageID)?.schema.keyspace {
+                guard let index = keyspaces.index(forKey: keyspace), !keyspaces.values[index].partitions.isEmpty else { return }
+                known = (keyspace, index)
+            }
+            guard let (keyspace, index) = known else { continue }
+            let ballots = item.isFinal ? item.ballot.andEarlier : item.ballot...item.ballot
+            forget(keyspaces.values[index].release(item.partition, ballots), in: item.partition, of: keyspace, node)
+        }
+        eraseLater(shard, node)
+        answerCloses(node)
     }
 
     func release(_ partition: TablePartition, _ ballots: ClosedRange<Ballot>, _ shard: Shard, _ node: Node) {
@@ -105,18 +139,23 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         _ node: Node
     ) {
         guard let writes = keyspaces[keyspace]?.release(partition, ballots), !writes.isEmpty else { return }
-        erase(writes, in: partition, shard, node)
-        for index in closes.indices where closes[index].keyspace == keyspace {
-            closes[index].blockers -= writes.count { [close = closes[index]] in $0.blocks(close.time, isDrain: close.isDrain) }
-        }
+        forget(writes, in: partition, of: keyspace, node)
+        eraseLater(shard, node)
         answerCloses(node)
     }
 
+    private func forget(_ writes: [OpenWrites.Write], in partition: TablePartition, of keyspace: String, _ node: Node) {
+        for write in writes where !write.isListed {
+            released.release(write, in: partition, now: node.environment.clock.secondsSinceEpoch())
+        }
+        for index in closes.indices where closes[index].keyspace == keyspace {
+            closes[index].blockers -= writes.count { [close = closes[index]] in $0.blocks(close.time, isDrain: close.isDrain) }
+        }
+    }
+
     /// A row that stays is only settled again after a restart, so its deletion waits for others to share a sync with.
-    private func erase(_ writes: [OpenWrites.Write], in partition: TablePartition, _ shard: Shard, _ node: Node) {
-        let now: Int64 = node.environment.clock.secondsSinceEpoch()
-        for write in writes { released.release(write, in: partition, now: now) }
-        if released.bytes.count < Self.releasedSizeMax, !node.transactions.isStopped {
+    private func eraseLater(_ shard: Shard, _ node: Node) {
+        if released.bytes.count < Self.releasedSizeMax, listedCount < Self.listedCountMax, !node.transactions.isStopped {
             sweepLater(shard, node)
         } else {
             eraseReleased(shard)
@@ -124,6 +163,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     }
 
     func eraseReleased(_ shard: Shard) {
+        _ = replaceLists(shard)
         guard !released.bytes.isEmpty else { return }
         let mutation: OpenWriteStore.Mutation = exchange(&released, with: OpenWriteStore.Mutation())
         let hasRoom: Bool = shard.store.hasRoom
@@ -169,6 +209,94 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
 
     private func isMet(_ close: Close) -> Bool { isLoaded && close.blockers == 0 && !holds.contains { $0 < close.time } }
 
+    // MARK: Lists
+
+    /// The write that this node's replica opens for a batch.
+    func newWrite(_ ballot: Ballot, of coordinator: NodeID, _ shard: Shard, _ node: Node) -> OpenWrites.Write {
+        var write = node.newOpenWrite(ballot, of: coordinator)
+        let level = node.coordinator?.routes(shard).view.featureLevel ?? .tables
+        write.isListed =
+            level >= ClusterFeature.sharedRounds.level && hasReadLists.load(ordering: .acquiring)
+            && keyspaces.values.reduce(0) { $0 + $1.partitions.count } < Self.listableCountMax
+        return write
+    }
+
+    /// Call it in the turn in which `OpenWriteStore.opening` is written.
+    func noteRows(of write: OpenWrites.Write, in partitions: [TablePartition], _ node: Node) {
+        guard write.isListed, let first = partitions.first else { return }
+        listDeletions.release(write, in: OpenWriteStore.list(startingWith: first), now: node.environment.clock.secondsSinceEpoch())
+        listedCount += partitions.count
+    }
+
+    /// In one record, gives rows to the listed writes that are still open, and deletes the lists. Returns false if that is refused.
+    private func replaceLists(_ shard: Shard) -> Bool {
+        guard listedCount > 0 else { return true }
+        guard shard.store.hasRoom else { return false }
+        var listed: [(partition: TablePartition, write: OpenWrites.Write, keyspace: String)] = []
+        for (keyspace, open) in keyspaces {
+            for (partition, writes) in open.partitions {
+                for write in writes where write.isListed { listed.append((partition, write, keyspace)) }
+            }
+        }
+        var rows = OpenWriteStore.Mutation()
+        for (partition, write, _) in listed.sorted(by: { $0.partition < $1.partition }) { rows.open(write, in: partition) }
+        let record = rows.bytes.array + listDeletions.bytes.array
+        extendLifetime(rows)
+        if !record.isEmpty {
+            let isWritten = Collected(false)
+            record.withView {
+                shard.store.write($0, atOnce: true, usesReserve: true, timing: .unsynced) { error in
+                    isWritten.change { $0 = error == nil }
+                }
+            }
+            guard isWritten.value else { return false }
+        }
+        for (partition, _, keyspace) in listed { _ = keyspaces[keyspace]?.update(partition) { $0.isListed = false } }
+        listDeletions = OpenWriteStore.Mutation()
+        listedCount = 0
+        return true
+    }
+
+    /// A new owner reads the open writes of its ranges by token. Returns whether each of them has its own row now.
+    func prepareForStreaming(_ shard: Shard, _ node: Node) -> Bool {
+        guard !node.knowsListedWrites else { return replaceLists(shard) }
+        for other in node.shards {
+            other.executor.execute {
+                if !other.openWrites.isLoaded, !other.openWrites.isLoading { other.openWrites.load(other, node) {} }
+            }
+        }
+        return false
+    }
+
+    /// Opens the members of stored lists on their shards, whose number may have changed, and then calls `done` on this one.
+    private func distribute(_ lists: [OpenWriteStore.Row], _ shard: Shard, _ node: Node, done: @escaping @Sendable () -> Void) {
+        guard !lists.isEmpty, !hasReadLists.load(ordering: .acquiring) else { return done() }
+        let opened = Countdown<Never>(node.shards.count) { _ in shard.executor.execute(done) }
+        let stored = Countdown<Void>(node.shards.count) { [self] failure in
+            guard failure == nil else { return }
+            shard.executor.execute { [self] in
+                for list in lists {
+                    released.release(list.write, in: list.partition, now: node.environment.clock.secondsSinceEpoch())
+                }
+                eraseLater(shard, node)
+            }
+        }
+        for owner in node.shards {
+            owner.executor.execute {
+                for (_, write, members) in lists {
+                    for member in members where node.shard(of: member.key.withView { Key.token(of: $0) }) === owner {
+                        guard let table = owner.store.table(storageID: member.storageID) else { continue }
+                        owner.openWrites.open(write, in: member, of: table.schema.keyspace, owner, node)
+                        owner.openWrites.listedCount += 1
+                    }
+                }
+                opened.finish()
+                guard owner.openWrites.replaceLists(owner) else { return stored.finish(()) }
+                owner.store.whenDurable { stored.finish($0.map { _ in () }) }
+            }
+        }
+    }
+
     // MARK: Loading
 
     /// Reads the table, which a restart or streaming has filled. Closes wait until that has succeeded.
@@ -180,14 +308,14 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
 
     private func load(from lower: [UInt8], number: Int, _ shard: Shard, _ node: Node, _ done: @escaping @Sendable () -> Void) {
         let now: Int64 = node.environment.clock.secondsSinceEpoch()
-        shard.store.read { () throws(StorageError) -> (writes: [(TablePartition, OpenWrites.Write)], next: [UInt8]?) in
+        shard.store.read { () throws(StorageError) -> (writes: [OpenWriteStore.Row], next: [UInt8]?) in
             guard let table = shard.store.table(storageID: OpenWriteStore.table.storageID),
                 !node.environment.planted.contains(.forgetOpenWrite)
             else { return ([], nil) }
             let start: [UInt8] = lower.isEmpty ? KeyBounds(TokenRange.all).lower : lower
             let cursor: MergeCursor = try table.cursor(lower: start, upper: [], now: now)
             cursor.workMax = 4096
-            var writes: [(TablePartition, OpenWrites.Write)] = []
+            var writes: [OpenWriteStore.Row] = []
             while try cursor.next() {
                 if let write = try? OpenWriteStore.write(key: cursor.key, fragment: cursor.value) { writes.append(write) }
                 if writes.count >= 1024 { return (writes, cursor.key.array + [0]) }
@@ -199,17 +327,22 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
                 if number == loadCount { isLoading = false }
                 return done()
             }
-            for (partition, write) in writes where node.shard(of: partition.key.withView { Key.token(of: $0) }) === shard {
+            let own = writes.filter { row in node.shard(of: row.partition.key.withView { Key.token(of: $0) }) === shard }
+            for (partition, write, _) in own where !write.isListed {
                 if let table = shard.store.table(storageID: partition.storageID) {
                     open(write, in: partition, of: table.schema.keyspace, shard, node)
                 } else {
-                    erase([write], in: partition, shard, node)
+                    released.release(write, in: partition, now: now)
+                    eraseLater(shard, node)
                 }
             }
-            if let next { return shard.executor.execute { [self] in load(from: next, number: number, shard, node, done) } }
-            if number == loadCount { (isLoaded, isLoading) = (true, false) }
-            answerCloses(node)
-            done()
+            distribute(own.filter { $0.write.isListed }, shard, node) { [self] in
+                if let next { return shard.executor.execute { [self] in load(from: next, number: number, shard, node, done) } }
+                hasReadLists.store(true, ordering: .releasing)
+                if number == loadCount { (isLoaded, isLoading) = (true, false) }
+                answerCloses(node)
+                done()
+            }
         }
     }
 
@@ -291,6 +424,9 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
 }
 
 extension Node {
+    /// Whether every shard has its members of the lists that were stored before the start.
+    var knowsListedWrites: Bool { shards.allSatisfy { $0.openWrites.hasReadLists.load(ordering: .acquiring) } }
+
     /// The write that this node's replica opens with a promise.
     func newOpenWrite(_ ballot: Ballot, of coordinator: NodeID) -> OpenWrites.Write {
         let time: Int64 = clock.now()

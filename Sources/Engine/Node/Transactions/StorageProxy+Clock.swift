@@ -22,11 +22,17 @@ extension StorageProxy {
     /// durably at it afterwards.
     package func currentTime(in keyspace: String) async throws(ProxyError) -> Int64 {
         let time: Int64 = max(try await askMajorities(.read, in: keyspace) ?? 0, node.clock.now())
+        try await raiseClock(to: time)
+        return time
+    }
+
+    private func raiseClock(to time: Int64) async throws(ProxyError) {
+        node.clock.raise(to: time)
+        guard !node.clock.covers(time) else { return }
         let failure: String? = await withUnsafeContinuation { continuation in
             node.clock.raise(to: time) { continuation.resume(returning: $0) }
         }
         if let failure { throw .clock(failure) }
-        return time
     }
 
     /// Returns when a majority has applied every write up to `time`, no other can appear, and this node has the schema of them all.
@@ -39,16 +45,78 @@ extension StorageProxy {
             do {
                 return try await closeOnce(time, in: keyspace)
             } catch {
-                guard error.kind == .timeout, !node.transactions.isStopped else { throw error }
-                // A large commit is no fault. It is waited for about as long as settlements leave it alone.
-                let count: Int = await node.openWriteCount()
-                if count >= Self.largeCommitCount {
-                    patience = max(patience, 2 * Self.closeTimeout + UInt64(count) * UInt64(Settlement.durationPerWrite) * 1000)
-                }
-                guard node.environment.clock.monotonicNanoseconds() < min(start + patience, deadline) else { throw error }
-                await backOff(attempt: .max)
+                try await awaitRepetition(after: error, since: start, &patience)
             }
         }
+    }
+
+    /// Closes a time that `currentTime` could return, and returns it.
+    package func closePresent(in keyspace: String) async throws(ProxyError) -> Int64 {
+        let start = node.environment.clock.monotonicNanoseconds()
+        var patience: UInt64 = 0
+        while let view = node.coordinator?.view, view.closesWithOnePartner(keyspace) {
+            do {
+                return try await closePresentOnce(in: keyspace, view)
+            } catch {
+                try await awaitRepetition(after: error, since: start, &patience)
+            }
+        }
+        let time = try await currentTime(in: keyspace)
+        try await close(time, in: keyspace)
+        return time
+    }
+
+    /// Throws the error of a close, unless the close is to be repeated.
+    private func awaitRepetition(after error: ProxyError, since start: UInt64, _ patience: inout UInt64) async throws(ProxyError) {
+        guard error.kind == .timeout, !node.transactions.isStopped else { throw error }
+        // A large commit is no fault. It is waited for about as long as settlements leave it alone.
+        let count: Int = await node.openWriteCount()
+        if count >= Self.largeCommitCount {
+            patience = max(patience, 2 * Self.closeTimeout + UInt64(count) * UInt64(Settlement.durationPerWrite) * 1000)
+        }
+        guard node.environment.clock.monotonicNanoseconds() < min(start + patience, deadline) else { throw error }
+        await backOff(attempt: .max)
+    }
+
+    private func closePresentOnce(in keyspace: String, _ view: ClusterView) async throws(ProxyError) -> Int64 {
+        guard let tracked = TrackedKeyspace(keyspace, in: node.schema) else { throw .tableDropped }
+        // Only a round that begins after this call knows all writes that the caller may have seen.
+        let arrival = node.transactions.lastNumber
+        for _ in 0..<2 {
+            guard let shared = await node.transactions.beginClose(0, of: tracked) else {
+                if let time = node.transactions.present(of: tracked, closedAfter: arrival) { return time }
+                continue
+            }
+            limitSharing(shared, of: tracked)
+            defer { node.transactions.endClose(shared, of: tracked) }
+            let time = try await closePresent(atLeast: shared.time, of: tracked, view)
+            node.transactions.notePresent((time, shared.number), of: tracked)
+            return time
+        }
+        return try await closePresent(atLeast: 0, of: tracked, view)
+    }
+
+    /// Another replica picks the time and closes it, and then the own one closes it too.
+    private func closePresent(
+        atLeast wanted: Int64,
+        of tracked: TrackedKeyspace,
+        _ view: ClusterView
+    ) async throws(ProxyError) -> Int64 {
+        let keyspace = tracked.locks.keyspace
+        let own = max(wanted, node.clock.now())
+        let request = ClockMessage.closePresent(atLeast: own, keyspace: keyspace)
+        let result = try await clocks(request, in: keyspace, known: ([view.local], view.epoch), needsSchema: true)
+        let answers = result?.answers ?? [:]
+        let time = answers.values.reduce(own) { max($0, $1.clock) }
+        try await raiseClock(to: time)
+        let closed = answers.compactMap { $1.clock == time ? $0 : nil }
+        try await close(time, of: tracked, known: (closed, result?.view.epoch ?? 0))
+        return time
+    }
+
+    private func limitSharing(_ shared: TransactionRegistry.SharedClose, of tracked: TrackedKeyspace) {
+        let shard = node.shards.first { $0.executor.isCurrent } ?? node.shards[0]
+        shard.executor.schedule(after: Self.sharingTimeout) { node.transactions.endClose(shared, of: tracked) }
     }
 
     private func closeOnce(_ time: Int64, in keyspace: String) async throws(ProxyError) {
@@ -60,7 +128,7 @@ extension StorageProxy {
                 if node.transactions.closedTime(of: tracked) >= time { return }
                 continue
             }
-            node.shards[0].executor.schedule(after: Self.sharingTimeout) { node.transactions.endClose(shared, of: tracked) }
+            limitSharing(shared, of: tracked)
             defer { node.transactions.endClose(shared, of: tracked) }
             return try await close(shared.time, of: tracked)
         }
@@ -68,9 +136,13 @@ extension StorageProxy {
     }
 
     /// - Parameter time: 0 for a drain.
-    private func close(_ time: Int64, of tracked: TrackedKeyspace) async throws(ProxyError) {
+    private func close(
+        _ time: Int64,
+        of tracked: TrackedKeyspace,
+        known: (ids: [NodeID], epoch: UInt64) = ([], 0)
+    ) async throws(ProxyError) {
         let keyspace: String = tracked.locks.keyspace
-        if try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace, needsSchema: time > 0) == nil {
+        if try await clocks(.close(time: time, keyspace: keyspace), in: keyspace, known: known, needsSchema: time > 0) == nil {
             let deadline: UInt64 = node.environment.clock.monotonicNanoseconds() + limit(Self.closeTimeout)
             let error: ProxyError? = await withUnsafeContinuation { continuation in
                 node.close(time, in: keyspace, deadline: deadline) { continuation.resume(returning: $0) }
@@ -110,8 +182,17 @@ extension StorageProxy {
         in keyspace: String?,
         needsSchema: Bool = false
     ) async throws(ProxyError) -> Int64? {
+        try await clocks(message, in: keyspace, known: ([], 0), needsSchema: needsSchema)?.answers.values.lazy.map(\.clock).max()
+    }
+
+    private func clocks(
+        _ message: ClockMessage,
+        in keyspace: String?,
+        known: (ids: [NodeID], epoch: UInt64),
+        needsSchema: Bool
+    ) async throws(ProxyError) -> (answers: [NodeID: ClockAnswer], view: ClusterView)? {
         let result: (answers: [NodeID: ClockAnswer], view: ClusterView)? =
-            try await askMajorities(.clock, message.bytes, in: keyspace, timeout: Self.closeTimeout)
+            try await askMajorities(.clock, message.bytes, in: keyspace, known: known, timeout: Self.closeTimeout)
         guard let (answers, view) = result else { return nil }
         if let (id, latest) = answers.max(by: { ($0.value.epoch, $0.key) < ($1.value.epoch, $1.key) }),
             let address = view.address(of: id), let coordinator = node.coordinator,
@@ -128,7 +209,17 @@ extension StorageProxy {
                 throw .overloaded("this node does not have the cluster's latest schema yet; try again, or use another node")
             }
         }
-        return answers.values.lazy.map(\.clock).max()
+        return result
+    }
+}
+
+extension ClusterView {
+    /// Whether this node and any other replica are a majority of every range of a keyspace.
+    fileprivate func closesWithOnePartner(_ keyspace: String) -> Bool {
+        guard !isAlone, featureLevel >= ClusterFeature.sharedRounds.level, let groups = placement(of: keyspace)?.groups else {
+            return false
+        }
+        return groups.count == 1 && groups[0].count <= 3 && groups[0].contains(local)
     }
 }
 
@@ -158,7 +249,10 @@ extension Node {
         let time: Int64 = wanted == 0 ? clock.now() + 1 : wanted
         clock.raise(to: time) { [self] failure in
             if let failure { return done(.clock(failure)) }
-            let gate: Countdown<ProxyError> = Countdown(shards.count, done: done)
+            // A shard's first load may give open writes to another that has already answered.
+            let gate: Countdown<ProxyError> = Countdown(shards.count) { [self, isComplete = knowsListedWrites] error in
+                if error != nil || isComplete { done(error) } else { close(wanted, in: keyspace, deadline: deadline, done: done) }
+            }
             for shard in shards {
                 shard.executor.execute { [self] in
                     shard.openWrites.close(time, in: keyspace, isDrain: wanted == 0, deadline: deadline, shard, self) {
@@ -186,7 +280,10 @@ extension Node {
 
     /// Reads the open writes at a start. A lone node also resolves its locks, so that it serves no half of a group.
     package func recoverOpenWrites(done: @escaping @Sendable () -> Void) {
-        guard !TrackedKeyspace.all(in: schema).isEmpty else { return done() }
+        guard !TrackedKeyspace.all(in: schema).isEmpty else {
+            for shard in shards { shard.openWrites.hasReadLists.store(true, ordering: .releasing) }
+            return done()
+        }
         let gate: Countdown<Never> = Countdown(shards.count) { _ in done() }
         for shard in shards {
             shard.executor.execute { [self] in
@@ -224,10 +321,11 @@ extension Node {
 
 extension ReplicaService {
     func serve(_ message: ClockMessage, epoch: UInt64, answer: @escaping Answer) {
+        let present: Int64? = if case .closePresent(let time, _) = message { max(time, node.clock.now(), 1) } else { nil }
         let reply: @Sendable (ProxyError?) -> Void = { [self] error in
             if let error { return answer(.failure, RequestFailure(.timeout, error.description).bytes) }
             // After the clock was raised: a node that gains ranges reads it at the new epoch.
-            let clock: Int64 = node.clock.now()
+            let clock: Int64 = present ?? node.clock.now()
             if let failure = staleness(of: RequestTerms(epoch: epoch)) { return answer(.failure, failure.bytes) }
             let current: UInt64 = node.coordinator?.view.epoch ?? 0
             answer(.clockAnswer, ClockAnswer(clock: clock, oldestStart: node.transactions.oldestStart, epoch: current).bytes)
@@ -243,9 +341,9 @@ extension ReplicaService {
         case .readWallClock:
             let time: Int64 = node.environment.clock.microsecondsSinceEpoch()
             answer(.clockAnswer, ClockAnswer(clock: time, oldestStart: .max, epoch: epoch).bytes)
-        case .close(let time, let keyspace):
+        case .close(let time, let keyspace), .closePresent(let time, let keyspace):
             node.close(
-                time,
+                present ?? time,
                 in: keyspace,
                 deadline: node.environment.clock.monotonicNanoseconds() + StorageProxy.closeTimeout,
                 done: reply

@@ -22,6 +22,8 @@ final class TransactionRegistry: Sendable {
         var commits: [UInt64: Commit] = [:]
         /// The latest closed time, by the id of a keyspace's `$locks`.
         var closed: [UUID: Int64] = [:]
+        /// The last shared close that has picked its own time.
+        var presents: [UUID: SharedClose] = [:]
         /// The latest time that somebody wants closed, and the close that others wait for.
         var wanted: [UUID: Int64] = [:]
         var closes: [UUID: (number: UInt64, waiters: [UnsafeContinuation<SharedClose?, Never>])] = [:]
@@ -95,6 +97,17 @@ final class TransactionRegistry: Sendable {
         let id: UUID = keyspace.locks.id
         let ended = state.withLock { $0.closes[id]?.number == close.number ? $0.closes.removeValue(forKey: id) : nil }
         for waiter in ended?.waiters ?? [] { waiter.resume(returning: nil) }
+    }
+
+    /// Closes that begin later get greater numbers.
+    var lastNumber: UInt64 { state.withLock { $0.lastNumber } }
+
+    func notePresent(_ close: SharedClose, of keyspace: TrackedKeyspace) {
+        state.withLock { $0.presents[keyspace.locks.id] = close }
+    }
+
+    func present(of keyspace: TrackedKeyspace, closedAfter number: UInt64) -> Int64? {
+        state.withLock { $0.presents[keyspace.locks.id].flatMap { $0.number > number ? $0.time : nil } }
     }
 
     func noteClosed(_ time: Int64, of keyspace: TrackedKeyspace) {

@@ -92,8 +92,7 @@ struct ChangeLog: Sendable {
     /// Closes a time that no acknowledged write is above, and returns it.
     func closePresent(_ operation: Operation) async throws(DocumentError) -> Int64 {
         let first: History = try Self.history(of: database ?? Self.markDatabase, in: operation.service.node.schema)
-        let time: Int64 = try await first.currentTime(operation)
-        try await first.close(time, operation)
+        let time: Int64 = try await first.closeCurrentTime(operation)
         guard database == nil else { return time }
         // A database that the schema lacks after that close gets only later writes.
         let schema: Schema = operation.service.node.schema

@@ -81,6 +81,12 @@ struct History: Sendable {
         try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.close(time, in: database) }
     }
 
+    /// Closes a time that no visible write is above and that is at least the horizon, and returns it.
+    func closeCurrentTime(_ operation: Operation) async throws(DocumentError) -> Int64 {
+        operation.service.node.clock.raise(to: horizon)
+        return try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.closePresent(in: database) }
+    }
+
     /// A position between the records up to `time` and the later ones.
     static func position(after time: Int64) -> [UInt8] {
         var position: ByteWriter = ByteWriter(capacity: 8)

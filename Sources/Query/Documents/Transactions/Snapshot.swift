@@ -97,10 +97,10 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
     private func move(toPresentOf history: History, _ operation: Operation) async throws(DocumentError) {
         let asks: Bool = !operation.service.planted.contains(.snapshotFromOwnClock)
         let present: Int64 = max(
-            asks ? try await history.currentTime(operation) : operation.service.node.clock.now(),
+            asks ? try await history.closeCurrentTime(operation) : operation.service.node.clock.now(),
             history.horizon
         )
-        try await history.close(present, operation)
+        if !asks { try await history.close(present, operation) }
         let unavailable: DocumentError = DocumentError(
             .snapshotUnavailable,
             "the history of the database \(ExtendedJSON.quoted(history.database)) starts after the transaction's snapshot; "
@@ -147,9 +147,7 @@ extension History {
 
     /// Closes a time that no visible write is above, and returns it.
     func closePresent(_ operation: Operation) async throws(DocumentError) -> Int64 {
-        let present = try await currentTime(operation)
-        if !operation.service.planted.contains(.overlayWithoutClose) { try await close(present, operation) }
-        return present
+        try await operation.service.planted.contains(.overlayWithoutClose) ? currentTime(operation) : closeCurrentTime(operation)
     }
 
     /// Throws if a collection was dropped or renamed between two closed times.

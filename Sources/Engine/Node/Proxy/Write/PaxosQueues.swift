@@ -25,9 +25,9 @@ struct PaxosQueues {
 
     /// Like `enter`, for a caller that does not wait.
     mutating func enterIfFree(_ partition: TablePartition) -> Bool {
-        guard waiting[partition] == nil else { return false }
-        waiting[partition] = []
-        return true
+        guard let others = waiting.updateValue([], forKey: partition) else { return true }
+        waiting[partition] = others
+        return false
     }
 
     func hasWaiting(in partition: TablePartition) -> Bool { waiting[partition]?.isEmpty == false }

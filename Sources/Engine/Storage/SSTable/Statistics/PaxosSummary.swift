@@ -11,6 +11,8 @@ package struct PaxosSummary: Sendable, Equatable {
         package fileprivate(set) var states: [TokenRange] = []
         /// The rows with a promise to a write that no commit follows in this file. Another file may have the commit.
         package fileprivate(set) var openPromises: [TokenRange] = []
+        /// Those, and the rows in which the commit after the promise is not final.
+        package fileprivate(set) var unconfirmed: [TokenRange] = []
     }
 
     package static let promisedWriteColumn: UInt32 = 3
@@ -32,9 +34,12 @@ package struct PaxosSummary: Sendable, Equatable {
         /// Once a file has `totalMax` tokens, only lists of up to `shortListMax` grow.
         private static let totalMax: Int = 16_384
         private static let shortListMax: Int = 16
+        /// A final commit has a version, two ballots and the length 0.
+        private static let finalCommitSize: Int = 34
 
         private var summary: PaxosSummary = PaxosSummary()
         private var total: Int = 0
+        private var unconfirmedTotal: Int = 0
         private var sizeByExpiryMinute: [Int64: Int] = [:]
 
         init() {}
@@ -42,19 +47,26 @@ package struct PaxosSummary: Sendable, Equatable {
         mutating func add(key: ByteView, partitionLength: Int, value: ByteView) throws(MalformedBytes) {
             var row = try RowFragment(value)
             var open: Cell?
+            var isUnconfirmed = false
             var expiry: Int64 = 0
             while let cell = try row.nextCell() {
                 expiry = max(expiry, cell.localTime)
                 guard cell.flags.hasValue else { continue }
                 if cell.column == PaxosSummary.promisedWriteColumn { open = cell }
-                if cell.column == PaxosSummary.commitColumn, let promise = open, Self.ends(promise, commit: cell) { open = nil }
+                if cell.column == PaxosSummary.commitColumn, let promise = open, Self.ends(promise, commit: cell) {
+                    open = nil
+                    isUnconfirmed = cell.value.count != Self.finalCommitSize
+                }
             }
             sizeByExpiryMinute[min(expiry, .max / 2) / 60 + 1, default: 0] += key.count + value.count
             let table = Checksum.xxh3(key.dropFirst(partitionLength))
             let token = Key.token(of: key)
             Self.add(token, to: &summary.tables[table, default: Table()].states, limit: Self.statesMax, total: &total)
+            guard open != nil || isUnconfirmed else { return }
+            let limit = Self.openPromisesMax
+            Self.add(token, to: &summary.tables[table, default: Table()].unconfirmed, limit: limit, total: &unconfirmedTotal)
             guard open != nil else { return }
-            Self.add(token, to: &summary.tables[table, default: Table()].openPromises, limit: Self.openPromisesMax, total: &total)
+            Self.add(token, to: &summary.tables[table, default: Table()].openPromises, limit: limit, total: &total)
         }
 
         /// Two ballots can share a timestamp. A commit's value has its whole ballot after a version byte.
@@ -88,12 +100,12 @@ package struct PaxosSummary: Sendable, Equatable {
 
 extension PaxosSummary {
     ///     summary = median-expiry (svarint) table*
-    ///     table   = hash (8) states open-promises        each: count (varint) (first-token (8) last-token (8))*
+    ///     table   = hash (8) states open-promises unconfirmed        each: count (varint) (first-token (8) last-token (8))*
     func append(to writer: inout ByteWriter) {
         writer.appendSignedVarint(medianExpiry)
         for (hash, table) in tables.sorted(by: { $0.key < $1.key }) {
             writer.appendBigEndian(hash)
-            for ranges in [table.states, table.openPromises] {
+            for ranges in [table.states, table.openPromises, table.unconfirmed] {
                 writer.appendVarint(ranges.count)
                 for range in ranges {
                     writer.appendBigEndian(range.first.biased)
@@ -107,7 +119,11 @@ extension PaxosSummary {
         medianExpiry = try reader.readSignedVarint()
         while !reader.isAtEnd {
             let hash: UInt64 = try reader.readBigEndian()
-            tables[hash] = Table(states: try Self.readRanges(&reader), openPromises: try Self.readRanges(&reader))
+            tables[hash] = Table(
+                states: try Self.readRanges(&reader),
+                openPromises: try Self.readRanges(&reader),
+                unconfirmed: try Self.readRanges(&reader)
+            )
         }
     }
 

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+/// Lets a group's decision share a round and a sync with the locks that have the same shard and chain (docs/internals/transactions.md).
+///
+/// The partner promises the home with those locks. The own replica commits them without a sync, since the same log gets its
+/// acceptance of the decision next. A decision that takes any other way waits for `afterLocksAreDurable`.
+final class PreparedHome: Equatable, @unchecked Sendable {  // Owner: the executor of the home's shard.
+    struct Promise {
+        let group: BatchChains.Group
+        let ballot: Ballot
+        let digest: UInt64
+        let clock: Int64
+    }
+
+    /// A larger group gains little, and would leave the promise open for long.
+    static let partsMax: Int = 128
+
+    let partition: TablePartition
+    let row: RowKey
+    let token: Token
+    let shard: Shard
+    /// The partner's, until the decision takes it.
+    var promise: Promise?
+    var hasUnsyncedLocks: Bool = false
+    private let coordinator: Coordinator
+
+    init?(of group: GroupHeader, on node: Node) {
+        guard let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone,
+            view.featureLevel >= ClusterFeature.sharedRounds.level, let tracked = TrackedKeyspace(group.home, in: node.schema)
+        else { return nil }
+        let home = tracked.home(of: group.id)
+        self.coordinator = coordinator
+        partition = home
+        row = tracked.lockRow(of: home)
+        token = home.key.withView { Key.token(of: $0) }
+        shard = node.shard(of: token)
+    }
+
+    static func == (a: PreparedHome, b: PreparedHome) -> Bool { a === b }
+
+    func isDecided(by update: some PartitionUpdate) -> Bool {
+        update.table.storageID == partition.storageID && update.partition == partition.key
+    }
+
+    /// Ends the partner's open write, unless the decision has taken the promise. On any thread.
+    func release() {
+        shard.run { [self] _ in
+            guard let promise = promise.take() else { return }
+            let item = PaxosBatch.Item(partition, ballot: promise.ballot)
+            coordinator.tell(promise.group.chain.partner, .release, [item], promise.group.view)
+        }
+    }
+
+    /// `done` gets false if the sync fails or hangs.
+    func afterLocksAreDurable(done: @escaping @Sendable (Bool) -> Void) {
+        guard hasUnsyncedLocks else { return done(true) }
+        let once = Once(done)
+        shard.store.whenDurable { [self] error in
+            if error == nil { hasUnsyncedLocks = false }
+            once.call(error == nil)
+        }
+        shard.executor.schedule(after: coordinator.options.writeTimeout / 2) { once.call(false) }
+    }
+}
