@@ -21,13 +21,17 @@ package struct AttachedIndexes: Sendable {
     let top: Block
     let topHandle: BlockHandle
     private var multikey: [(index: UInt32, fields: UInt32)] = []
+    /// The section of that name.
+    private let traits: [UInt8]
 
     init(
         top: Block,
         topHandle: BlockHandle,
         list: ByteView,
-        multikey: [UInt8] = []
+        multikey: [UInt8] = [],
+        traits: [UInt8] = []
     ) throws(MalformedBytes) {
+        self.traits = traits
         self.top = top
         self.topHandle = topHandle
         var reader = ByteReader(list)
@@ -54,6 +58,14 @@ package struct AttachedIndexes: Sendable {
 
     /// `TermList.multikeyFields` of an index, over the file's rows; all fields if the file doesn't say.
     package func multikeyFields(of index: UInt32) -> UInt32 { multikey.first { $0.index == index }?.fields ?? .max }
+
+    /// The traits of the file's cells for an index (`CoveringExtractor`); 0 if the file has none.
+    func traits(of index: UInt32) -> UInt64 {
+        traits.withView { list in
+            let offset = stride(from: 0, through: list.count - 12, by: 12).first { list.loadBigEndian($0, as: UInt32.self) == index }
+            return offset.map { list.loadBigEndian($0 + 4, as: UInt64.self) } ?? 0
+        }
+    }
 
     /// What is known of an index; nil when the file has no postings of it.
     package func entry(_ index: UInt32) -> Entry? { entries.first { $0.index == index } }

@@ -70,6 +70,7 @@ package final class MemtablePostings {
     /// Adds the postings of an entry of a mutation.
     func add(key: ByteView, value: ByteView) throws(MalformedBytes) {
         firstTerms?.forget(key)
+        deadTerms?.counted.noteWrite(key)
         guard !covered.isEmpty else { return }
         let credit: Int = backlog?.shard.rowCredit ?? .max
         builder.credit = credit

@@ -13,6 +13,7 @@ internal import Model
 ///     multikey       = one block, only if some of them have a definition: for each of those
 ///                      id (varint) multikey fields (varint)
 ///     term-filter    = pages of a `TermFilter` of those
+///     traits         = one block, for each index with a `CoveringExtractor`: id (4 bytes) traits (8 bytes)
 ///
 /// The blocks are those of the region: entries are postings (`PostingKey`), the value is the offset of
 /// the place; the counts of index entries are those of postings. The reader is `AttachedIndexes`.
@@ -33,6 +34,7 @@ final class PostingCollector {
     private let sorter: PostingSorter
     /// The covered indexes that have a definition.
     private let extracted: [UInt32]
+    private let traits: TraitsCollector?
     private let table: TableSchema
     private let extractors: TermExtractorFactory?
     /// The postings of all rows that will be added, if a memtable has them. They then need no extracting and sorting.
@@ -54,6 +56,7 @@ final class PostingCollector {
         guard !builder.covered.isEmpty else { return nil }
         (self.builder, self.table, self.extractors) = (builder, table, extractors)
         extracted = table.indexes.filter { $0.definition != nil && builder.covered.contains($0.id) }.map(\.id)
+        traits = TraitsCollector(table, extractors: extractors)
         sorter = PostingSorter(fileSystem: fileSystem, path: path, memoryMax: sortMemory)
     }
 
@@ -67,6 +70,7 @@ final class PostingCollector {
         value: ByteView,
         malformed: (MalformedBytes) -> StorageError
     ) throws(StorageError) {
+        traits?.add(value)
         guard known == nil else { return }
         // This bounds the postings of one row that are in memory together.
         builder.credit = 1 << 20
@@ -128,7 +132,8 @@ final class PostingCollector {
             list.appendVarint(UInt64(known?.multikeyFields(of: id) ?? builder.multikeyFields(of: id)))
         }
         let handle = try output.store(list.view, codec: .none, level: 0)
-        return sections + [Section(.multikey, offset: handle.offset, count: handle.storedCount, required: false)]
+        let traits: [Section] = try traits?.write(to: &output) ?? []
+        return sections + [Section(.multikey, offset: handle.offset, count: handle.storedCount, required: false)] + traits
             + (try filter.write(to: &output))
     }
 

@@ -109,7 +109,8 @@ final class Postings {
 extension TableStore {
     /// Whether all that the table has here is in the postings of an index: it is built.
     package func covers(_ index: UInt32) -> Bool {
-        unreadable.isEmpty && memtables.allSatisfy { $0.postings?.covered.contains(index) ?? false }
+        func isCovered(_ memtable: Memtable) -> Bool { memtable.postings?.covered.contains(index) ?? false }
+        return unreadable.isEmpty && active.map(isCovered) != false && flushing.allSatisfy(isCovered)
             && sstables.allSatisfy { $0.reader.indexes?.entry(index) != nil }
     }
 

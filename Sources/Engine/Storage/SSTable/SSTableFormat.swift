@@ -108,6 +108,8 @@ package enum SectionID: UInt16, Sendable, CaseIterable {
     case multikey = 12
     /// `TermFilter`.
     case termFilter = 13
+    /// What a `CoveringExtractor` needs beside a term.
+    case traits = 14
     /// The dictionary with which data blocks were compressed.
     case dictionary = 9
     /// Between what the columns' values lie, by index block.

@@ -218,12 +218,15 @@ struct SSTableOpener: ~Copyable {
         if let section = sections.first(where: { $0.id == SectionID.multikey.rawValue }) {
             multikey = try block(of: section.handle).array
         }
+        var traits: [UInt8] = []
+        if let section = sections.first(where: { $0.id == SectionID.traits.rawValue }) { traits = try block(of: section.handle).array }
         do throws(MalformedBytes) {
             return try AttachedIndexes(
                 top: topBlock,
                 topHandle: top.handle,
                 list: listBlock.view,
-                multikey: multikey
+                multikey: multikey,
+                traits: traits
             )
         } catch {
             throw corruption(list.handle, error.expected, "something else")

@@ -34,6 +34,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     package let memtableReserve = ArenaReserve()
     let postingBacklog: PostingBacklog = PostingBacklog()
     private let firstTermSlots: FirstTerms.Slots
+    private let countedBlocks: CountedBlocks.Pool
     /// For the keys of what other nodes write.
     private var keyScratch = ByteWriter(capacity: 64)
     /// The bytes of all memtables: active ones, and with those being flushed.
@@ -107,6 +108,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         admission = WriteAdmission(shard: index)
         published = admission
         firstTermSlots = FirstTerms.Slots(size: options.blockCacheSize / 16)
+        countedBlocks = CountedBlocks.Pool(size: options.blockCacheSize / 32)
         self.blocks = ShardBlocks(
             cache: BlockCache(capacity: options.blockCacheSize),
             defersLargeBlocks: options.largeBlockSlots != nil
@@ -204,6 +206,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             tokens: tokenRanges
         )
         (table.postingBacklog, table.firstTerms.slots) = (postingBacklog, firstTermSlots)
+        table.deadTerms.counted.pool = countedBlocks
         table.eras = CounterEras(eras, of: schema)
         table.awaitedCount = awaitedTables.removeValue(forKey: schema.storageID) ?? 0
         table.repairHorizon = repairHorizons.map { $0[schema.storageID] ?? .never }

@@ -90,6 +90,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     let extractors: TermExtractorFactory?
     /// By index id; see `termReader(of:)`.
     var termReaders: [UInt32: IndexTermReader] = [:]
+    /// The estimated postings of the SSTables in some ranges, by the hash of the range.
+    var wideRangeCounts: [UInt64: Int] = [:]
     let deadTerms = DeadTerms()
     let firstTerms: FirstTerms = FirstTerms()
     /// The shard's.
@@ -108,6 +110,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         didSet {
             byTimestamp = TableStore.byTimestamp(sstables)
             lastingFacts = nil
+            wideRangeCounts = [:]
             firstTerms.removeAll()
         }
     }

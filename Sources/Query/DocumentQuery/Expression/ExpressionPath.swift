@@ -13,6 +13,11 @@ struct ExpressionPath: Sendable {
 
     init(_ text: String) throws {
         guard !text.isEmpty else { throw DocumentError(40352, "a field path cannot be empty") }
+        guard text.utf8.contains(UInt8(ascii: ".")) else {
+            try Self.checkName(text)
+            parts = [text]
+            return
+        }
         guard text.utf8.last != UInt8(ascii: ".") else { throw DocumentError(40353, "the path \(text.excerpt) ends with a dot") }
         parts = text.utf8.split(separator: UInt8(ascii: "."), maxSplits: ValueLimits.depthMax, omittingEmptySubsequences: false)
             .map { String(decoding: $0, as: UTF8.self) }

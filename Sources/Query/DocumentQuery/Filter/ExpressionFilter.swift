@@ -26,10 +26,11 @@ enum ExpressionFilter {
 
     /// The `$and` and `$or` of an expression become those of the filter, so that the planner sees the comparisons below them.
     private static func node(for operand: Field, _ parser: FilterParser) throws -> FilterNode {
-        let call: Field? = operand.subdocument.flatMap { $0.count(where: { _ in true }) == 1 ? $0.first : nil }
+        let call: Field? = onlyField(of: operand)
         if let call, call.name == "$and" || call.name == "$or", let arguments = call.elements {
             return try connective(of: arguments, isAny: call.name == "$or", source: operand, parser)
         }
+        if let test = try call.flatMap({ try plainEquality($0, parser.context.collator) }) { return exactly(test, source: operand) }
         let expression: Expression = try Expression(operand.value, context: parser.context)
         if let constant = expression.constant { return constant.isTruthy ? .and([]) : .or([]) }
         let (comparison, collator) = (call.flatMap { self.comparison($0, parser.context) }, parser.context.collator)
@@ -48,6 +49,7 @@ enum ExpressionFilter {
         for argument in arguments {
             try charge(32 + argument.bytes.count / 8)
             try allocate(256 + argument.bytes.count)
+            if !isAny, let test = nodes.last?.decisiveTest, requiresOnlyPresence(argument, of: test.path) { continue }
             switch try node(for: .wrapping(argument.value, name: "$expr"), parser) {
             case .and(let children) where children.isEmpty: isDecided = isDecided || isAny
             case .or(let children) where children.isEmpty: isDecided = isDecided || !isAny
@@ -61,6 +63,40 @@ enum ExpressionFilter {
             return .any(nodes)
         }
         return exactly(test, source: source)
+    }
+
+    /// The arguments of `{name: ["$field", other]}`, if the first names a top-level field.
+    private static func arguments(of call: Field, named name: String) -> (path: QueryPath, other: Field)? {
+        guard call.name == name, var arguments = call.elements?.makeIterator(), let first = arguments.next(),
+            let other = arguments.next(),
+            arguments.next() == nil, first.type == .string, let text = first.stringBytes, (2...256).contains(text.count),
+            text[0] == UInt8(ascii: "$"),
+            !text.dropFirst(1).buffer.contains(where: { $0 == 0 || $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: "$") })
+        else { return nil }
+        return (QueryPath(text.dropFirst(1)), other)
+    }
+
+    private static func onlyField(of operand: Field) -> Field? {
+        operand.subdocument.flatMap { document in document.first.flatMap { $0.bytes.count + 5 == document.size ? $0 : nil } }
+    }
+
+    /// `membership` for the equality of a field and a scalar, as object mappers send it, without parsing an expression.
+    private static func plainEquality(_ call: Field, _ collator: (any Collator)?) throws -> FieldTest? {
+        guard let (path, other) = arguments(of: call, named: "$eq") else { return nil }
+        let literal = onlyField(of: other).flatMap { $0.name == "$literal" ? $0 : nil }
+        let operand = literal ?? other
+        switch operand.type {
+        case .int32, .int64, .double, .objectID, .bool, .date: break
+        case .string where literal != nil || operand.stringBytes?.buffer.first != UInt8(ascii: "$"): break
+        default: return nil
+        }
+        return FieldTest(path, try ComparisonCondition(.equal, operand, collator: collator), "$eq", operand)
+    }
+
+    /// Whether it is `{$ne: ["$path", "$$REMOVE"]}`. An equality implies that, and an index can then prove the whole filter.
+    private static func requiresOnlyPresence(_ operand: Field, of path: QueryPath) -> Bool {
+        guard let call = onlyField(of: operand), let found = arguments(of: call, named: "$ne") else { return false }
+        return found.path == path && found.other.value == "$$REMOVE"
     }
 
     private static func comparison(_ call: Field, _ context: QueryContext) -> Comparison? {

@@ -6,12 +6,20 @@ internal import Bytes
 extension Field {
     /// A value in encoded form, as conditions take it.
     static func wrapping(_ value: Value, name: String = "") -> Field {
-        guard let field = Document([(name, value)]).first else { invariantFailure("a document of one field is empty") }
+        var builder = DocumentBuilder()
+        builder.append(name, value)
+        guard let field = builder.finish().first else { invariantFailure("a document of one field is empty") }
         return field
     }
 
     /// The order of `Value.compare`, without decoding text, binary data, documents or arrays.
     func order(against other: Field, collator: (any Collator)?) -> Int {
+        if type == other.type {
+            if type == .objectID { return payload.compare(other.payload) }
+            if type == .int32 {
+                return Int(payload.loadLittleEndian(0, as: Int32.self)) - Int(other.payload.loadLittleEndian(0, as: Int32.self))
+            }
+        }
         if type.rank != other.type.rank { return Int(type.rank) - Int(other.type.rank) }
         if let text = stringBytes, let otherText = other.stringBytes {
             if collator == nil { return text.compare(otherText) }

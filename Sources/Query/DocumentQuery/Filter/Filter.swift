@@ -3,7 +3,7 @@
 package import BSON
 
 /// A query filter, parsed once and then matched against encoded documents from any thread.
-package struct Filter: Sendable {
+package final class Filter: Sendable {
     /// The operators that some places of use do not allow.
     package struct Features: OptionSet, Sendable {
         package let rawValue: UInt8
@@ -26,7 +26,7 @@ package struct Filter: Sendable {
     package let source: Document
     let root: FilterNode
     let collator: (any Collator)?
-    private(set) var search: IndexSearch?
+    let search: IndexSearch?
 
     /// The filter keeps `document`, which must own its bytes.
     package init(_ document: Document, context: QueryContext, allows features: Features = .all) throws(DocumentError) {
@@ -39,15 +39,14 @@ package struct Filter: Sendable {
     /// A part for `init(all:)` or for the planner.
     init(_ root: FilterNode, source: Document, collator: (any Collator)?) {
         (self.root, self.source, self.collator) = (root, source, collator)
+        search = nil
     }
 
     /// Matches what all of the filters match.
     init(all filters: [Filter]) throws(DocumentError) {
-        self.init(
-            .and(filters.map(\.root)),
-            source: ["$and": .array(filters.map { .document($0.source) })],
-            collator: filters.first?.collator
-        )
+        root = .and(filters.map(\.root))
+        source = ["$and": .array(filters.map { .document($0.source) })]
+        collator = filters.first?.collator
         search = try IndexSearch.find(in: root)
     }
 

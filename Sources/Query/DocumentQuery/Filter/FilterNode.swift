@@ -22,6 +22,8 @@ protocol FieldCondition: Sendable {
     var testsElements: Bool { get }
     /// The values that can match, for index scans; a missing field counts as null. Nil if any may.
     var bounds: ValueBounds? { get }
+    /// Cheaper than a cast.
+    var asComparison: ComparisonCondition? { get }
 }
 
 extension FieldCondition {
@@ -29,6 +31,7 @@ extension FieldCondition {
     var matchesMissing: Bool { false }
     var testsElements: Bool { true }
     var bounds: ValueBounds? { nil }
+    var asComparison: ComparisonCondition? { nil }
 }
 
 /// A condition on the values at a path.
@@ -49,7 +52,7 @@ final class FieldTest: Sendable {
     }
 
     /// The value that the field must equal, if this is an equality.
-    var equality: Field? { (condition as? ComparisonCondition).flatMap { $0.relation == .equal ? $0.operand : nil } }
+    var equality: Field? { condition.asComparison.flatMap { $0.relation == .equal ? $0.operand : nil } }
 
     func match(_ document: Document, step: Int = 0) throws(DocumentError) -> FilterMatch? {
         try charge(4 + document.size / 16)
@@ -196,7 +199,19 @@ enum FilterNode: Sendable {
     }
 
     /// The nodes that must all match.
-    var conjuncts: [FilterNode] { if case .and(let children) = self { children.flatMap(\.conjuncts) } else { [self] } }
+    var conjuncts: [FilterNode] {
+        guard case .and(let children) = self else { return [self] }
+        return children.contains { if case .and = $0 { true } else { false } } ? children.flatMap(\.conjuncts) : children
+    }
+
+    /// The test that decides it for a document that has the path, and no array on it.
+    var decisiveTest: FieldTest? {
+        switch self {
+        case .field(let test): test
+        case .document(let expression) where expression.isImpliedExactly: expression.implied.first?.decisiveTest
+        default: nil
+        }
+    }
 
     /// Every test of a field, except those within `$elemMatch`.
     var fieldTests: [FieldTest] {

@@ -6,27 +6,41 @@ internal import Bytes
 /// A dotted path in a filter, a sort order or an index key.
 package struct QueryPath: Sendable, Equatable {
     static let depthMax = 200
+    /// The `prefix` of `_id`.
+    private static let idPrefix: UInt64 = 0x5F69_6400_0000_0003
 
     /// The UTF-8 of the names between the dots.
     ///
     /// There is at least one.
     let components: [[UInt8]]
+    /// The first seven bytes of the first name, and in the lowest byte its length, or 8 if the path has more than that.
+    private let prefix: UInt64
 
-    init(components: [[UInt8]]) { self.components = components }
+    init(components: [[UInt8]]) {
+        self.components = components
+        let length = components.count == 1 ? min(components[0].count, 8) : 8
+        prefix = (components.first?.withView { $0.leadingWord() } ?? 0) & ~0xFF | UInt64(length)
+    }
 
     init(_ text: ByteView) {
         let dot: UInt8 = UInt8(ascii: ".")
-        components =
-            text.buffer.contains(dot)
-            ? text.buffer.split(separator: dot, omittingEmptySubsequences: false).map(Array.init) : [text.array]
+        self.init(
+            components: text.buffer.contains(dot)
+                ? text.buffer.split(separator: dot, omittingEmptySubsequences: false).map(Array.init) : [text.array]
+        )
+    }
+
+    /// The planner compares each path with every index, and the prefixes mostly decide.
+    package static func == (a: QueryPath, b: QueryPath) -> Bool {
+        a.prefix == b.prefix && (a.prefix & 8 == 0 || a.components == b.components)
     }
 
     var text: String { String(decoding: Array(components.joined(separator: ".".utf8)), as: UTF8.self) }
-    var isID: Bool { components.count == 1 && components[0].elementsEqual("_id".utf8) }
+    var isID: Bool { prefix == Self.idPrefix }
     var isWildcard: Bool { components.last?.elementsEqual("$**".utf8) == true }
 
     /// Whether a component may name an array element by its position.
-    var hasPosition: Bool { components.dropFirst().contains(where: Self.isPosition) }
+    var hasPosition: Bool { components.count > 1 && components.dropFirst().contains(where: Self.isPosition) }
 
     static func isPosition(_ name: [UInt8]) -> Bool { !name.isEmpty && name.allSatisfy { (0x30...0x39).contains($0) } }
 

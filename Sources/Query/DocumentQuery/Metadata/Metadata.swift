@@ -24,6 +24,8 @@ struct Metadata: Sendable {
     /// Whether a pipeline that is parsed in this context reads the same documents, as those of `$facet` do.
     var isInherited: Bool = false
 
+    var isEmpty: Bool { sources.isEmpty && !isCarried && !isInherited }
+
     /// The expression `{$meta: kind}`.
     static func parse(_ name: String, _ operand: Value, _ parser: ExpressionParser) throws -> ExpressionNode {
         guard let kind = operand.asString else { throw DocumentError(17307, name, needs: "a string", got: operand) }

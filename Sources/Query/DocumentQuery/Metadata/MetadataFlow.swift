@@ -18,16 +18,18 @@ enum MetadataFlow {
             context.metadata = Metadata(sources: [carried: { value(carried, in: $0) }], isCarried: true)
             if !rest.contains(where: mentionsMetadata) { stages = finish(&context) }
         } else if !context.metadata.isInherited {
-            context.metadata = Metadata()
+            if !context.metadata.isEmpty { context.metadata = Metadata() }
             stages = try search(&rest, &context)
         }
         for field in rest {
-            guard field.name != "$geoNear" else { throw DocumentError(40603, "$geoNear must be the first stage") }
-            guard field.name != "$match" || !hasText(field) else {
+            let name = field.name
+            guard name != "$geoNear" else { throw DocumentError(40603, "$geoNear must be the first stage") }
+            guard name != "$match" || !hasText(field) else {
                 throw DocumentError(17313, "$match with $text must be the first stage")
             }
-            if ["$out", "$merge", "$unionWith"].contains(field.name) { stages += finish(&context) }
-            context.metadata.isInherited = field.name == "$facet"
+            if name == "$out" || name == "$merge" || name == "$unionWith" { stages += finish(&context) }
+            // Each change copies the context.
+            if context.metadata.isInherited != (name == "$facet") { context.metadata.isInherited.toggle() }
             let parsed = try StageTable.parse(field, context)
             stages += context.metadata.isCarried ? parsed.map(keepingMetadata) : parsed
         }
@@ -77,7 +79,7 @@ enum MetadataFlow {
     }
 
     private static func finish(_ context: inout QueryContext) -> [any Stage] {
-        defer { context.metadata = Metadata() }
+        defer { if !context.metadata.isEmpty { context.metadata = Metadata() } }
         return context.metadata.isCarried ? [TransformStage(context: context, transform: stripped)] : []
     }
 

@@ -65,6 +65,9 @@ package struct Pipeline: Sendable {
 
     var laterStages: ArraySlice<any Stage> { stages[leadingCount...] }
 
+    /// The operand of a `$project` that follows the leading stages and computes nothing.
+    package var leadingProjection: Document? { (laterStages.first as? TransformStage).flatMap { $0.onlySelects ? $0.fields : nil } }
+
     /// The fields of its input that it reads.
     var fieldsRead: FieldUse { stages.reversed().reduce(into: .all) { $1.addFieldsRead(to: &$0) } }
 

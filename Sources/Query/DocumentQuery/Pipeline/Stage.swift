@@ -96,6 +96,7 @@ enum StageTable {
 
     static func parse(_ field: Field, _ context: QueryContext) throws -> [any Stage] {
         try charge(256 + field.bytes.count / 4)
+        if let parse = parsers[field.name] { return try parse(field.value, context) }
         if let code = unsupported[field.name] { throw DocumentError(code, "the stage \(field.name) is not supported") }
         guard field.name != "$changeStream" else {
             throw DocumentError(40602, "$changeStream must be the first stage of an aggregate command's own pipeline")
@@ -104,9 +105,6 @@ enum StageTable {
             throw DocumentError(.illegalOperation, "\(field.name) can only end a $changeStream pipeline")
         }
         if SourceStage.parsers[field.name] != nil { throw DocumentError(40602, "\(field.name) must be the first stage") }
-        guard let parse = parsers[field.name] else {
-            throw DocumentError(40324, "Unrecognized pipeline stage name: \(field.name.excerpt)")
-        }
-        return try parse(field.value, context)
+        throw DocumentError(40324, "Unrecognized pipeline stage name: \(field.name.excerpt)")
     }
 }

@@ -1,72 +1,189 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 
-/// Plans the most common query without weighing candidates: comparisons of one field with scalars, perhaps sorted by that field.
+/// Plans the most common queries without weighing candidates: comparisons with scalars that one index decides, in its order.
 ///
-/// Its plan is the one that `AnalyzedFilter.candidates` would give, at a fraction of the cost.
+/// Such a plan reads nothing but matches. `AnalyzedFilter.candidates` would give it too, at many times the cost.
 struct ComparisonPlanner {
+    private static let conditionsMax: Int = 6
+    private static let operandSizeMax: Int = 1024
+
+    private enum Values {
+        case one(Field)
+        /// Ascending.
+        case list([Field])
+        case range(ComparisonCondition, ComparisonCondition?)
+    }
+
+    /// All that the filter asks of one path.
+    private struct Condition {
+        let path: QueryPath
+        var values: Values
+        /// Unlike a filter, `$expr` does not match the elements of an array.
+        let isExpression: Bool
+    }
+
+    /// How many leading fields of an index have one value, have only points, and have any condition.
+    private struct Fit {
+        var constantFields: Int = 0
+        var pointFields: Int = 0
+        var boundedFields: Int = 0
+    }
+
     private let filter: Filter
     private let sort: SortOrder?
-    private let path: QueryPath
-    /// The values that meet all comparisons.
-    private let interval: ValueInterval
-    private let isIntersection: Bool
+    private var conditions: [Condition] = []
 
     /// Nil for any other query.
     init?(filter: Filter, sort: SortOrder?) {
-        let conjuncts: [FilterNode] = if case .and(let children) = filter.root { children } else { [filter.root] }
-        guard filter.collator == nil, conjuncts.count <= 2, let first = conjuncts.first.flatMap(Self.comparison),
-            !first.path.isID, !first.path.hasPosition
+        self.filter = filter
+        self.sort = sort
+        guard filter.collator == nil, sort?.natural == nil, add(filter.root), !conditions.isEmpty || sort != nil,
+            // Fields below one array may match in different elements, whose values no key combines.
+            conditions.count < 2 || conditions.allSatisfy({ $0.path.components.count == 1 && !$0.path.isID })
         else { return nil }
-        var interval: ValueInterval = first.interval
-        if conjuncts.count == 2 {
-            guard let second = Self.comparison(conjuncts[1]), second.path == first.path else { return nil }
-            interval = interval.intersection(second.interval)
-            guard !interval.isPoint else { return nil }
-        }
-        guard !interval.isEmpty else { return nil }
-        if let sort {
-            guard sort.random == nil, !sort.isComputed, sort.pattern.collator == nil, sort.pattern.parts.count == 1,
-                sort.pattern.parts[0].path == first.path
-            else { return nil }
-        }
-        (self.filter, self.sort, path, self.interval, isIntersection) = (filter, sort, first.path, interval, conjuncts.count == 2)
     }
 
-    private static func comparison(_ node: FilterNode) -> (path: QueryPath, interval: ValueInterval)? {
-        guard case .field(let test) = node, let condition = test.condition as? ComparisonCondition else { return nil }
-        switch condition.operand.type {
-        case .int32, .int64, .double, .string, .objectID, .bool, .date: return (test.path, condition.interval)
-        default: return nil
+    private mutating func add(_ node: FilterNode) -> Bool {
+        if case .and(let children) = node { return children.count <= Self.conditionsMax && children.allSatisfy { add($0) } }
+        guard conditions.count < Self.conditionsMax, let test = node.decisiveTest, !test.path.hasPosition,
+            let values = values(of: test)
+        else { return false }
+        guard let known = conditions.firstIndex(where: { $0.path == test.path }) else {
+            let isExpression = if case .field = node { false } else { true }
+            conditions.append(Condition(path: test.path, values: values, isExpression: isExpression))
+            return true
+        }
+        guard case .range(let first, nil) = conditions[known].values, case .range(let second, _) = values else { return false }
+        conditions[known].values = .range(first, second)
+        return true
+    }
+
+    private func values(of test: FieldTest) -> Values? {
+        if let comparison = test.condition.asComparison {
+            guard Self.isScalar(comparison.operand) else { return nil }
+            return comparison.relation == .equal ? .one(comparison.operand) : .range(comparison, nil)
+        }
+        // Two lists would multiply.
+        guard let list = (test.condition as? InCondition)?.onlyValues, (2..<ValueList.countMin).contains(list.count),
+            list.allSatisfy(Self.isScalar), list[0].order(against: list[list.count - 1], collator: nil) != 0,
+            !conditions.contains(where: { if case .list = $0.values { true } else { false } })
+        else { return nil }
+        return .list(list)
+    }
+
+    private static func isScalar(_ operand: Field) -> Bool {
+        switch operand.type {
+        case .int32, .int64, .double, .objectID, .bool, .date: true
+        case .string, .binary: operand.bytes.count <= operandSizeMax
+        default: false
         }
     }
 
-    /// Nil unless the only index that could serve the query is an ordinary one without arrays.
+    /// Nil unless an index fits, and all that could serve the query are ordinary ones without arrays.
     func plan(with indexes: [PlannerIndex]) -> QueryPlan? {
-        var found: PlannerIndex?
-        for index in indexes where index.isUsable {
-            guard !index.definition.pattern.hasDerivedParts else { return nil }
-            guard index.definition.pattern.parts[0].path == path else { continue }
-            guard found == nil else { return nil }
-            found = index
+        guard let first = conditions.first?.path ?? sort?.pattern.parts.first?.path else { return nil }
+        var best: (index: PlannerIndex, fit: Fit, order: (isReversed: Bool, singleValuedFields: UInt32), score: Int)?
+        for index in first.isID ? [PlannerIndex(definition: .id)] : indexes {
+            let definition = index.definition
+            let parts = definition.pattern.parts
+            let isNamed = parts[0].path == first || conditions.contains { $0.path == parts[0].path }
+            guard isNamed || definition.pattern.hasDerivedParts, first.isID || index.isUsable else { continue }
+            guard !definition.pattern.hasDerivedParts, index.multikeyFields == 0, definition.collation == nil,
+                definition.partialFilter == nil, !parts.contains(where: \.isHashed), !conditions.isEmpty || !definition.isSparse
+            else { return nil }
+            let fit = fit(parts)
+            let isUniqueLookup = definition.isUnique && fit.pointFields == parts.count
+            guard fit.boundedFields == conditions.count,
+                let order = sort.map({ index.order(for: $0, constantFields: fit.constantFields, boundedFields: fit.boundedFields) })
+                    ?? (false, 0)
+            else {
+                if isUniqueLookup { return nil }
+                continue
+            }
+            // As in `IndexCandidate.score`.
+            let score = (isUniqueLookup ? 64 : 0) - parts.count
+            if score > best?.score ?? .min { best = (index, fit, order, score) }
         }
-        guard let index = found, index.multikeyFields == 0, index.definition.collation == nil,
-            index.definition.partialFilter == nil, case let part = index.definition.pattern.parts[0], !part.isHashed
-        else { return nil }
-        let range: TermRange = interval.range(isDescending: part.isDescending)
-        // An interval that no value lies in, as of `{$lt: ""}`, can become empty by inversion.
-        guard range.lower != range.upper else { return nil }
-        let isReversed: Bool = !interval.isPoint && sort.map { $0.pattern.parts[0].isDescending != part.isDescending } ?? false
-        let scan: IndexScan = IndexScan(
-            index: index.definition,
-            ranges: [range],
-            isReversed: isReversed,
-            singleValuedFields: isIntersection || sort != nil ? 1 : 0,
-            provingFields: 0
-        )
-        let plan: QueryPlan = QueryPlan(access: .index(scan), isSorted: true, filter: filter, sort: sort)
-        plan.origin = (index, [IndexBounds(firstField: ValueBounds([interval]))], isReversed)
+        guard let best, let access = access(to: best.index.definition, best.fit, order: best.order) else { return nil }
+        let plan = QueryPlan(access: access, isSorted: true, filter: filter, sort: sort)
+        plan.origin = (best.index, [], best.order.isReversed)
+        plan.isOneKey = best.fit.constantFields == best.index.definition.pattern.parts.count
+        if case .ids = access { plan.givesOnlyMatches = true }
         return plan
+    }
+
+    private func fit(_ parts: [KeyPattern.Part]) -> Fit {
+        var fit = Fit()
+        for part in parts {
+            guard let condition = conditions.first(where: { $0.path == part.path }) else { break }
+            fit.boundedFields += 1
+            if case .range = condition.values { break }
+            if case .one = condition.values, fit.constantFields == fit.pointFields { fit.constantFields += 1 }
+            fit.pointFields += 1
+        }
+        return fit
+    }
+
+    private func access(
+        to index: IndexDefinition,
+        _ fit: Fit,
+        order: (isReversed: Bool, singleValuedFields: UInt32)
+    ) -> QueryPlan.Access? {
+        var keys: [[UInt8]] = [[]]
+        keys[0].reserveCapacity(48)
+        var last = conditions.isEmpty ? ValueInterval.all.range(isDescending: index.pattern.parts[0].isDescending) : nil
+        var singleValued = order.singleValuedFields
+        var proving: UInt32 = 0
+        for (field, part) in index.pattern.parts.prefix(fit.boundedFields).enumerated() {
+            guard let condition = conditions.first(where: { $0.path == part.path }) else { return nil }
+            if condition.isExpression { proving |= 1 << field }
+            switch condition.values {
+            case .one(let operand):
+                let value = operand.value
+                for number in keys.indices { OrderedKey.append(value, descending: part.isDescending, to: &keys[number]) }
+            case .list(let operands): keys = Self.keys(of: operands, after: keys[0], isDescending: part.isDescending)
+            case .range(let first, let second):
+                let interval = second.map { first.interval.intersection($0.interval) } ?? first.interval
+                last = interval.range(isDescending: part.isDescending)
+                // An interval that no value lies in, as of `{$lt: ""}`, can become empty by inversion.
+                guard !interval.isEmpty, !interval.isPoint, last?.lower != last?.upper else { return nil }
+                if second != nil { singleValued |= 1 << field }
+            }
+        }
+        let size = keys.reduce(0) { $0 + 64 + $1.count + (last?.upper.count ?? 0) }
+        guard keys.count == 1 || spend(size / 4, bytes: 2 * size) else { return nil }
+        if index.isID, last == nil { return .ids(order.isReversed ? keys.reversed() : keys) }
+        let ranges = keys.map { key in
+            last.map { TermRange(lower: key + $0.lower, upper: key + $0.upper) }
+                ?? TermRange(lower: key, upper: ValueBoundary.successor(of: key))
+        }
+        guard case let merged = TermRange.merged(ranges), !merged.isEmpty else { return nil }
+        if index.isID { singleValued = 0 }
+        return .index(
+            IndexScan(
+                index: index,
+                ranges: merged,
+                isReversed: order.isReversed,
+                singleValuedFields: singleValued,
+                provingFields: proving
+            )
+        )
+    }
+
+    /// Ascending and distinct.
+    private static func keys(of operands: [Field], after prefix: [UInt8], isDescending: Bool) -> [[UInt8]] {
+        var keys: [[UInt8]] = []
+        keys.reserveCapacity(operands.count)
+        for operand in operands {
+            var key: [UInt8] = []
+            key.reserveCapacity(prefix.count + operand.payload.count + 16)
+            key += prefix
+            OrderedKey.append(operand.value, descending: isDescending, to: &key)
+            if key != keys.last { keys.append(key) }
+        }
+        return isDescending ? keys.reversed() : keys
     }
 }

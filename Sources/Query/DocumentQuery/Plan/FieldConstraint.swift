@@ -66,10 +66,11 @@ struct FieldConstraint {
         case .or, .not: return []
         }
         guard spend(128 + test.operand.payload.count / 4, bytes: 512) else { return [] }
-        let path = QueryPath(components: prefix + test.path.components)
+        let path = prefix.isEmpty ? test.path : QueryPath(components: prefix + test.path.components)
         // An index holds an element that is named by position as one key, even if it is an array.
         if path.hasPosition, scope != nil || !test.condition.testsElements { return [] }
-        if !isNegated, let match = test.condition as? ElementMatchCondition {
+        let isPlain = isNegated || test.condition.asComparison != nil
+        if !isPlain, let match = test.condition as? ElementMatchCondition {
             let inner = Scope(test: ObjectIdentifier(test), depth: path.components.count)
             if match.isFilter { return constraints(of: match.node, below: path.components, scope: inner, collator) }
             let bounds = elementBounds(match.node, collator)
@@ -77,7 +78,7 @@ struct FieldConstraint {
         }
         var constraint = isNegated ? excluding(test, at: path) : including(test, at: path, collator)
         constraint?.scope = scope
-        if !isNegated, let geo = test.condition as? GeoCondition { constraint?.origin = .region(geo.region) }
+        if !isPlain, let geo = test.condition as? GeoCondition { constraint?.origin = .region(geo.region) }
         return constraint.map { [$0] } ?? []
     }
 

@@ -62,7 +62,7 @@ struct IndexCandidate {
         }
     }
 
-    private var selectivity: Int { alternatives.map(\.selectivity).min() ?? 1000 }
+    private var selectivity: Int { alternatives.lazy.map(\.selectivity).min() ?? 1000 }
 
     /// Whether the bounds name whole keys.
     private var isLookup: Bool {
@@ -211,11 +211,26 @@ struct IndexCandidate {
     }
 
     private func order(for sort: SortOrder) -> (isReversed: Bool, singleValuedFields: UInt32)? {
+        index.order(
+            for: sort,
+            constantFields: alternatives.count == 1 ? alternatives[0].fields.prefix(while: \.isPoint).count : 0,
+            boundedFields: alternatives.reduce(0) { max($0, $1.fields.count) }
+        )
+    }
+}
+
+extension PlannerIndex {
+    /// How a scan gives a sort order; nil if it does not.
+    ///
+    /// - Parameters:
+    ///   - constantFields: how many leading fields have one value in the scan.
+    ///   - boundedFields: how many have any bounds.
+    func order(for sort: SortOrder, constantFields: Int, boundedFields: Int) -> (isReversed: Bool, singleValuedFields: UInt32)? {
+        let pattern = definition.pattern
         guard sort.random == nil, !sort.isComputed, Collation.areSame(sort.pattern.collator, pattern.collator) else { return nil }
         // Every term ends with the `_id`, which no collation applies to.
-        let parts = pattern.parts + (pattern.collator == nil ? IndexDefinition.id.pattern.parts : [])
-        let constantFields = alternatives.count == 1 ? alternatives[0].fields.prefix(while: \.isPoint).count : 0
-        let boundedFields = alternatives.map { $0.fields.count }.max() ?? 0
+        let needsID = pattern.collator == nil && sort.pattern.parts.contains { $0.path.isID }
+        let parts = needsID ? pattern.parts + IndexDefinition.id.pattern.parts : pattern.parts
         var isReversed: Bool?
         var singleValued: UInt32 = 0
         var number = 0
@@ -231,9 +246,9 @@ struct IndexCandidate {
             if wanted.path.isID { break }
             // A document sorts by its first key of all. Bounds or sparseness may hide that one from the scan.
             let sharesArray = pattern.parts.count { $0.path.components[0] == wanted.path.components[0] } > 1
-            if number < boundedFields || sharesArray || index.definition.isSparse { singleValued |= 1 << number }
+            if number < boundedFields || sharesArray || definition.isSparse { singleValued |= 1 << number }
             number += 1
         }
-        return singleValued & index.multikeyFields == 0 ? (isReversed ?? false, singleValued) : nil
+        return singleValued & multikeyFields == 0 ? (isReversed ?? false, singleValued) : nil
     }
 }

@@ -40,7 +40,10 @@ extension QueryPlan {
             guard let sort, isSorted else { return ["stage": "OR", "inputStages": inputs] }
             return ["stage": "SORT_MERGE", "sortPattern": .document(sort.source), "inputStages": inputs]
         }
-        guard let origin else { return nil }
+        guard var origin else { return nil }
+        if origin.bounds.isEmpty, !isOutline {
+            origin.bounds = IndexCandidate(origin.index, filter: AnalyzedFilter(filter), sort: nil).alternatives
+        }
         let stage: Document = Self.indexStage(origin.index, isOutline ? [] : origin.bounds, isReversed: origin.isReversed)
         guard case .index(let scan) = access else { return stage }
         if scan.groups != nil { return stage.settingField("stage", to: "DISTINCT_SCAN") }

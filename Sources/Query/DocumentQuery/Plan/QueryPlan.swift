@@ -13,6 +13,11 @@ package struct TermRange: Equatable, Sendable {
 
     /// The same terms as ascending ranges that do not overlap.
     static func merged(_ ranges: [TermRange]) -> [TermRange] {
+        let isMerged = ranges.indices.allSatisfy {
+            ranges[$0].lower.lexicographicallyPrecedes(ranges[$0].upper)
+                && ($0 == 0 || ranges[$0 - 1].upper.lexicographicallyPrecedes(ranges[$0].lower))
+        }
+        if isMerged { return ranges }
         var result: [TermRange] = []
         result.reserveCapacity(ranges.count)
         for next in ranges.meteredSort(by: { $0.lower.lexicographicallyPrecedes($1.lower) })
@@ -92,7 +97,7 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
     package let isSorted: Bool
     let filter: Filter
     let sort: SortOrder?
-    /// Whether the scans of a union prove the whole filter.
+    /// Whether the ids, or the scans of a union, prove the whole filter.
     package internal(set) var givesOnlyMatches: Bool = false
     /// For each of `scans`, the bytes of its terms before the sort key; empty unless it merges parts of one index by those keys.
     package internal(set) var prefixLengths: [Int] = []
@@ -100,8 +105,10 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
     var isForced: Bool = false
     /// Whether `min` and `max` prescribe its range.
     var hasKeyLimits: Bool = false
-    /// The index and the alternatives of bounds behind `access`, for `explain`.
+    /// The index and the alternatives of bounds behind `access`, for `explain`. `ComparisonPlanner` makes no bounds.
     var origin: (index: PlannerIndex, bounds: [IndexBounds], isReversed: Bool)?
+    /// For a plan without bounds: whether it gives each field of its index one value.
+    var isOneKey: Bool = false
     /// Set if the documents must come by distance.
     ///
     /// The scan of `access` then covers only the first ring.
@@ -149,6 +156,7 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
 
     /// The whole index key that every match has, whether or not fields hold arrays; nil if there is none.
     package var onlyKey: [UInt8]? {
+        if isOneKey, let scan = indexScan, scan.singleValuedFields == 0 { return scan.ranges[0].lower }
         guard let scan = indexScan, let bounds = origin?.bounds, bounds.count == 1, scan.ranges.count == 1,
             scan.singleValuedFields == 0, !scan.index.pattern.hasDerivedParts,
             bounds[0].fields.count == scan.index.pattern.parts.count, bounds[0].fields.allSatisfy(\.isPoint)

@@ -64,7 +64,11 @@ package struct QueryPlanner {
     /// At least one plan, the best by the rules first.
     package func plans() throws(DocumentError) -> [QueryPlan] {
         guard hint == nil, min == nil, max == nil else { return try prescribedPlans() }
-        if let key = filter.idKey { return [QueryPlan(access: .ids([key]), isSorted: true, filter: filter, sort: sort)] }
+        if let key = filter.idKey {
+            let plan = QueryPlan(access: .ids([key]), isSorted: true, filter: filter, sort: sort)
+            if case .field = filter.root { plan.givesOnlyMatches = true }
+            return [plan]
+        }
         if !mayJump, let plan = ComparisonPlanner(filter: filter, sort: sort)?.plan(with: indexes) { return [plan] }
         guard sort?.natural == nil, filter.search == nil else { return try prescribedPlans() }
         let (analyzed, usable): (AnalyzedFilter, [PlannerIndex]) = (AnalyzedFilter(filter), usable)

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 
 /// A position in the order of values: just before or just after all values whose `OrderedKey` begins with `prefix`.
-struct ValueBoundary: Sendable {
+final class ValueBoundary: Sendable {
     let prefix: [UInt8]
     let isAfter: Bool
     /// The value of which `prefix` is the whole key; nil for the edge of a type bracket or of a string prefix.
@@ -34,7 +35,7 @@ struct ValueBoundary: Sendable {
 
 extension ValueBoundary: Comparable {
     static func == (a: ValueBoundary, b: ValueBoundary) -> Bool { a.position == b.position }
-    static func < (a: ValueBoundary, b: ValueBoundary) -> Bool { a.position.lexicographicallyPrecedes(b.position) }
+    static func < (a: ValueBoundary, b: ValueBoundary) -> Bool { a.position.withView { b.position.withView($0.compare) } < 0 }
 }
 
 /// The values between two positions.
@@ -87,8 +88,15 @@ extension ValueInterval {
 
     /// All values that compare with those of `type`.
     init(bracket type: BSONType) {
-        let single: [Value] = [.minKey, .undefined, .null, .maxKey]
-        self.init(prefix: [type.rank], value: single.first { $0.type == type })
+        let only: Value? =
+            switch type {
+            case .minKey: .minKey
+            case .undefined: .undefined
+            case .null: .null
+            case .maxKey: .maxKey
+            default: nil
+            }
+        self.init(prefix: [type.rank], value: only)
     }
 
     /// The strings that begin with bytes other than NUL.
@@ -105,7 +113,7 @@ struct ValueBounds: Sendable {
 
     init(_ unordered: [ValueInterval], isExact: Bool = false) {
         self.isExact = isExact
-        if unordered.count == 1, !unordered[0].isEmpty {
+        if unordered.indices.allSatisfy({ !unordered[$0].isEmpty && ($0 == 0 || unordered[$0 - 1].upper <= unordered[$0].lower) }) {
             intervals = unordered
             return
         }
@@ -148,8 +156,10 @@ struct ValueBounds: Sendable {
     func isSubset(of other: ValueBounds) -> Bool { intersection(other.complement).intervals.isEmpty }
 
     func overlaps(_ type: BSONType) -> Bool {
-        let bracket = ValueInterval(bracket: type)
-        return intervals.contains { $0.lower < bracket.upper && bracket.lower < $0.upper }
+        let rank = type.rank
+        return intervals.contains {
+            $0.lower.position.first ?? 0 <= rank && CollectionOfOne(rank).lexicographicallyPrecedes($0.upper.position)
+        }
     }
 
     /// Whether collation plays no part in the set.

@@ -12,12 +12,14 @@ package protocol FoldableStream: DocumentStream {
 
 /// A `$group` or a `distinct` that each shard can run over its own documents, in any order.
 package struct GroupFold: Sendable {
-    fileprivate enum Kind {
+    fileprivate indirect enum Kind {
         case group(GroupStage)
         case distinct(path: String, QueryContext)
     }
 
     fileprivate let kind: Kind
+    /// Whether its result depends on nothing but the number of documents.
+    package private(set) var onlyCounts: Bool = false
 
     private var stage: GroupStage? { if case .group(let stage) = kind { stage } else { nil } }
 
@@ -25,6 +27,17 @@ package struct GroupFold: Sendable {
     init?(_ stage: GroupStage) {
         guard stage.fields.definitions.allSatisfy({ !$0.needsOrder || (try? $0.make(.null))?.retention != nil }) else { return nil }
         kind = .group(stage)
+        onlyCounts =
+            stage.key.isConstant
+            && stage.fields.definitions.allSatisfy {
+                $0.argument.constant?.type == .int32 && (try? $0.make(.null) as? SumAccumulator)?.isAverage == false
+            }
+    }
+
+    /// The fold of `DocumentStream.count`.
+    package init(countingIn context: QueryContext) {
+        kind = .group(GroupStage(countingIn: context))
+        onlyCounts = true
     }
 
     /// Its output is documents with the same distinct values as its input.
@@ -58,15 +71,6 @@ package struct GroupFold: Sendable {
 
     /// Whether it makes one group of all documents.
     package var isTotal: Bool { stage?.key.isConstant == true }
-
-    /// Whether its result depends on nothing but the number of documents.
-    package var onlyCounts: Bool {
-        guard let stage else { return false }
-        return stage.key.isConstant
-            && stage.fields.definitions.allSatisfy {
-                $0.argument.constant?.type == .int32 && (try? $0.make(.null) as? SumAccumulator)?.isAverage == false
-            }
-    }
 
     /// If `onlyCounts`, the partial group of so many documents.
     package func partial(counting count: Int) -> Document {

@@ -15,7 +15,7 @@ package final class StoredFilter: Sendable {
         let operand: BorrowedValue
 
         init?(_ node: FilterNode, hasCollation: Bool) {
-            guard case .field(let test) = node, let condition = test.condition as? ComparisonCondition else { return nil }
+            guard let test = node.decisiveTest, let condition = test.condition.asComparison else { return nil }
             switch condition.operand.value {
             case .int32(let number): operand = .double(Double(number))
             case .int64(let number) where number.magnitude <= 1 << 53: operand = .double(Double(number))

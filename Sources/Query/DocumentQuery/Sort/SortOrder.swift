@@ -4,7 +4,7 @@ package import BSON
 internal import Bytes
 
 /// A sort specification such as `{age: -1, name: 1}`.
-package struct SortOrder: Sendable {
+package final class SortOrder: Sendable {
     package let source: Document
     /// 1 or -1 for `{$natural: 1}` and `{$natural: -1}`, which sort by `_id`.
     package let natural: Int?

@@ -34,7 +34,18 @@ package enum CollectionTables {
         return Extractor(index)
     }
 
-    private final class Extractor: TermExtractor {
+    private final class Survey: CellSurvey {
+        private var fields: FieldSurvey
+
+        init(_ keys: [CoveredKey?]) { fields = FieldSurvey(keys) }
+
+        var traits: [UInt64] { fields.traits }
+
+        func add(_ cell: ByteView) { fields.add(cell) }
+    }
+
+    private final class Extractor: CoveringExtractor {
+        lazy var coveredKey: CoveredKey? = CoveredKey(definition)
         let definition: IndexDefinition
         let plainKey: PlainKey?
 
@@ -58,6 +69,14 @@ package enum CollectionTables {
 
         func forEachKey(of cell: ByteView, _ body: (ByteView) -> Void) -> UInt32 {
             definition.extractTerms(from: Document(borrowing: cell), body)
+        }
+
+        func makeSurvey(for indexes: [any CoveringExtractor]) -> any CellSurvey {
+            Survey(indexes.map { ($0 as? Extractor)?.coveredKey })
+        }
+
+        func rebuild(fields: UInt32, from term: ByteView, traits: UInt64, into cell: inout ByteWriter) -> Bool {
+            coveredKey?.rebuild(fields: fields, from: term, traits: traits, into: &cell) ?? false
         }
     }
 

@@ -23,6 +23,8 @@ struct Query: Sendable {
     var showsIndexKey: Bool = false
     /// Set if only the first document for each value of a path matters.
     var grouped: GroupedPath?
+    /// The projection that the caller applies first. Documents may come without the fields that it drops.
+    var projected: Document?
     /// If set, the query may yield a random subset of at least this many documents.
     var sampleSize: Int?
     /// The ids of the columns of a CQL table that the view which asks does not read.
@@ -52,11 +54,9 @@ struct Query: Sendable {
     /// Nil if the specification leaves documents as they are.
     func projection(_ specification: Document?, plan: (() -> QueryPlan?)? = nil) throws(DocumentError) -> Projection? {
         guard let specification, !specification.isEmpty else { return nil }
-        return try Projection(
-            find: specification,
-            filter: filter,
-            context: context.withMetadata(of: filter, sort: sort, plan: plan)
-        )
+        let mayUseMetadata = specification.contains { $0.container != nil }
+        let context = mayUseMetadata ? context.withMetadata(of: filter, sort: sort, plan: plan) : context
+        return try Projection(find: specification, filter: filter, context: context)
     }
 
     func plans(with indexes: [Collection.Index]) throws(DocumentError) -> [QueryPlan] {

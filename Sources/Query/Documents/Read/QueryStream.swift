@@ -89,6 +89,18 @@ final class QueryStream: FoldableStream {
         return isFolded
     }
 
+    /// How many documents the query gives. Call it instead of the first read.
+    ///
+    /// - Parameter isExact: as for `countWithoutScan`.
+    func total(isExact: Bool) async throws(DocumentError) -> Int {
+        if query.filter.isEmpty, let count = try await countWithoutScan(isExact: isExact, operation) { return count }
+        guard try await start(folding: GroupFold(countingIn: query.context)), let index = input as? IndexCount else {
+            return try await count(context: query.context)
+        }
+        defer { time?.last = operation.activeTime }
+        return try await index.total()
+    }
+
     /// Takes the documents from a tailable scan instead of a plan. Call it before the first read.
     func follow(_ tail: TailScan) { (input, scan) = (tail, tail.scan) }
 

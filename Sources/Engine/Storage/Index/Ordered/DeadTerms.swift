@@ -14,14 +14,19 @@ final class DeadTerms {
     private var ranges: [UInt32: [KeyBounds]] = [:]
     /// The latest time of a scan that added a range, in seconds since 1970: its rows may have expired only then.
     private var since: Int64 = .min
+    /// The ranges with a known number of live postings, which the same events outdate.
+    let counted: CountedBlocks = CountedBlocks()
 
-    var isEmpty: Bool { ranges.isEmpty }
+    var isEmpty: Bool { ranges.isEmpty && counted.isEmpty }
 
     /// Call it when rows arrive or vanish other than through a memtable. Flushes and compactions only move them.
-    func removeAll() { ranges = [:] }
+    func removeAll() {
+        ranges = [:]
+        counted.removeAll()
+    }
 
     /// The ranges that are dead at `now`.
-    func ranges(of index: UInt32, at now: Int64) -> [KeyBounds] { isEmpty || now < since ? [] : ranges[index] ?? [] }
+    func ranges(of index: UInt32, at now: Int64) -> [KeyBounds] { ranges.isEmpty || now < since ? [] : ranges[index] ?? [] }
 
     /// Adds a range, which replaces those that it overlaps.
     func add(_ range: KeyBounds, of index: UInt32, at now: Int64) {
@@ -35,6 +40,7 @@ final class DeadTerms {
 
     /// Takes the term of a new posting out of the ranges.
     func revive(_ term: ByteView, of index: UInt32) {
+        counted.notePosting(term, of: index)
         guard let place = ranges[index]?.place(of: term), var list = ranges.removeValue(forKey: index) else { return }
         let parts: [KeyBounds] = [
             KeyBounds(lower: list[place].lower, upper: term.array), KeyBounds(lower: term.array + [0], upper: list[place].upper),

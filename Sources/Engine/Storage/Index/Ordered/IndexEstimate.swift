@@ -25,14 +25,39 @@ extension TableStore {
         }
         var estimate: IndexEstimate = IndexEstimate()
         estimate.exceedsCache = exceedsCache
-        for source in try postingSources(of: index, in: ranges, terms) {
+        for source in memtablePostingSources {
             let cursor: PostingCursor = PostingCursor(source)
             for run in runs { estimate.postingCount += Double(try cursor.roughCount(in: run)) }
         }
-        estimate.rowCount = sstables.reduce(memtables.reduce(0) { $0 + Double($1.rows.count) }) {
+        if !sstables.isEmpty { estimate.postingCount += Double(try countInFiles(runs, of: index, in: ranges, terms)) }
+        estimate.rowCount = sstables.reduce(flushing.reduce(Double(active?.rows.count ?? 0)) { $0 + Double($1.rows.count) }) {
             $0 + Double($1.reader.statistics.rowCount)
         }
         return estimate
+    }
+
+    /// Wide ranges take longest and come again, as that of a common flag does, so their counts are kept until the files change.
+    private func countInFiles(
+        _ runs: [KeyBounds],
+        of index: UInt32,
+        in ranges: [KeyBounds],
+        _ terms: IndexTermReader
+    ) throws(StorageError) -> Int {
+        var hash: UInt64 = 0
+        for run in runs {
+            hash = run.lower.withView { FirstTerms.hash($0, after: hash) }
+            hash = run.upper.withView { FirstTerms.hash($0, after: hash) }
+        }
+        if let known = wideRangeCounts[hash] { return known }
+        var count = 0
+        for source in try postingSources(of: index, in: ranges, terms) {
+            guard case .sstable = source, case let cursor = PostingCursor(source) else { continue }
+            for run in runs { count += try cursor.roughCount(in: run) }
+        }
+        guard count >= 32 else { return count }
+        if wideRangeCounts.count >= 256 { wideRangeCounts.removeAll(keepingCapacity: true) }
+        wideRangeCounts[hash] = count
+        return count
     }
 
     /// What is left of a range without the first and last few dead ranges in it, as before the head of a work queue.

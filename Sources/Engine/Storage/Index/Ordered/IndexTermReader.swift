@@ -10,6 +10,9 @@ package final class IndexTermReader {
     /// The id of the indexed column.
     let column: UInt32
     private let extractor: any TermExtractor
+    private lazy var covering: (any CoveringExtractor)? = extractor as? any CoveringExtractor
+    private var rebuiltCell: ByteWriter = ByteWriter(capacity: 0)
+    private var rebuiltRow: ByteWriter = ByteWriter(capacity: 0)
     private var terms = TermList()
     private var partitionKey = ByteWriter(capacity: 64)
 
@@ -39,6 +42,16 @@ package final class IndexTermReader {
         guard var row = try? RowFragment(fragment) else { return nil }
         while let cell = try? row.nextCell() { if cell.column == column, cell.flags.hasValue { return cell } }
         return nil
+    }
+
+    /// A fragment with the cell of `CoveringExtractor.rebuild` and no true timestamp, valid until the next call.
+    func rebuild(fields: UInt32, from term: ByteView, traits: UInt64) -> ByteView? {
+        rebuiltCell.removeAll()
+        guard covering?.rebuild(fields: fields, from: term, traits: traits, into: &rebuiltCell) == true else { return nil }
+        rebuiltRow.removeAll()
+        RowEncoder.begin(liveness: nil, base: 1, to: &rebuiltRow)
+        RowEncoder.append(Cell(column: column, flags: [], timestamp: 1, value: rebuiltCell.view), base: 1, to: &rebuiltRow)
+        return rebuiltRow.view
     }
 
     /// `TermExtractor.forEachKey` for a fragment.

@@ -9,8 +9,8 @@ package import Model
 /// in the scan, which drops stale postings and multikey duplicates. `FirstTerms` and `SeenRows` spare costly rows a repetition of
 /// that. Runs of stale postings are noted in `DeadTerms`, and skipped from then on.
 ///
-/// A row is not read if its term fails the scan's test, if its group has been given, or if only its position is wanted and
-/// `PostingCurrency` vouches for the posting.
+/// A row is not read if its term fails the scan's test, if its group has been given, or if `PostingCurrency` vouches for the
+/// posting and the term has all that is wanted.
 package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the shard's executor.
     /// A page ends after this many bytes of rows read, so that other requests get their turn.
     private static let examinedBytesMax = 8 << 20
@@ -24,6 +24,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private static let pageWorkMax: Int = 1 << 18
     /// What a wait for the disk counts as. Without it, a page of cold rows could take longer than its request may.
     private static let waitWork: Int = pageWorkMax / 64
+    /// What checking and passing a counted block counts as.
+    private static let blockWork: Int = 64
+    /// A count of more ranges uses no blocks, since it would open its sources again for each.
+    private static let countedRangesMax: Int = 8
     /// A multikey row that takes more is not extracted once for each of its groups.
     private static let groupedRowWorkMax: Int = 4096
     /// After so many terms that fail the test, a seek is cheaper than going on.
@@ -51,6 +55,14 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private var rangeNumber: Int = 0
     private var otherDeadRuns: [DeadRun]
     private var hasMetLivePosting = false
+    /// Whether no row can have several live postings in the scan.
+    private var hasOnePosting: Bool = false
+    /// Set while a count walks between known blocks.
+    private var newBlocks: CountedBlockBuilder?
+    /// The postings in the blocks that were passed at once.
+    private var passedCount: Int = 0
+    /// Whether the last attempt to rebuild a row from its term has failed.
+    private var isAmbiguous: Bool = false
     private var work: Int = 0
     private var failureCount: Int = 0
     /// The prefix of the last group of which a row was given.
@@ -108,13 +120,77 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         let source = Source(table: table, terms: terms, wanted: wanted, isMultikey: fields != 0, windowEnd: end)
         if givenRows != nil { return try takeGivenRows(source) }
         let ranges = withPosition { scan.rest(of: window, after: $0) }
-        let sources = try table.postingSources(of: scan.index, in: scan.ranges, terms)
+        // Only its terms tell at which of several postings in the scan a row belongs.
+        hasOnePosting = fields == 0 || (scan.ranges.count == 1 && terms.isOneKey(scan.ranges[0]))
+        neededRows = neededRows(of: table, mayDefer: hasOnePosting && scan.coveredFields == 0)
+        let hasMore = try countsBlocks(of: table) ? count(ranges, source) : walk(ranges, source)
+        if isGroupingRefused { return .multikey(fields: fields) }
+        page.next = hasMore ? position.array : end
+        return .page(page)
+    }
+
+    private func countsBlocks(of table: TableStore) -> Bool {
+        scan.isCount && !scan.isFold && hasOnePosting && termTest == nil && scan.seen == nil && !scan.isReversed
+            && !scan.isInterleaved
+            && scan.ranges.count <= Self.countedRangesMax && scan.ranges.last?.upper.isEmpty == false
+            && table.schema.clustering.isEmpty
+            && (secondaryTokens.isEmpty || TokenRange.subtract(tokens, secondaryTokens).isEmpty)
+    }
+
+    /// Adds up the `CountedBlocks` in some ranges, and walks only between them. Returns whether the page ends before they do.
+    private func count(_ ranges: [KeyBounds], _ source: Source) throws(StorageError) -> Bool {
+        for range in ranges {
+            var lower = range.lower
+            while lower.lexicographicallyPrecedes(range.upper) {
+                if isFull { return true }
+                let rest = KeyBounds(lower: lower, upper: range.upper)
+                let blocks = source.table.deadTerms.counted.blocks(in: rest, of: scan.index, tokens: tokens)
+                if blocks.isEmpty {
+                    if try count(gap: rest, isBetweenBlocks: false, source) { return true }
+                    break
+                }
+                for block in blocks {
+                    let gap = KeyBounds(lower: lower, upper: block.lower)
+                    if gap.lower != gap.upper, try count(gap: gap, isBetweenBlocks: lower != range.lower, source) { return true }
+                    pass(block)
+                    lower = block.upper
+                }
+            }
+        }
+        return false
+    }
+
+    private func count(gap: KeyBounds, isBetweenBlocks: Bool, _ source: Source) throws(StorageError) -> Bool {
+        var hasMore = true
+        newBlocks = extracted.isEmpty ? CountedBlockBuilder(lower: gap.lower) : nil
+        defer {
+            for block in newBlocks.take()?.finish(at: hasMore ? nil : gap.upper, closesGap: isBetweenBlocks) ?? [] {
+                source.table.deadTerms.counted.add(block, of: scan.index, tokens: tokens)
+            }
+        }
+        hasMore = try walk([gap], source)
+        return hasMore
+    }
+
+    private func pass(_ block: CountedBlock) {
+        if secondaryTokens.isEmpty { page.tally.add(block.tally) } else { page.secondaryTally.add(block.tally) }
+        page.keysExamined += block.tally.count
+        page.keysUnread += block.tally.count
+        passedCount += block.tally.count
+        work += Self.blockWork
+        guard !block.lastTerm.isEmpty else { return }
+        position.removeAll()
+        position.append(block.lastTerm)
+    }
+
+    /// Takes the postings of some ranges one by one. Returns whether the page ends before they do.
+    private func walk(_ ranges: [KeyBounds], _ source: Source) throws(StorageError) -> Bool {
+        let table = source.table
+        let sources = try table.postingSources(of: scan.index, in: scan.ranges, source.terms)
         var postings = try PostingMerge(sources, of: scan, ranges: ranges)
         let dead = table.deadTerms.ranges(of: scan.index, at: now)
-        // Only its terms tell at which of several postings in the scan a row belongs.
-        let hasOnePosting: Bool = fields == 0 || (scan.ranges.count == 1 && terms.isOneKey(scan.ranges[0]))
         var currency: PostingCurrency?
-        neededRows = neededRows(of: table, mayDefer: hasOnePosting)
+        let traits = scan.coveredFields == 0 || source.isMultikey ? [] : sources.map(self.traits)
         // A write may come before the next turn.
         defer { endDeadRuns(table) }
         var batch = PostingBatch()
@@ -122,7 +198,9 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         while hasMore, !isFull {
             enterRange(postings.rangeNumber, of: table)
             if let shared = postings.overlongPart?.array {
-                if scan.grouping != nil, source.isMultikey { return .multikey(fields: fields) }
+                isGroupingRefused = scan.grouping != nil && source.isMultikey
+                if isGroupingRefused { return true }
+                newBlocks = nil
                 endDeadRuns(table)
                 guard let goesOn = try takeOverlong(&postings, sharing: shared, source) else { break }
                 hasMore = goesOn
@@ -134,8 +212,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             } else {
                 let isAdmitted: Bool = admits(postings.term)
                 let needsRow: Bool = !hasOnePosting || neededRows.contains(page.rows.count)
-                if !needsRow, currency == nil { currency = PostingCurrency(sources, of: table) }
-                if try takeUnread(&postings, isAdmitted: isAdmitted, needsRow ? nil : currency, source) {
+                let ownTraits = needsRow && !traits.isEmpty ? traits[postings.sourceNumber] : 0
+                let mayPass = !needsRow || ownTraits != 0
+                if mayPass, currency == nil { currency = PostingCurrency(sources, of: table) }
+                if try takeUnread(&postings, isAdmitted: isAdmitted, traits: ownTraits, mayPass ? currency : nil, source) {
                     hasMore = try postings.next()
                     continue
                 }
@@ -151,7 +231,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                     hasMore = try postings.next()
                 } while hasMore && isAdmitted && batch.count < batchSize
                     && postings.overlongPart == nil && dead.place(of: postings.term) == nil
-                    && admits(postings.term)
+                    && (traits.isEmpty || isAmbiguous || traits[postings.sourceNumber] == 0) && admits(postings.term)
                 // For a few rows it costs more than it saves.
                 let locates: Bool = batch.count >= (currency == nil ? 8 : 2) && hasOnePosting && scan.seen == nil
                 if locates, currency == nil { currency = PostingCurrency(sources, of: table) }
@@ -163,9 +243,12 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                 }
             }
         }
-        if isGroupingRefused { return .multikey(fields: fields) }
-        page.next = hasMore ? position.array : end
-        return .page(page)
+        return hasMore
+    }
+
+    /// A memtable has none, since its rows are cheap to read.
+    private func traits(of source: PostingSource) -> UInt64 {
+        if case .sstable(let reader, _) = source { reader.postings?.traits(of: scan.index) ?? 0 } else { 0 }
     }
 
     /// When a posting's check must wait for the disk, the next ones ask for their blocks too, so that all are read at once.
@@ -217,7 +300,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private var isFull: Bool {
         guard position.count > 0, !isStopped else { return isStopped }
         // A posting alone costs about an eighth of one with its row.
-        let discount: Int = page.keysUnread * 7 / 8
+        let discount: Int = passedCount + (page.keysUnread - passedCount) * 7 / 8
         return page.rows.count >= max(scan.rowsMax, 1) || buffer.byteCount >= max(scan.bytesMax, 1)
             || page.keysExamined - discount >= scan.keysMax || examinedBytes >= Self.examinedBytesMax || work >= Self.pageWorkMax
     }
@@ -244,10 +327,13 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     }
 
     /// Takes the current posting without reading its row; false if that has to be read.
+    ///
+    /// - Parameter traits: those of its file, if the row is to be rebuilt from the term; else 0.
     @inline(__always)
     private func takeUnread(
         _ postings: inout PostingMerge,
         isAdmitted: Bool,
+        traits: UInt64,
         _ currency: PostingCurrency?,
         _ source: Source
     ) throws(StorageError) -> Bool {
@@ -268,8 +354,15 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                 requestBlocks(&postings, currency, source)
                 throw .wouldBlock
             }
+            if traits == 0 {
+                give(term, key: postings.place, fragment: .empty, expecting: rowsLeft)
+            } else {
+                let fragment = source.terms.rebuild(fields: scan.coveredFields, from: term, traits: traits)
+                isAmbiguous = fragment == nil
+                guard let fragment else { return false }
+                offer(term, key: postings.place, fragment: fragment, expecting: min(rowsLeft, 64))
+            }
             hasMetLivePosting = true
-            give(term, key: postings.place, fragment: .empty, expecting: rowsLeft)
         } else {
             return false
         }
@@ -352,6 +445,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         }
         guard let fragment = try row(key, source) else { return true }
         examinedBytes += fragment.count
+        // No write would outdate its block.
+        if newBlocks != nil, source.terms.cell(in: fragment)?.flags.contains(.expiring) == true { newBlocks = nil }
         if cached != nil, source.terms.cell(in: fragment)?.isLive(at: now) == true {
             if let expecting { add(term, key: key, fragment: fragment, expecting: expecting) }
             return false
@@ -411,6 +506,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
     private func add(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
         page.rowsExamined += 1
+        offer(term, key: key, fragment: fragment, expecting: expecting)
+    }
+
+    private func offer(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
         if let sink = scan.sink {
             if !sink(term, key, fragment) { work += Self.pageWorkMax }
             return
@@ -422,6 +521,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
     private func give(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
         guard !scan.isCount else {
+            newBlocks?.add(term: term, key: key)
             return secondaryTokens.holds(key) ? page.secondaryTally.add(term: term) : page.tally.add(term: term)
         }
         if page.rows.isEmpty {

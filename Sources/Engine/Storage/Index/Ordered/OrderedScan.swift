@@ -50,6 +50,8 @@ package struct OrderedScan: Sendable {
     /// If one of them is multikey, the page is refused. Clear it after the first page to go on regardless: only rows that
     /// were written during the scan can be missed then.
     package var singleKeyFields: UInt32 = 0
+    /// If not 0, a row may come with only these fields, which a `CoveringExtractor` rebuilds from its term. Replicas ignore it.
+    package var coveredFields: UInt32 = 0
     package var predicate: Predicate?
     package var termTest: TermTest?
     /// The first so many rows of a page may come without their fragment. The terms must prove the predicate.

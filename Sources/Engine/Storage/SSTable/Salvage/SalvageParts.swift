@@ -161,7 +161,7 @@ struct SalvageParts {
             // Checked below.
             case .filter: break
             // Postings are made again from the rows by the node that takes the file.
-            case .postings, .postingsTop, .indexes, .multikey, .termFilter: break
+            case .postings, .postingsTop, .indexes, .multikey, .termFilter, .traits: break
             }
         }
         // What shape it has is in the statistics, which are listed behind it.
@@ -188,7 +188,7 @@ struct SalvageParts {
         case .dictionary:
             dictionary = ZstdDictionary(block.view)
             if dictionary == nil { note(handle.place, "a dictionary", "something else") }
-        case .region, .filter, .columnRanges, .postings, .postingsTop, .indexes, .multikey, .termFilter: break
+        case .region, .filter, .columnRanges, .postings, .postingsTop, .indexes, .multikey, .termFilter, .traits: break
         }
     }
 

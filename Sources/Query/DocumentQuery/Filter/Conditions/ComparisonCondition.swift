@@ -59,6 +59,8 @@ final class ComparisonCondition: FieldCondition {
         (crossesTypes || operand.type == .null) && relation.holds(for: Int(BSONType.null.rank) - Int(operand.type.rank))
     }
 
+    var asComparison: ComparisonCondition? { self }
+
     var bounds: ValueBounds? { ValueBounds([interval], isExact: true) }
 
     /// Exactly the values that match.

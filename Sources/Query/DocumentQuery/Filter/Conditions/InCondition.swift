@@ -56,6 +56,9 @@ final class InCondition: FieldCondition {
         return false
     }
 
+    /// The values in ascending order; nil if there are patterns too.
+    var onlyValues: [Field]? { patterns.isEmpty ? values.fields : nil }
+
     var bounds: ValueBounds? {
         // The planner adds other intervals for patterns and arrays, which would swallow a list.
         guard values.fields.count >= ValueList.countMin, patterns.isEmpty, spend(values.fields.count),

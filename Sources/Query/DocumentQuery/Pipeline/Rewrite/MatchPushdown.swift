@@ -183,5 +183,7 @@ enum MatchPushdown {
 }
 
 extension String {
-    var firstPathPart: String { String(decoding: utf8.prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self) }
+    var firstPathPart: String {
+        utf8.firstIndex(of: UInt8(ascii: ".")).map { String(decoding: utf8[..<$0], as: UTF8.self) } ?? self
+    }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
+internal import Environment
 
 struct CountStage: Stage {
     let name: String
@@ -18,7 +20,7 @@ struct CountStage: Stage {
         if name.utf8.contains(UInt8(ascii: ".")) { throw invalid(40160) }
         if name == "_id" { throw invalid(9_039_800) }
         self.name = name
-        group = try GroupStage(["_id": .null, "n": ["$sum": 1]], context)
+        group = GroupStage(countingIn: context)
     }
 
     func addFieldsRead(to use: inout FieldUse) { use = .nothing }
@@ -27,5 +29,15 @@ struct CountStage: Stage {
 
     func counts(of input: any DocumentStream) -> any DocumentStream {
         FlatMapStream(group.groups(of: input), group.context) { OptionalDocument([name: $0["n"] ?? 0]) }
+    }
+}
+
+extension GroupStage {
+    private static let counting: GroupStage? = Work.unmetered { try? GroupStage(["_id": .null, "n": ["$sum": 1]], QueryContext()) }
+
+    /// The group that counts its input as `n`. It is parsed only once.
+    init(countingIn context: QueryContext) {
+        guard let parsed = Self.counting else { invariantFailure("the group of a count is malformed") }
+        self.init(key: parsed.key, fields: parsed.fields, context: context, source: parsed.source)
     }
 }

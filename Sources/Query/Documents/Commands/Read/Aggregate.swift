@@ -6,7 +6,7 @@ internal import DocumentQuery
 /// Runs a pipeline.
 ///
 /// Its leading stages become a query, so that indexes serve them.
-struct Aggregate {
+final class Aggregate {
     static let command = Command(
         "aggregate",
         needs: .pipeline,
@@ -17,7 +17,7 @@ struct Aggregate {
     let namespace: Namespace
     /// What the leading stages read.
     let input: QueryStream
-    private var pipeline: Pipeline
+    private let pipeline: Pipeline
     private let specifications: [Value]
     private let ownInput: (any DocumentStream)?
     private let access: DatabaseAccess
@@ -34,7 +34,7 @@ struct Aggregate {
         namespace =
             hasCollection ? try invocation.namespace() : try Namespace(database: invocation.database, collection: "$cmd.aggregate")
         specifications = try arguments.require("pipeline", arguments.array("pipeline"))
-        pipeline = try Pipeline(stages: specifications, context: context)
+        var pipeline = try Pipeline(stages: specifications, context: context)
         access = DatabaseAccess(invocation: invocation, context: context)
         ownInput = try pipeline.ownInput(of: hasCollection ? namespace.collection : nil, access: access)
         let all = try Query(filter: nil, hint: arguments.value("hint"), context: context)
@@ -46,6 +46,8 @@ struct Aggregate {
         query.hint = all.hint
         (query.sort, query.skip, query.limit) = (pipeline.leading.sort, pipeline.leading.skip, pipeline.leading.limit)
         query.needsOrder = pipeline.needsOrder
+        query.projected = pipeline.leadingProjection
+        self.pipeline = pipeline
         query.grouped = pipeline.leading.firstOfEach.map(GroupedPath.init(firstOfEach:))
         query.sampleSize = query.hint == nil ? pipeline.sampleSize : nil
         input = QueryStream(query, on: source, named: ownInput == nil ? namespace : nil, invocation.operation)
@@ -92,15 +94,23 @@ struct Aggregate {
             try checkTypes(invocation)
             return try await ChangeStream.open(invocation, batchSize: batchSize(invocation))
         }
+        if let count = CountDocuments(invocation) {
+            try checkTypes(invocation)
+            if case let size = try Self.batchSize(invocation), size != 0, let cursor = try await count.cursor(invocation) {
+                return try await invocation.service.cursors.open(cursor, batchSize: size)
+            }
+        }
         let aggregate = try await invocation.parse { () throws(DocumentError) in try Aggregate(invocation) }
         if try invocation.arguments.bool("explain") == true {
             return try await Explain.describe(invocation, verbosity: "queryPlanner")
         }
         let batchSize = try batchSize(invocation)
         // The writes are done before the reply, whatever the batch size.
-        let (pipeline, writes) = (aggregate.pipeline, aggregate.pipeline.writes)
+        let pipeline = aggregate.pipeline
+        let writes = pipeline.writes
         let count: Int? =
-            pipeline.onlyCounts ? try await aggregate.input.countWithoutScan(isExact: true, invocation.operation) : nil
+            aggregate.input.query.filter.isEmpty && pipeline.onlyCounts
+            ? try await aggregate.input.countWithoutScan(isExact: true, invocation.operation) : nil
         let results =
             count.map { pipeline.stream(counted: $0, access: aggregate.access) }
             ?? pipeline.stream(over: aggregate.ownInput ?? aggregate.input, access: aggregate.access)

@@ -34,23 +34,26 @@ enum ReadCommands {
         query.limit = try arguments.count("limit").flatMap { $0 == 0 ? nil : $0 }
         // Walking the command once is cheaper than looking for each of the rare fields.
         for field in arguments.body.dropFirst() {
-            switch field.name {
+            let name = field.name
+            switch name {
+            case "$db", "lsid", "limit", "skip", "$clusterTime": break
             case "filter", "sort", "projection", "collation", "min", "max":
-                guard field.type == .document else { throw arguments.wrongType(field.name, field.value, expected: "object") }
-                if field.name == "min" { query.min = field.container } else if field.name == "max" { query.max = field.container }
-                if field.name == "projection", field.container?.contains(where: { $0.container?["$meta"] == "indexKey" }) == true {
+                guard field.type == .document else { throw arguments.wrongType(name, field.value, expected: "object") }
+                if name == "min" { query.min = field.container } else if name == "max" { query.max = field.container }
+                if name == "projection", field.container?.contains(where: { $0.container?["$meta"] == "indexKey" }) == true {
                     query.showsIndexKey = true
                 }
             case "singleBatch", "returnKey", "showRecordId", "tailable", "awaitData", "oplogReplay", "noCursorTimeout",
                 "allowPartialResults", "allowDiskUse":
                 guard let isSet = field.value.asBool else { throw arguments.wrongType(field.name, field.value, expected: "bool") }
-                if field.name == "allowDiskUse" { query.context.allowsDiskUse = isSet }
-                if isSet, field.name == "returnKey" { query.showsIndexKey = true }
-                if isSet, field.name == "allowPartialResults" { invocation.warn(ofIgnored: [field.name]) }
-                if isSet { try refuseUnsupported(field.name, arguments) }
+                if name == "allowDiskUse" { query.context.allowsDiskUse = isSet }
+                if isSet, name == "returnKey" { query.showsIndexKey = true }
+                if isSet, name == "allowPartialResults" { invocation.warn(ofIgnored: [field.name]) }
+                if isSet { try refuseUnsupported(name, arguments) }
             default: break
             }
         }
+        query.projected = try arguments.document("projection")
         return query
     }
 
@@ -71,7 +74,7 @@ enum ReadCommands {
             let query = try findQuery(invocation)
             let found = QueryStream(query, on: source, named: namespace, invocation.operation)
             var stream: any DocumentStream = found
-            if let projection = try query.projection(arguments.document("projection"), plan: { found.plan }) {
+            if let projection = try query.projection(query.projected, plan: { found.plan }) {
                 stream = found.compactMap(in: query.context, projection.apply)
             }
             if try arguments.bool("returnKey") == true {
@@ -137,7 +140,6 @@ enum ReadCommands {
         if source == nil { try invocation.namespace().refuseOplog() }
         let query: Query = try await invocation.parse { () throws(DocumentError) in try countQuery(invocation) }
         let stream = QueryStream(query, on: source, invocation.operation)
-        if let count = try await stream.countWithoutScan(isExact: false, invocation.operation) { return ["n": .integer(count)] }
-        return ["n": .integer(try await stream.count(context: stream.query.context))]
+        return ["n": .integer(try await stream.total(isExact: false))]
     }
 }

@@ -64,6 +64,7 @@ final class GroupScan: PlanStream {
         var next: OrderedScan = OrderedScan(index: last.index, ranges: ranges, isReversed: last.isReversed)
         next.grouping = last.grouping
         next.program = last.program
+        next.coveredFields = last.coveredFields
         next.singleKeyFields = last.singleKeyFields
         next.rowsMax = min(max(4 * groupCount, 8), 1024)
         return ranges.isEmpty ? nil : next
@@ -83,7 +84,7 @@ final class GroupScan: PlanStream {
 
     /// Whether it has cost about what a scan of the collection does. Under a sort or a filter, the index is needed anyway.
     private func isFutile(_ request: OrderedScan) async -> Bool {
-        let examined: Int = scan.documentsExamined.load(ordering: .relaxed)
+        let examined: Int = max(scan.documentsExamined.load(ordering: .relaxed), scan.matchCount.load(ordering: .relaxed))
         guard examined > Self.documentsBeforeDoubt, whole.query.sort == nil, scan.filter.isEmpty else { return false }
         if documentsMax == nil {
             documentsMax = await scan.operation.proxy.estimate([], of: request.index, in: scan.table).map { Int($0.rowCount / 8) }

@@ -10,10 +10,12 @@ internal import Node
 final class IDLookup: PlanStream {
     private var ids: ArraySlice<[UInt8]>
     private let scan: ScanContext
+    private let appliesFilter: Bool
     /// Starts small and follows the size of the documents, since rows beyond a page's bytes are read in vain.
     private var pageSize = 64
 
-    init(_ ids: [[UInt8]], _ scan: ScanContext) {
+    init(_ ids: [[UInt8]], _ scan: ScanContext, appliesFilter: Bool = true) {
+        self.appliesFilter = appliesFilter
         self.ids = ids[...]
         self.scan = scan
     }
@@ -33,7 +35,7 @@ final class IDLookup: PlanStream {
         let size: Int = documents.reduce(0) { $0 + $1.size }
         operation.notePage(size: size)
         pageSize = max(min(pageSize * 4, 256, fragments.count * operation.pageSize / max(size, 1)), 1)
-        let matches: [Document] = try await scan.matches(among: documents)
+        let matches: [Document] = appliesFilter ? try await scan.matches(among: documents) : documents
         try scan.note(keys: documents.count, documents: documents.count, matches: matches.count)
         return matches
     }

@@ -33,8 +33,14 @@ final class IndexCount: PlanStream {
         return nil
     }
 
+    /// Counts to the end. Call it instead of `next`.
+    func total() async throws(DocumentError) -> Int {
+        while request != nil { guard try await start(wanted: .max) == nil else { throw IndexRefusal.error } }
+        return exchange(&count, with: 0)
+    }
+
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-        while request != nil { guard try await start(wanted: wanted) == nil else { throw IndexRefusal.error } }
-        return count == 0 ? nil : [fold.partial(counting: exchange(&count, with: 0))]
+        let count = try await total()
+        return count == 0 ? nil : [fold.partial(counting: count)]
     }
 }

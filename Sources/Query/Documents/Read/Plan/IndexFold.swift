@@ -42,6 +42,7 @@ struct IndexFold {
         var request: OrderedScan = try await opener.request(for: access)
         request.isCount = true
         request.isFold = true
+        request.coveredFields = opener.coveredFields(of: access, appliesFilter: !isProven)
         request.program = { [fold, keys = access.keyFilter] in
             scan.context.flatMap { ReplicaProgram.of(filter, fold, keys: keys, $0) }
         }

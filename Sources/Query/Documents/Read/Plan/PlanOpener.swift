@@ -43,8 +43,9 @@ struct PlanOpener {
     @inline(__always)
     func stream(for plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
         guard case .index(let access) = plan.access else {
+            if case .ids(let ids) = plan.access { return IDLookup(ids, scan, appliesFilter: !plan.givesOnlyMatches) }
             if let merge = interleaved(plan, scan) { return merge }
-            return try await lookupOrUnion(plan, scan)
+            return try await union(for: plan, scan)
         }
         if plan.mayBePartlyProven, fold?.onlyCounts == true, let parts = try await query.context.compute(plan.dividedByProof) {
             let proven: IndexStream = IndexStream(try await request(for: parts.proven), scan, appliesFilter: false)
@@ -52,8 +53,9 @@ struct PlanOpener {
             guard let rest = parts.rest else { return proven }
             return ChainedStream([proven, IndexStream(try await request(for: rest), scan, keys: rest.keyFilter)])
         }
-        let request: OrderedScan = try await request(for: access)
+        var request: OrderedScan = try await request(for: access)
         if let groups = access.groups {
+            request.coveredFields = coveredFields(of: access, appliesFilter: false)
             var whole: Query = query
             whole.grouped = nil
             return GroupScan(request, groups, scan, whole: QueryStream(whole, on: .collection(collection), operation))
@@ -81,9 +83,18 @@ struct PlanOpener {
         let skips: Bool = query.skip >= Self.unreadSkipMin && plan.isSorted && operation.snapshot == nil
         if isCount || skips { request.singleKeyFields |= access.provingFields ?? 0 }
         if isCount, let fold { return IndexCount(request, scan, keys: access.keyFilter, fold: fold) }
+        if plan.isSorted { request.coveredFields = coveredFields(of: access, appliesFilter: !access.provesFilter) }
         let stream: IndexStream = IndexStream(request, scan, appliesFilter: !access.provesFilter, keys: access.keyFilter)
         if skips, access.provingFields != nil { stream.skipCount = query.skip }
         return stream
+    }
+
+    /// `OrderedScan.coveredFields`. A snapshot compares whole documents, and `IDOrderScan` weighs them.
+    func coveredFields(of access: DocumentQuery.IndexScan, appliesFilter: Bool) -> UInt32 {
+        guard query.projected != nil || query.grouped != nil, operation.snapshot == nil, !query.showsIndexKey,
+            !access.index.isID || !query.filter.isEmpty || query.limit != nil
+        else { return 0 }
+        return access.coveredFields(projection: query.projected, grouped: query.grouped, appliesFilter: appliesFilter)
     }
 
     /// Lets the shards merge the keys of a sorted merge, so that they read only the documents of the page; nil if they cannot.
@@ -116,7 +127,7 @@ struct PlanOpener {
         return union(of: streams, isReversed: parts[0].isReversed, for: plan, scan)
     }
 
-    private func lookupOrUnion(_ plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
+    private func union(for plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
         var (streams, isReversed): ([any PlanStream], Bool) = ([], false)
         for branch in plan.scans {
             if case .ids(let ids) = branch.access { streams.append(IDLookup(ids, scan)) }
@@ -124,7 +135,6 @@ struct PlanOpener {
             streams.append(IndexStream(try await request(for: access), scan, appliesFilter: false, keys: access.keyFilter))
             isReversed = access.isReversed
         }
-        guard case .union = plan.access else { return streams[0] }
         return union(of: streams, isReversed: isReversed, for: plan, scan)
     }
 
