@@ -35,6 +35,7 @@ final class TestNode {
         seed: UInt64 = 1,
         shardCount: Int = 1,
         systemSchema: Schema = Schema(),
+        planted: PlantedBugs = [],
         configure: (inout NodeOptions) -> Void = { _ in }
     ) throws {
         self.clock = clock
@@ -53,7 +54,8 @@ final class TestNode {
                 clock: clock,
                 random: SeededRandom(seed: seed),
                 background: background,
-                reading: reading
+                reading: reading,
+                planted: planted
             ),
             options: options,
             executors: shardExecutors,

@@ -47,7 +47,7 @@ final class SmallCluster {
         )
     }
 
-    private func start(_ machine: Machine) throws {
+    func start(_ machine: Machine) throws {
         let seeds = [world.machines[0].address]
         try machine.start(shardCount: shardCount) { [shardCount, pageWorkMax, featureLevel] outside in
             var options = NodeOptions(dataDirectory: "/data", shardCount: shardCount)

@@ -12,6 +12,18 @@ import Testing
 
 /// A node on its own that gets others.
 @Suite struct LoneNodeTests {
+    @Test func aJoinWaitsForTheCommitsThatHaveLatches() throws {
+        let cluster = try SmallCluster(seed: 5, nodeCount: 1)
+        let commits = try cluster.database(0).node.commits
+        let number = try #require(commits.begin(in: ["k"]))
+        let newcomer = cluster.world.addMachine(Machine.Settings())
+        try cluster.start(newcomer)
+        let hasJoined = { (newcomer.process as? any ClientService)?.isReady == true }
+        #expect(!cluster.world.run(for: SimulatedTime.minute) { hasJoined() })
+        commits.end(number)
+        #expect(cluster.world.run(for: SimulatedTime.minute) { hasJoined() })
+    }
+
     /// The others would never have a row that was meant for this node's store when it set out.
     @Test func aWriteOnItsWayToAnotherShardGoesToThoseThatHaveComeMeanwhile() throws {
         let cluster = try SmallCluster(seed: 5)

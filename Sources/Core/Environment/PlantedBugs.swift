@@ -99,6 +99,14 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case stampAboveAllRows = "stamp-above-all-rows"
     /// A session's write may get an earlier timestamp than the session's previous write.
     case reorderSession = "reorder-session"
+    /// A commit log deletes a commit's record before all shards have flushed its rows.
+    case discardPinnedSegment = "discard-pinned-segment"
+    /// A compaction purges a tombstone, though a commit's record can still replay an older row.
+    case purgeDespiteRecord = "purge-despite-record"
+    /// A commit's record does not wait for the sync of the rows that it has tested.
+    case commitOnUnsyncedRow = "commit-on-unsynced-row"
+    /// A commit ends its latches when its sync fails.
+    case unlatchInDoubt = "unlatch-in-doubt"
 }
 
 /// A set of planted bugs in one word, so that asking for one costs next to nothing.

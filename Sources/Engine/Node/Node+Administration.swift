@@ -218,7 +218,7 @@ extension Node {
 
     /// Refuses all writes from now on and flushes everything: nothing is to be replayed at the next start.
     package func drain(done: @escaping @Sendable (StorageError?) -> Void) {
-        onEachShard({ shard, finish in shard.store.drain(done: finish) }, done: done)
+        commits.stop { [self] in onEachShard({ shard, finish in shard.store.drain(done: finish) }, done: done) }
     }
 
     /// What the tables' data comes to, by storage id.

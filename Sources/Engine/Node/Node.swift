@@ -30,6 +30,7 @@ package final class Node: Sendable {
     /// Gives those of tracked keyspaces.
     package let clock: HybridClock
     let transactions: TransactionRegistry = TransactionRegistry()
+    let commits: LocalCommits
     let writeTimes: WriteTimes = WriteTimes()
     let removals: RemovalTimes
     let predecessors: Predecessors = Predecessors()
@@ -86,6 +87,7 @@ package final class Node: Sendable {
         recovery = parts.recovery
         writeClock = WriteClock(parts.environment)
         clock = parts.clock
+        commits = LocalCommits(clock: parts.environment.clock, timers: parts.shards[0].executor)
         removals = RemovalTimes(start: parts.environment.clock.monotonicNanoseconds())
         memory = MemoryBudget(size: (parts.options.memory ?? 8 << 30) / 4)
         computePool = ComputePool(parts.environment, memory: memory, parallelism: parts.shards.count)
@@ -434,6 +436,10 @@ package final class Node: Sendable {
         deferredStart?.close()
         viewBuilder.stop()
         transactions.stop()
+        commits.stop { [self] in closeFiles(done: done) }
+    }
+
+    private func closeFiles(done: @escaping @Sendable (StorageError?) -> Void) {
         onEachShard({ shard, finish in shard.store.close(done: finish) }) { [self] error in
             state.withLock { state in
                 _ = state.metadata.settle(state.schema)

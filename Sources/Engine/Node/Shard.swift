@@ -28,6 +28,7 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
     var recentProposals: RecentProposals = RecentProposals()
     let hotRows: HotRows = HotRows()
     let openWrites: OpenWriteTracker = OpenWriteTracker()
+    var latches: Latches = Latches()
     let openPromises: OpenPromises = OpenPromises()
     let confirmations: Confirmations = Confirmations()
     /// As of the schema that the store is ready for.

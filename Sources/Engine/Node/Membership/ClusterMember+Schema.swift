@@ -85,7 +85,9 @@ extension ClusterMember {
                 if hasMoved { shard.store.refuseHeldWrites() }
                 finish(nil)
             }, done: { [self] _ in
-                control.execute { [self] in end(adopting: metadata, after: old, result) }
+                let adopt = { @Sendable [self] in control.execute { [self] in end(adopting: metadata, after: old, result) } }
+                // Other nodes know nothing of latches, and would copy the rows without a commit that still has some.
+                if view.isAlone { adopt() } else { node.commits.wait(in: nil) { _ in adopt() } }
             })
         }
     }

@@ -47,8 +47,6 @@ package struct UpdateResult<Value: Sendable>: Sendable {
     package let value: Value
     /// Set if the write is applied, but fewer replicas than `UpdateOptions.commit` confirmed it in time.
     package internal(set) var unconfirmed: ProxyError?
-    /// The mutation, if it may not be durable yet (`UpdateOptions.isRedoable`).
-    package internal(set) var unsynced: [UInt8] = []
     /// The ballot under which Paxos has committed the write.
     var ballot: Ballot?
 }
@@ -87,10 +85,6 @@ package struct UpdateOptions: Equatable, Sendable {
     package var isOrdered: Bool = false
     /// Set for the first attempt of a group's locks, and for its decision.
     var preparedHome: PreparedHome?
-    /// Lets a lone node report a write before it is durable.
-    ///
-    /// A start after a crash must make it again, or the writes that depend on it must have it as `PartitionUpdate.carried`.
-    package var isRedoable: Bool = false
 
     package init() {}
 }
@@ -117,10 +111,6 @@ package protocol PartitionUpdate: Sendable {
     var followUp: FollowUp<Value>? { get }
     /// The mutation that it stores in a lock, if it is that step of a group.
     var lockedMutation: [UInt8] { get }
-    /// The `UpdateResult.unsynced` of the writes that it depends on. Its log record repeats them, so that one sync covers all.
-    ///
-    /// If it has any, it fails with `ProxyError.staleSchema` on a node that has joined a cluster since.
-    var carried: [UInt8] { get }
     /// The ranges of its partition that `Overwritten` should find in the lookup, besides the rows.
     var ranges: [KeyBounds] { get }
 
@@ -150,7 +140,6 @@ extension PartitionUpdate {
     package var managesLocks: Bool { false }
     package var followUp: FollowUp<Value>? { nil }
     package var lockedMutation: [UInt8] { [] }
-    package var carried: [UInt8] { [] }
     package var ranges: [KeyBounds] { [] }
 
     package func decide(_ lookup: RowLookup, timestamp: Int64, wallTime: Int64) throws(Failure) -> UpdateDecision<Value> {
@@ -173,7 +162,6 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
     package var gate: (any LargeRowGate)?
     /// If this is the latest timestamp in the first row, `decide` gets the large values of that write empty, which saves a copy.
     package var knownTimestamp: Int64?
-    package var carried: [UInt8] = []
     /// Set by the steps of groups: the table whose partition's lock is among the rows.
     var lockedTable: TableSchema?
     package internal(set) var followUp: FollowUp<Value>?
@@ -224,7 +212,7 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
         return body(fragments, min(latest, .max - 1) + 1)
     }
 
-    private static func latestTimestamp(in fragment: ByteView, of table: TableSchema) throws(StorageError) -> Int64 {
+    static func latestTimestamp(in fragment: ByteView, of table: TableSchema) throws(StorageError) -> Int64 {
         do throws(MalformedBytes) {
             var row = try RowFragment(fragment)
             var latest = max(row.liveness?.timestamp ?? .min, row.deletion?.timestamp ?? .min)

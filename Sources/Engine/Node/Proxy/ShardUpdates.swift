@@ -26,7 +26,6 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
     private struct Chunk: Sendable {
         var results: [UpdateResult<Update.Value>] = []
         var mutation: [UInt8] = []
-        var carried: [UInt8] = []
         var viewChanges: ViewChanges?
         /// The latest timestamp of a tracked write; 0 if there is none.
         var trackedTime: Int64 = 0
@@ -100,9 +99,10 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
 
     func start(_ indices: ArraySlice<Int>) {
         if let coordinator {
-            guard indices.allSatisfy({ updates[$0].carried.isEmpty }) else {
+            // Paxos knows nothing of the commits that began while the node was alone.
+            guard shard.latches.count == 0 || !indices.contains(where: { shard.latches.covers(updates[$0]) }) else {
                 for index in indices { order?.skip(index) }
-                return fail(indices, .staleSchema)
+                return fail(indices, .locked)
             }
             return runAlone(BatchDriver.start(indices, of: self, coordinator), coordinator)
         }
@@ -192,6 +192,9 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
                 if options.fencesIndexes, shard.store.table(storageID: update.table.storageID) == nil {
                     throw update.failure(.tableDropped)
                 }
+                if shard.latches.covers(update), !proxy.node.environment.planted.contains(.writeThroughLock) {
+                    throw update.failure(.locked)
+                }
                 if let tracked {
                     let ordered: Int64? = heldClock.flatMap { held in order?.timestamp(of: index).map { max($0, held + 1) } }
                     let own: UpdateDecision<Update.Value> = try tracked.decide(
@@ -217,11 +220,8 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
                 prefetch(indices.dropFirst().prefix(KeyRead.prefetchCount))
                 throw error
             }
-            let size: Int = chunk.mutation.count + chunk.carried.count + decision.mutation.count + update.carried.count
-            if !chunk.results.isEmpty, size > sizeMax { break }
-            let unsynced: [UInt8] = options.isRedoable ? decision.mutation : []
-            chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value, unsynced: unsynced))
-            if !update.carried.isEmpty { chunk.carried += update.carried }
+            if !chunk.results.isEmpty, chunk.mutation.count + decision.mutation.count > sizeMax { break }
+            chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value))
             if tracked != nil, !update.managesLocks { chunk.hasPlainWrites = true }
             if !update.isDeletion { chunk.usesReserve = false }
             if let tracked {
@@ -274,13 +274,10 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         // What the updates read may not be durable yet, and nobody may hear of it before it is.
         guard !chunk.mutation.isEmpty else { return shard.store.whenDurable { report($0.map { .storage($0) }) } }
         shard.store.noteConditionalWrite()
-        let copy: [UInt8] = chunk.carried
         let changes: ViewChanges? = chunk.viewChanges
-        let timing: WriteTiming = options.isRedoable ? .unsynced : .prompt
-        let home: Int? = options.isRedoable ? nil : home
-        let needsSync: Bool = options.durable && !options.isRedoable && !shard.store.syncsInGroups
+        let needsSync: Bool = options.durable && !shard.store.syncsInGroups
         chunk.mutation.withView { view in
-            shard.store.write(view, atOnce: true, usesReserve: chunk.usesReserve, copy: copy, changes, for: home, timing: timing) {
+            shard.store.write(view, atOnce: true, usesReserve: chunk.usesReserve, changes, for: home) {
                 [self] error in
                 guard error == nil, needsSync else { return report(error.map { .write($0) }) }
                 shard.store.beforeTelling { failure in

@@ -32,8 +32,8 @@ extension StorageProxy {
                 try await compareStates(of: tables, in: keyspace, coordinator)
             }
         }
-        // A group's lock is such a write too, and its part is applied later.
-        guard TrackedKeyspace(keyspace, in: node.schema) != nil else { return }
+        // A lock or a latch is such a write too, and its part is applied later.
+        guard TrackedKeyspace(keyspace, in: node.schema) != nil else { return try await awaitLatches(in: keyspace) }
         // After a forced removal, a majority may not know of the times that were closed with the lost node.
         if let coordinator = node.coordinator {
             let owners: [NodeID] = coordinator.view.nodes.filter(\.state.ownsTokens).map(\.id)

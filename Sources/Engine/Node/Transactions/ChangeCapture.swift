@@ -37,8 +37,15 @@ struct ChangeCapture {
     /// Nil unless the update's table has `cdc`.
     init?(_ update: some PartitionUpdate, in tracked: TrackedKeyspace, of node: Node) {
         guard update.table.options.cdc else { return nil }
-        (table, partition, self.tracked, self.node) = (update.table, update.partition, tracked, node)
-        now = update.expiryTime ?? node.environment.clock.secondsSinceEpoch()
+        self.init(update.table, update.partition, in: tracked, of: node, now: update.expiryTime)
+    }
+
+    init(_ table: TableSchema, _ partition: [UInt8], in tracked: TrackedKeyspace, of node: Node, now: Int64? = nil) {
+        self.table = table
+        self.partition = partition
+        self.tracked = tracked
+        self.node = node
+        self.now = now ?? node.environment.clock.secondsSinceEpoch()
     }
 
     private var staticKey: [UInt8] { partition + [Key.staticRow] }
@@ -97,6 +104,15 @@ struct ChangeCapture {
             throw error as? ProxyError ?? .caller(error)
         }
         return UpdateDecision(mutation: mutation, value: decision.value, leavesLock: decision.leavesLock)
+    }
+
+    /// The history rows of a part that is latched in this turn. Its cells keep their timestamps, and the commit stamps these rows.
+    func historyRows(ofPart mutation: [UInt8], group: [UInt8], on shard: Shard) throws(ProxyError) -> [UInt8] {
+        do {
+            return try historyRows(of: mutation, group: group, .shard(shard), node.clock.now() + 1, node.changeRecorder, shard)
+        } catch {
+            throw .caller(error)
+        }
     }
 
     /// The lock that a step of a group writes, if it writes one.

@@ -8,9 +8,11 @@ internal import Storage
 
 /// One partition's share of a group: a condition and a mutation.
 package struct GroupPart: Sendable {
-    fileprivate let rows: [RowKey]
-    fileprivate let mutation: [UInt8]
-    fileprivate let holds: @Sendable ([[UInt8]?]) -> Bool
+    let rows: [RowKey]
+    let mutation: [UInt8]
+    let holds: @Sendable ([[UInt8]?]) -> Bool
+    /// For `writeTogether`: whether the next part without this mark depends on it, as a document does on its claims.
+    package var isPrerequisite: Bool = false
 
     /// - Parameters:
     ///   - rows: one or more, all in one partition. The first one's table is locked, and must be tracked.
@@ -20,7 +22,7 @@ package struct GroupPart: Sendable {
         (self.rows, self.mutation, self.holds) = (rows, mutation, holds)
     }
 
-    fileprivate var partition: TablePartition {
+    var partition: TablePartition {
         TablePartition(rows[0].table.storageID, rows[0].key.withView { Key.partition(of: $0).array })
     }
 }
@@ -50,6 +52,9 @@ extension StorageProxy {
         options: UpdateOptions
     ) async -> GroupOutcome {
         guard !parts.isEmpty else { return .committed(at: node.clock.now()) }
+        if isAlone, let outcome = await commitLocally(parts, id: id, home: home, age: age, isDeletion: isDeletion) {
+            return outcome
+        }
         var driver: GroupDriver = GroupDriver(header(id: id, home: home, age: age), self)
         driver.options = options
         driver.isDeletion = isDeletion
@@ -60,6 +65,8 @@ extension StorageProxy {
 
     /// The outcome of a group, through any node. It completes a committed group, and aborts one that is not decided.
     package func outcome(of id: [UInt8], home: String) async -> GroupOutcome {
+        // If the group's own commit outlasts the wait, its latch of the home leaves the outcome unknown.
+        try? await awaitLatches(in: home)
         var driver: GroupDriver = GroupDriver(header(id: id, home: home, age: 0), self)
         return await driver.run(GroupMachine(resolving: []))
     }
@@ -153,7 +160,7 @@ struct GroupDriver: Sendable {
         }
         switch machine.outcome {
         case .committed(let time): return unconfirmed.map { .unknown($0) } ?? .committed(at: time)
-        case .aborted: return .aborted(conflict)
+        case .aborted: return if case .locked = conflict { .aborted(nil) } else { .aborted(conflict) }
         case .unknown: return .unknown(lastError ?? .paxos(.unknown(received: 0, required: 1)))
         }
     }
@@ -186,10 +193,8 @@ struct GroupDriver: Sendable {
             update.followUp = driver.followUp(.finish, in: tracked)
             byKeyspace[driver.group.home, default: []].append(update)
         }
-        var options: UpdateOptions = UpdateOptions()
-        options.isRedoable = true
         for (_, updates) in byKeyspace.sorted(by: { $0.key < $1.key }) {
-            _ = await node.proxy.compareAndSet(updates, options: options)
+            _ = await node.proxy.compareAndSet(updates)
         }
     }
 
@@ -276,8 +281,6 @@ struct GroupDriver: Sendable {
         case .decide: terms.preparedHome = preparedHome
         case .apply:
             if options.commit == .all { (terms.commit, terms.commitTimeout) = (.all, options.commitTimeout) }
-            // The locks and the decision are durable. `finish` waits for the sync, and so does anybody else who applies the group.
-            terms.isRedoable = !parts.isEmpty
         default: break
         }
         return (node.proxy, terms)

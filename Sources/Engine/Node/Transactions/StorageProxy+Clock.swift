@@ -234,6 +234,8 @@ extension Coordinator {
 }
 
 extension ProxyError {
+    static var closeTimeout: ProxyError { .replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false))) }
+
     static func clock(_ failure: String) -> ProxyError { .overloaded("the node's clock cannot be stored: \(failure)") }
 }
 
@@ -249,25 +251,35 @@ extension Node {
         let time: Int64 = wanted == 0 ? clock.now() + 1 : wanted
         clock.raise(to: time) { [self] failure in
             if let failure { return done(.clock(failure)) }
-            // A shard's first load may give open writes to another that has already answered.
-            let gate: Countdown<ProxyError> = Countdown(shards.count) { [self, isComplete = knowsListedWrites] error in
-                if error != nil || isComplete { done(error) } else { close(wanted, in: keyspace, deadline: deadline, done: done) }
+            let awaited: Int64 = environment.planted.contains(.releaseWithLock) ? 0 : wanted == 0 ? .max : time
+            commits.wait(in: keyspace, upTo: awaited, deadline: deadline) { [self] hasEnded in
+                guard hasEnded else { return done(.closeTimeout) }
+                closeShards(time, in: keyspace, isDrain: wanted == 0, deadline: deadline, done: done)
             }
-            for shard in shards {
-                shard.executor.execute { [self] in
-                    shard.openWrites.close(time, in: keyspace, isDrain: wanted == 0, deadline: deadline, shard, self) {
-                        [self] isClosed in
-                        guard isClosed else {
-                            return gate.finish(.replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false))))
-                        }
-                        // Paxos syncs before it confirms. A lone node's plain write has no open write, and is visible earlier.
-                        // The parts of a committed group need no sync, since a start after a crash applies them again.
-                        guard placement(of: keyspace) == nil,
-                            wanted == 0 || !shard.store.syncsInGroups
-                                || shard.openWrites.unsyncedCount.load(ordering: .acquiring) > 0
-                        else { return gate.finish() }
-                        shard.store.whenDurable { gate.finish($0.map { .storage($0) }) }
-                    }
+        }
+    }
+
+    private func closeShards(
+        _ time: Int64,
+        in keyspace: String,
+        isDrain: Bool,
+        deadline: UInt64,
+        done: @escaping @Sendable (ProxyError?) -> Void
+    ) {
+        // A shard's first load may give open writes to another that has already answered.
+        let gate: Countdown<ProxyError> = Countdown(shards.count) { [self, isComplete = knowsListedWrites] error in
+            if error != nil || isComplete { return done(error) }
+            close(isDrain ? 0 : time, in: keyspace, deadline: deadline, done: done)
+        }
+        for shard in shards {
+            shard.executor.execute { [self] in
+                shard.openWrites.close(time, in: keyspace, isDrain: isDrain, deadline: deadline, shard, self) { [self] isClosed in
+                    guard isClosed else { return gate.finish(.closeTimeout) }
+                    // Paxos syncs before it confirms. A lone node's plain write has no open write, and is visible earlier.
+                    guard placement(of: keyspace) == nil,
+                        isDrain || !shard.store.syncsInGroups || shard.openWrites.unsyncedCount.load(ordering: .acquiring) > 0
+                    else { return gate.finish() }
+                    shard.store.whenDurable { gate.finish($0.map { .storage($0) }) }
                 }
             }
         }
@@ -305,12 +317,12 @@ extension Node {
         for shard in shards { shard.run { $0.openWrites.eraseReleased($0) } }
     }
 
-    /// How many writes of tracked keyspaces this node has promised and not seen confirmed.
+    /// How many writes of tracked keyspaces this node has promised and not seen confirmed, and how many it has latched.
     package func openWriteCount() async -> Int {
         let total: Collected<Int> = Collected(0)
         return await withUnsafeContinuation { continuation in
             onEachShard { shard, finish in
-                total.change { $0 += shard.openWrites.count }
+                total.change { $0 += shard.openWrites.count + shard.latches.count }
                 finish(nil)
             } done: { _ in
                 continuation.resume(returning: total.value)

@@ -136,10 +136,20 @@ package struct TrackedKeyspace: Sendable {
     /// The mutation of a group's step; empty if it writes nothing.
     func mutation(of effect: GroupRules.Effect, at key: [UInt8], timestamp: Int64) throws(MalformedBytes) -> [UInt8] {
         var writer: MutationWriter = MutationWriter()
+        try append(effect, at: key, timestamp: timestamp, to: &writer)
+        return writer.bytes.array
+    }
+
+    func append(
+        _ effect: GroupRules.Effect,
+        at key: [UInt8],
+        timestamp: Int64,
+        to writer: inout MutationWriter
+    ) throws(MalformedBytes) {
         var row: ByteWriter = ByteWriter(capacity: 256)
         let now: Int64 = timestamp / 1_000_000
         switch effect {
-        case .keep: return []
+        case .keep: return
         case .put(let record):
             let ttl: UInt32 = record.group == nil ? Self.receiptLifetime : 0
             // Every replica that accepts the commit must raise its clock to the commit's time.
@@ -151,72 +161,14 @@ package struct TrackedKeyspace: Sendable {
                 RowEncoder.append(cell, base: time, to: &row)
             }
         case .apply(let mutation, let time):
-            try restamp(mutation, time: time, to: &writer)
+            var restamper = Restamper()
+            try restamper.append(mutation, in: self, time: time, to: &writer)
             // The same for a part, whose replicas may not be those of the home.
             RowEncoder.begin(liveness: nil, deletion: Deletion(timestamp: max(timestamp, time), localTime: now), to: &row)
         case .remove: RowEncoder.begin(liveness: nil, deletion: Deletion(timestamp: timestamp, localTime: now), to: &row)
         }
         writer.begin(table: locks.storageID)
         key.withView { writer.add(key: $0, value: row.view) }
-        return writer.bytes.array
-    }
-
-    /// Gives all rows of a mutation another timestamp.
-    private func restamp(_ mutation: [UInt8], time: Int64, to writer: inout MutationWriter) throws(MalformedBytes) {
-        var row: ByteWriter = ByteWriter(capacity: 256)
-        let deletion: Deletion = Deletion(timestamp: time, localTime: time / 1_000_000)
-        var keepsTimestamps: Bool = false
-        var stampedKey = ByteWriter(capacity: 96)
-        try MutationReader.forEachEntry(of: mutation) { (table, key, value) throws(MalformedBytes) in
-            row.removeAll()
-            writer.begin(table: table)
-            if keepsTimestamps, table != history.storageID { return writer.add(key: key, value: value) }
-            stampedKey.removeAll()
-            defer { writer.add(key: stampedKey.count == 0 ? key : stampedKey.view, value: row.view) }
-            if value.count > 0, value[0] == EntryHeader.partitionDeletion {
-                return EntryHeader.appendPartitionDeletion(deletion, to: &row)
-            }
-            if value.count > 0, value[0] == RangeDeletion.header {
-                return RangeDeletion.append(end: try RangeDeletion(start: key, value: value).end, deletion: deletion, to: &row)
-            }
-            var fragment: RowFragment = try RowFragment(value)
-            if table == locks.storageID {
-                keepsTimestamps = fragment.deletion?.timestamp == Self.keptTimestamps
-                let cellTime: Int64 = keepsTimestamps ? PartitionVersion(value).cellTime : time
-                return PartitionVersion(time: time, cellTime: cellTime).append(to: &row)
-            }
-            RowEncoder.begin(
-                liveness: fragment.liveness.map { Liveness(timestamp: time, ttl: $0.ttl, expiry: $0.expiry) },
-                deletion: fragment.deletion.map { _ in deletion },
-                base: fragment.liveness == nil && !fragment.hasNoCells ? time : nil,
-                to: &row
-            )
-            while var cell = try fragment.nextCell() {
-                // A collection that is replaced is deleted just before its new elements.
-                cell.timestamp = cell.flags.contains(.collectionDeletion) && cell.timestamp < fragment.base ? time - 1 : time
-                guard table == history.storageID, cell.value.count >= Self.historyTimeOffset + 8 else {
-                    RowEncoder.append(cell, base: time, to: &row)
-                    continue
-                }
-                if let header = HistoryHeader(cell.value), !header.isVersion1 {
-                    let partition = Key.partition(of: key)
-                    HistoryHeader.appendKey(
-                        partition: partition,
-                        table: header.tableID,
-                        time: time,
-                        index: header.index,
-                        to: &stampedKey
-                    )
-                }
-                var stamped: ByteWriter = ByteWriter(capacity: cell.value.count)
-                stamped.append(cell.value.prefix(Self.historyTimeOffset))
-                stamped.appendBigEndian(time)
-                stamped.append(cell.value.dropFirst(Self.historyTimeOffset + 8))
-                cell.value = stamped.view
-                RowEncoder.append(cell, base: time, to: &row)
-                extendLifetime(stamped)
-            }
-        }
     }
 
     /// The latest timestamp of the hybrid clock in a mutation of a tracked table; 0 if it is empty.

@@ -318,6 +318,7 @@ extension StorageProxy {
     package func awaitUnlock(of partition: VersionedPartition) async throws(ProxyError) {
         // In a cluster the row does not tell: a repair may have spread the lock's deletion without the rows that came with it.
         if isAlone {
+            await awaitLocalCommits(in: partition.table.keyspace)
             let fragment: [UInt8]? = try await read([partition.lockRow.key], of: partition.lockRow.table, at: .quorum)[0]
             guard (try? TrackedKeyspace.record(in: fragment)) != nil else { return }
         }

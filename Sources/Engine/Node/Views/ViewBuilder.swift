@@ -126,6 +126,8 @@ package final class ViewBuilder: Sendable {
         }
         // What they bring is written to no view when it comes. So it has to be there before this goes through the rows.
         guard !shard.store.awaitsSSTables(of: work.base) else { return again() }
+        // The same holds for a commit that began before the table had views.
+        guard !shard.latches.coversAnyPartition(of: work.base) else { return again() }
         let bounds = KeyBounds(range)
         shard.store.read { () throws(StorageError) in
             try shard.store.rows(

@@ -60,6 +60,8 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     package private(set) var firstPosition: CommitLogPosition?
     /// The last commit-log position whose record is in it.
     package var lastPosition: CommitLogPosition?
+    /// The segments, of any shard's log, that it pins for its rows of shared records.
+    var sharedSegments: [SharedSegment] = []
 
     /// An empty memtable that can hold up to `capacity` bytes, of which only the used are taken; with
     /// postings for the indexes of `table`.

@@ -18,6 +18,7 @@ extension ShardStore {
         executor.schedule(after: min(Self.expiryInterval, options.maintenanceInterval) * 1_000_000_000) { [self] in
             guard !refusesWrites else { return }
             guard removeExpiredFiles(), rest == 0 else { return scheduleExpiryCheck(rest: max(rest - 1, 0)) }
+            renewOtherLogs()
             renewLog { [self] _ in
                 if !refusesWrites { _ = removeExpiredFiles() }
                 scheduleExpiryCheck(rest: Self.logRenewalRest)

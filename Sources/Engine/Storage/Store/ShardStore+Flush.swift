@@ -12,6 +12,11 @@ extension ShardStore {
         gate.finish(nil)
     }
 
+    /// `flushAll`, and then the rows that other shards have from this log's segments before `end`.
+    func flushLoggedRows(before end: UInt64 = .max, done: @escaping @Sendable (StorageError?) -> Void) {
+        flushAll { [self] error in error == nil ? unpinSegments(before: end, done: done) : done(error) }
+    }
+
     /// Takes note that the commit log takes no more records. No flush would tell of it: none begins without writes.
     ///
     /// One that syncs now and then may lack what it acknowledged last. Only memtables have that, and no write will have them
@@ -40,9 +45,10 @@ extension ShardStore {
     package func renewLog(done: @escaping @Sendable (StorageError?) -> Void) {
         guard pendingReplay == nil else { return done(.file(FileError(operation: .append, path: files.root, reason: .diskFull))) }
         log?.endSegment()
+        let end = log?.position.segment ?? 0
         // A write that is hidden until its sync would keep the segment from a new memtable.
         whenDurable { [self] _ in
-            flushAll { [self] error in
+            flushLoggedRows(before: end) { [self] error in
                 // There may have been nothing to flush.
                 discardLog()
                 guard error == nil, let log else { return done(error) }
@@ -59,6 +65,7 @@ extension ShardStore {
     func flushOldest(at position: CommitLogPosition, of log: CommitLog) {
         lastLogSegment = position.segment
         let segmentsMax = UInt64(max(options.logSpace / log.options.segmentSize, 4))
+        limitSharedSegments(to: segmentsMax, at: position)
         for table in allTables {
             guard let first = table.active?.firstPosition,
                 first.segment + segmentsMax <= position.segment
@@ -116,6 +123,7 @@ extension ShardStore {
             lastBackgroundError = nil
             // Those that run know nothing of the new file.
             tellCompactions(ofWritesTo: table)
+            if environment.planted.contains(.purgeDespiteRecord) { memtable.unpinSegments() }
             table.finishFlush(sstable)
             noteWritten(sstable?.reader.count ?? 0)
             publishIndexes(table)

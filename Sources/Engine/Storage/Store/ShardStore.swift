@@ -28,6 +28,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     package var otherLogs: [LogHandle] = []
     /// The last record that has a copy of other rows.
     private(set) var lastCopy: CommitLogPosition?
+    var shared = SharedRecords()
 
     private(set) var tables = ShardTables()
     /// The memory of a large memtable that was flushed, for the next one.
@@ -43,7 +44,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     /// The segment of the commit log that the last write went to.
     var lastLogSegment: UInt64 = 0
     /// The bytes of all mutations that the commit log has taken since the start.
-    private(set) var loggedBytes: Int = 0
+    var loggedBytes: Int = 0
     /// Writes that are held up, and whether they are being let go or have a timer.
     var heldWrites = WriteQueue()
     var isReleasing = false
@@ -125,6 +126,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             used?.onNoRoom = nil
             used?.onFailure = nil
         }
+        logHandle.store = nil
         postingBacklog.onDemand = nil
         blocks.releaseCursors()
     }
@@ -148,10 +150,12 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         guard !refusesWrites else { return }
         self.log = log
         logHandle.log = log
+        logHandle.store = self
         if pendingReplay.take() != nil { checkDisk() }
         // Not weak: references to an object that has weak ones are counted slowly.
         log.onOwedAppended = { [unowned self] position in
             for table in tables.values { table.noteReplay(upTo: position) }
+            for segment in shared.segments { segment.lastNumber = position.segment }
         }
         log.onNoRoom = { [unowned self] in noteDiskError(.file($0)) }
         log.onFailure = { [unowned self] in noteLogFailure($0) }
@@ -233,6 +237,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         files.indexBuilds.remove(storageID, shard: index)
         activeBytes -= table.active?.byteCount ?? 0
         unflushedBytes -= table.memtableBytes
+        for memtable in table.memtables { memtable.unpinSegments() }
         cancelCompactions(of: storageID)
         stopRequests(of: storageID)
         for sstable in table.sstables { blocks.removeFile(sstable.number) }
@@ -401,11 +406,13 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     ///
     /// - Parameters:
     ///   - only: its entry if it has no other, and `table` that entry's table.
+    ///   - segment: that of a shared record, which has neither `only` nor a position.
     func apply(
         _ mutation: ByteView,
         _ only: MutationReader.OnlyEntry?,
         of table: TableStore?,
-        at position: CommitLogPosition
+        at position: CommitLogPosition?,
+        pinning segment: SharedSegment? = nil
     ) {
         do throws(MalformedBytes) {
             if let only, let table {
@@ -417,7 +424,9 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             var counted: (storageID: UUID, token: Token)?
             while let group = try reader.nextGroup() {
                 guard let table = self.table(storageID: group.storageID) else {
-                    invariantFailure("a write to an unknown table was admitted")
+                    invariant(segment != nil, "a write to an unknown table was admitted")
+                    for _ in 0..<group.count { _ = try reader.nextEntry() }
+                    continue
                 }
                 noteWriteTime(of: table)
                 for _ in 0..<group.count {
@@ -426,6 +435,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
                     if counted?.token != token || counted?.storageID != group.storageID { table.countWrite(key) }
                     counted = (group.storageID, token)
                     try applyNew(key, value, to: table, at: position)
+                    if let segment { (table.active ?? table.flushing.last)?.pin(segment) }
                 }
             }
         } catch {
@@ -442,7 +452,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         _ key: ByteView,
         _ value: ByteView,
         to table: TableStore,
-        at position: CommitLogPosition
+        at position: CommitLogPosition?
     ) throws(MalformedBytes) {
         table.changes.note(Key.token(of: key))
         if table.latencies.partitionWrites & 15 == 0, table.schema.collection != nil {
@@ -559,7 +569,9 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     func discardLog() {
         guard let log else { return }
         let needed = tables.values.compactMap(\.firstNeededSegment).min()
-        log.discard(before: needed ?? log.position.segment)
+        let end = min(needed ?? log.position.segment, firstPinnedSegment ?? .max)
+        log.discard(before: end)
+        if let first = shared.segments.first, first.lastNumber < end { log.whenRemoved { [self] _ in forgetRemovedSegments() } }
     }
 
     /// Calls `body` on the executor when the commit log has all of a memtable for sure, or with the
@@ -586,7 +598,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     package func drain(done: @escaping @Sendable (StorageError?) -> Void) {
         refusesWrites = true
         releaseWrites()
-        flushAll { [self] error in
+        flushLoggedRows { [self] error in
             // What could not be flushed stays in the log. `close` sees to the log itself.
             guard error == nil, !isClosed, let log else { return done(error) }
             self.log = nil
@@ -595,6 +607,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             // The store isn't closed before: the next log of the folder gives the same names to its segments.
             backgroundJobs += 1
             log.close(keepingRecords: false) { [self] failure in
+                forgetRemovedSegments()
                 done(failure.map { .commitLog($0) })
                 finishBackgroundJob()
             }
@@ -610,8 +623,9 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         cancelCompactions()
         stopRequests()
         releaseWrites()
-        flushAll { [self] error in
+        flushLoggedRows { [self] error in
             whenIdle { [self] in
+                logHandle.store = nil
                 guard let log else { return done(error) }
                 if case .commitLog(.noRoom(let cause)) = error, log.options.sync != .group {
                     LogLevel.error.write(

@@ -126,6 +126,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     /// Of flushed memtables, the last commit-log segment and the smallest timestamps: as long as
     /// the segment is there, a restart may write them once more.
     private var replayable: [(segment: UInt64, minTimestamps: MinTimestamps)] = []
+    /// The same for their rows of shared records.
+    private var sharedReplayable: [(segments: [SharedSegment], minTimestamps: MinTimestamps)] = []
 
     /// In which eras this node counts. They change in the turn in which reads no longer find what was lost: so the cell that an
     /// increment goes on from is always the latest.
@@ -269,9 +271,13 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     func minTimestamps(oldestSegment: UInt64) -> MinTimestamps {
         guard unreadable.isEmpty, awaitedCount == 0, oldestSegment > 0 else { return .min }
         replayable.removeAll { $0.segment < oldestSegment }
+        sharedReplayable.removeAll { $0.segments.allSatisfy(\.isRemoved) }
         let all = memtables.map(\.minTimestamps) + replayable.map(\.minTimestamps)
-        return all.reduce(.max) { $0.lowered(to: $1) }
+        return (all + sharedReplayable.map(\.minTimestamps)).reduce(.max) { $0.lowered(to: $1) }
     }
+
+    /// The shared segments from which a restart may replay rows of the table.
+    var replayableSegments: [SharedSegment] { memtables.flatMap(\.sharedSegments) + sharedReplayable.flatMap(\.segments) }
 
     /// Takes note that a restart may replay what memtables hold up to this place of the log.
     func noteReplay(upTo position: CommitLogPosition) {
@@ -364,6 +370,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         if let position = memtable.lastPosition {
             replayable.append((position.segment, memtable.minTimestamps))
         }
+        if !memtable.sharedSegments.isEmpty { sharedReplayable.append((memtable.sharedSegments, memtable.minTimestamps)) }
+        memtable.unpinSegments()
         if let sstable { vectors?.inherit(from: memtable, to: sstable, of: schema) }
         if let sstable { sstables.insert(sstable, at: 0) }
         // Only a deferred row gives the file postings that the memtable lacked.

@@ -2,14 +2,19 @@
 
 internal import Environment
 
-/// Lets other shards wait for a shard's commit log, without keeping its store alive.
+/// Lets other shards reach a shard's commit log, without keeping its store alive.
 package final class LogHandle: @unchecked Sendable {  // Owner: the executor.
     private let executor: any Executor
     weak var log: CommitLog?
+    /// Nil once the store has made its last flush. It is not weak, because references to the store would then be counted slowly.
+    unowned var store: ShardStore?
     /// Set when the log is closed: whether SSTables have all its records.
     var isFlushed: Bool?
 
     init(_ executor: any Executor) { self.executor = executor }
+
+    /// Runs `body` in a later turn of the log's executor.
+    func run(_ body: @escaping @Sendable (ShardStore?) -> Void) { executor.execute { [self] in body(store) } }
 
     /// Calls back on the log's executor.
     fileprivate func whenDurable(_ done: @escaping @Sendable (CommitLogError?) -> Void) {

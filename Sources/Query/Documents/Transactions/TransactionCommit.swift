@@ -12,9 +12,16 @@ struct TransactionCommit {
     private let operation: Operation
     /// The parts get the commit's timestamp. This one decides only when their receipts and tombstones expire.
     private let now: Int64
+    private let groupID: [UInt8]
+    /// What each event tells of the transaction.
+    private let details: Document
 
     init(_ transaction: Transaction, _ operation: Operation) {
-        (self.transaction, self.operation, now) = (transaction, operation, operation.service.clock.microsecondsSinceEpoch())
+        self.transaction = transaction
+        self.operation = operation
+        now = operation.service.clock.microsecondsSinceEpoch()
+        groupID = transaction.id.groupID
+        details = ["lsid": .document(transaction.lsid), "txnNumber": .int64(transaction.id.number)]
     }
 
     /// Throws only if nothing was or will be written.
@@ -24,9 +31,10 @@ struct TransactionCommit {
         defer { withExtendedLifetime(memory) {} }
         try memory.hold(3 * transaction.size)
         var parts: [GroupPart] = []
+        parts.reserveCapacity(transaction.written.count)
         for buffer in transaction.buffers where !buffer.stored.isEmpty {
             try buffer.update(to: try? operation.service.catalog.collection(buffer.view.namespace))
-            parts += try await claimParts(of: buffer)
+            if !buffer.gained.isEmpty { parts += try await claimParts(of: buffer) }
         }
         var position: Int = 0
         try await operation.context.compute {
@@ -41,7 +49,7 @@ struct TransactionCommit {
         }
         let outcome: GroupOutcome = await operation.proxy.commit(
             parts,
-            id: transaction.id.groupID,
+            id: groupID,
             home: home,
             age: transaction.startTime,
             isDeletion: transaction.written.allSatisfy { buffer, id in buffer.view.writes.entries[id]?.document == nil },
@@ -69,10 +77,9 @@ struct TransactionCommit {
         } else {
             mutation.delete(row, at: key, in: collection)
         }
-        let details: Document = ["lsid": .document(transaction.lsid), "txnNumber": .int64(transaction.id.number)]
         let wallTime = operation.service.node.recordedWallTime
         for (index, revision) in revisions {
-            let group = (transaction.id.groupID, index)
+            let group = (groupID, index)
             mutation.record(revision, details: details, group: group, wallTime: wallTime, besides: key, in: collection)
         }
         return Self.part(RowKey(collection.table, key), at: row.version, mutation.bytes)
@@ -91,7 +98,6 @@ struct TransactionCommit {
 
     /// Judges the claims that others hold, and takes each on the condition that it has not changed since.
     private func claimParts(of buffer: WriteBuffer) async throws(DocumentError) -> [GroupPart] {
-        guard !buffer.gained.isEmpty else { return [] }
         let requests: [Claims.Request] = try await operation.run { () throws(DocumentError) in
             try charge(64 * buffer.gained.count)
             return buffer.requests(buffer.gained)

@@ -63,9 +63,14 @@ struct ChangeUpdate: Sendable {
 
     private let target: Target
     /// Used if the document's version is still the same.
-    var plan: PlannedChange? { didSet { (takenClaims, duplicate) = (nil, nil) } }
-    /// Set once this node holds the claims for the terms that `plan` gains: the mutations of those that may not be durable yet.
-    var takenClaims: [UInt8]?
+    var plan: PlannedChange? {
+        didSet {
+            hasClaims = false
+            duplicate = nil
+        }
+    }
+    /// Whether this node holds the claims for the terms that `plan` gains.
+    var hasClaims: Bool = false
     /// Set if a term of `plan` belongs to another document.
     ///
     /// It is the outcome unless a receipt or a new version says otherwise.
@@ -92,7 +97,7 @@ struct ChangeUpdate: Sendable {
 
     var change: DocumentChange { target.change }
     var key: [UInt8] { target.rows[0].key }
-    var needsClaims: Bool { takenClaims == nil && plan?.gained.isEmpty == false }
+    var needsClaims: Bool { !hasClaims && plan?.gained.isEmpty == false }
 
     /// The version whose document need not be copied.
     private var knownVersion: Int64? { plan?.version }
@@ -108,7 +113,6 @@ struct ChangeUpdate: Sendable {
         }
         update.gate = plan == nil && failure == nil ? target : target.operation
         update.knownTimestamp = knownVersion
-        update.carried = takenClaims ?? []
         return update
     }
 
@@ -140,7 +144,27 @@ struct ChangeUpdate: Sendable {
         whenStale: (@Sendable () -> Void)? = nil
     ) -> GroupPart? {
         guard let plan, plan.version == row.version, !needsClaims, duplicate == nil else { return nil }
-        return GroupPart(rows: target.rows, mutation: mutation(plan, row, now, group: group, placement) ?? []) { fragments in
+        return part(of: plan, writing: mutation(plan, row, now, group: group, placement), whenStale: whenStale)
+    }
+
+    /// Appends the parts of the claims that it needs, and then its own. Returns false if it needs a compare-and-set.
+    func appendParts(to parts: inout [GroupPart], now: Int64) -> Bool {
+        guard let plan, !hasClaims, !isRepeat else { return false }
+        // A deletion writes a receipt with an earlier timestamp, which a part cannot.
+        if case .delete = plan.effect { return false }
+        for claim in plan.gained {
+            let request = Claims.Request(claim: claim, owner: change.id, version: plan.version)
+            guard let part = Claims.part(taking: request, now: now) else { return false }
+            parts.append(part)
+        }
+        var claimed = self
+        claimed.hasClaims = true
+        parts.append(claimed.part(of: plan, writing: mutation(plan, DocumentRow(unversioned: nil), now), whenStale: nil))
+        return true
+    }
+
+    private func part(of plan: PlannedChange, writing mutation: [UInt8]?, whenStale: (@Sendable () -> Void)?) -> GroupPart {
+        GroupPart(rows: target.rows, mutation: mutation ?? []) { fragments in
             guard let current = try? DocumentRow(fragments[0], knownVersion: plan.version), current.version == plan.version,
                 let receipt = try? DocumentRow(fragments.count == 1 ? nil : fragments[1]),
                 case .decided? = try? evaluate(current, receipt: receipt.document)

@@ -87,14 +87,14 @@ struct Claims {
     ///
     /// Returns for each nil, or error 11000 if another document has the term. After a batch with such an error, the other claims
     /// of that owner are left out.
-    func take(_ requests: [Request], carry: Carrier? = nil) async throws(DocumentError) -> [DocumentError?] {
+    func take(_ requests: [Request]) async throws(DocumentError) -> [DocumentError?] {
         var errors = [DocumentError?](repeating: nil, count: requests.count)
         guard !operation.service.planted.contains(.skipUniqueClaim) else { return errors }
         var failed: Set<[UInt8]> = []
         for start in stride(from: 0, to: requests.count, by: Self.batchMax) {
             if start > 0 { try operation.checkDeadline() }
             let batch: [Int] = requests[start...].prefix(Self.batchMax).indices.filter { !failed.contains(requests[$0].owner) }
-            for (index, keyValue) in try await take(batch, of: requests, carry) {
+            for (index, keyValue) in try await take(batch, of: requests) {
                 let shown: Document? = operation.mayRead(collection.namespace) ? keyValue : nil
                 errors[index] = .duplicateKey(shown, requests[index].claim.index.definition, collection.namespace)
                 failed.insert(requests[index].owner)
@@ -105,17 +105,14 @@ struct Claims {
 
     /// Returns the duplicates among the requests at some positions, with their values.
     @inline(__always)
-    private func take(
-        _ positions: [Int],
-        of requests: [Request],
-        _ carry: Carrier?
-    ) async throws(DocumentError) -> [(Int, Document)] {
+    private func take(_ positions: [Int], of requests: [Request]) async throws(DocumentError) -> [(Int, Document)] {
         var duplicates: [(Int, Document)] = []
         var stale: [Int: Int64] = [:]
         var (open, waits) = (positions, 0)
         while !open.isEmpty {
             let steps: [RowUpdate<Holder?>] = open.compactMap { taking(requests[$0], stale: stale[$0]) }
-            let holders = try await operation.perform(steps, carry: carry.map { [open] carry in { carry(open[$0], $1) } })
+            // A document must not outlast its claim, which another shard's log may have.
+            let holders = try await operation.perform(steps, needsSync: true)
             let contested: [(index: Int, holder: Holder)] = zip(open, holders).compactMap { index, holder in
                 holder.map { (index, $0) }
             }
@@ -225,6 +222,19 @@ struct Claims {
                 return (isOwn ? .delete : .keep, ())
             }
         }
+    }
+
+    /// Takes a claim together with its document's write, if no other document has it.
+    static func part(taking request: Request, now: Int64) -> GroupPart? {
+        guard let row = request.claim.row, !request.claim.index.awaitsRebuild else { return nil }
+        var mutation = RowMutation(timestamp: now)
+        mutation.put(Holder.document(owner: request.owner, version: request.version), at: row.key, in: row.table)
+        var part = GroupPart(rows: [row], mutation: mutation.bytes) { [owner = request.owner, version = request.version] in
+            guard let stored = try? DocumentRow($0[0]) else { return false }
+            return Holder(stored).map { $0.owner == owner && $0.version <= version } ?? true
+        }
+        part.isPrerequisite = true
+        return part
     }
 
     /// Its result is the other document's claim, or nil if the term is now claimed.

@@ -34,8 +34,8 @@ final class DocumentWriter {
 
     private(set) var collection: Collection
     private let operation: Operation
-    /// A document that gains more terms waits for the sync of their claims, instead of repeating them in its log record.
-    private static let carriedClaimsMax: Int = 16
+    /// A batch with more bytes of documents and claims takes its claims first, since a second sync costs it little.
+    private static let togetherSizeMax: Int = 2 << 20
     static let batchMax = 1024
     /// The bytes of old and new documents at which a batch ends.
     private static let batchSizeMax = 32 << 20
@@ -133,7 +133,10 @@ final class DocumentWriter {
             rounds += 1
             do throws(DocumentError) {
                 for index in updates.indices where updates[index].needsPlan { try await planOffShard(&updates[index]) }
-                if !collection.uniqueIndexes.isEmpty { try await claim(&updates, &outcomes, isOrdered: isOrdered) }
+                if !collection.uniqueIndexes.isEmpty {
+                    if outcomes.allSatisfy({ $0 == nil }), let all = try await writeWithClaims(updates, options) { return all }
+                    try await claim(&updates, &outcomes, isOrdered: isOrdered)
+                }
                 try await write(&updates, &outcomes, options)
             } catch {
                 // The collection has gained an index, or a table of it was dropped.
@@ -326,6 +329,41 @@ final class DocumentWriter {
         }
     }
 
+    /// Writes planned changes and their claims in one step; nil if they must take the claims first.
+    @inline(__always)
+    private func writeWithClaims(_ updates: [ChangeUpdate], _ options: UpdateOptions) async throws(DocumentError) -> [Outcome]? {
+        let proxy = operation.proxy
+        guard proxy.writesTogether, updates.contains(where: \.needsClaims), !operation.service.planted.contains(.skipUniqueClaim)
+        else { return nil }
+        let now = operation.service.node.wallTime
+        var parts: [GroupPart] = []
+        parts.reserveCapacity(2 * updates.count)
+        var size = 0
+        for update in updates {
+            guard let plan = update.plan else { return nil }
+            size += (plan.document(after: nil)?.size ?? 0) + (plan.revision?.size ?? 0) + (plan.result.image?.size ?? 0)
+            size += plan.gained.count * (update.key.count + 256)
+            guard size <= Self.togetherSizeMax, update.appendParts(to: &parts, now: now) else { return nil }
+        }
+        switch await proxy.writeTogether(parts, options: options) {
+        case .aborted: return nil
+        case .unknown(let error):
+            operation.noteWrite(to: collection)
+            try error.checkRepeatable(failures: .max, hasAttempt: updates[0].change.attempt != nil)
+            return nil
+        case .committed(let time):
+            if collection.history != nil { operation.noteTime(time) }
+            operation.noteWrite(to: collection)
+        }
+        return updates.compactMap { update in
+            guard let plan = update.plan else { return nil }
+            if !plan.lost.isEmpty {
+                claims.release(plan.lost.map { Claims.Request(claim: $0, owner: update.change.id, version: plan.version) })
+            }
+            return .done(plan.result)
+        }
+    }
+
     /// Takes the claims that planned changes need.
     @inline(__always)
     private func claim(_ updates: inout [ChangeUpdate], _ outcomes: inout [Outcome?], isOrdered: Bool) async throws(DocumentError) {
@@ -343,11 +381,8 @@ final class DocumentWriter {
             try await operation.waitForRebuild(of: index, in: collection)
         }
         guard !requests.isEmpty else { return }
-        // The group of a capped collection carries nothing.
-        let carries: Bool = collection.capped == nil && updates.allSatisfy { $0.plan?.gained.count ?? 0 <= Self.carriedClaimsMax }
-        var unsynced: [[UInt8]] = Array(repeating: [], count: updates.count)
-        let errors = try await claims.take(requests, carry: carries ? { [owners] in unsynced[owners[$0]] += $1 } : nil)
-        for index in owners { updates[index].takenClaims = unsynced[index] }
+        let errors = try await claims.take(requests)
+        for index in owners { updates[index].hasClaims = true }
         for case (let index, let error?) in zip(owners, errors) where index < updates.count && updates[index].duplicate == nil {
             updates[index].duplicate = error
             // Changes that were sent already must keep their place.

@@ -55,9 +55,6 @@ struct RowUpdate<Value: Sendable>: Sendable {
     }
 }
 
-/// Gets the index and the mutation of a step that may not be durable yet. The write that depends on the step must carry it.
-typealias Carrier = (_ index: Int, _ mutation: [UInt8]) -> Void
-
 extension ProxyError {
     /// Whether a compare-and-set that failed so for the `failures`th time is worth repeating, if that is safe.
     ///
@@ -101,13 +98,11 @@ extension Operation {
     func perform<Value>(
         _ updates: [RowUpdate<Value>],
         obeysWriteConcern: Bool = false,
-        carry: Carrier? = nil
+        needsSync: Bool = false
     ) async throws(DocumentError) -> [Value] {
         var options: UpdateOptions = obeysWriteConcern ? updateOptions : UpdateOptions()
         options.fencesIndexes = false
-        // A document that is synced must not outlast its claim, which another shard's log may have.
-        options.durable = isDurable
-        options.isRedoable = carry != nil
+        options.durable = isDurable || needsSync
         var values = [Value?](repeating: nil, count: updates.count)
         var open: [[Int]] = updates.indices.compactMap { updates[$0].isOfSession ? nil : [$0] }
         if open.count < updates.count { open.append(updates.indices.filter { updates[$0].isOfSession }) }
@@ -120,7 +115,6 @@ extension Operation {
                 switch outcome {
                 case .success(let update):
                     if obeysWriteConcern, let error = update.unconfirmed { note(unconfirmed: error) }
-                    carry?(indices[0], update.unsynced)
                     let decided: [Value] = try unsafeDowncast(update.value as AnyObject, to: RowUpdate<Value>.Box.self).result.get()
                     for (index, value) in zip(indices, decided) { values[index] = .some(value) }
                 case .failure(let error):

@@ -16,7 +16,6 @@ struct CombinedUpdate<MemberValue: Sendable>: PartitionUpdate {
     let partition: [UInt8]
     let expiryTime: Int64?
     private(set) var isDeletion: Bool = true
-    fileprivate(set) var carried: [UInt8] = []
     /// Whether the members are of one call, so that none may overtake one that `isPending`.
     private let isSequence: Bool
     /// Once the members have written so many bytes, the others wait for the next round.
@@ -112,7 +111,6 @@ extension StorageProxy {
                 indices.append([])
             }
             indices[place].append(index)
-            combined[place].carried += update.carried
             // In an ordered call, a timestamp has the combined update's place in it, and needs the member's own.
             let offset: Int64 = options.isOrdered ? Int64(index - place) : 0
             combined[place].add(rows: update.rows, isDeletion: update.isDeletion) { (lookup, timestamp) throws(ProxyError) in
@@ -127,7 +125,6 @@ extension StorageProxy {
             case .success(let shared):
                 for (index, var result) in zip(members, shared.value) {
                     result.unconfirmed = shared.unconfirmed
-                    result.unsynced = shared.unsynced
                     outcomes[index] = .success(result)
                 }
             }

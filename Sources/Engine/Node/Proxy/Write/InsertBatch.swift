@@ -36,9 +36,6 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
         let batch: InsertBatch
         let source: any Source
         let positions: ArraySlice<Int>
-        let isProbe: Bool
-        /// In an ordered call, its index there, which is part of the timestamp that it gets.
-        let index: Int?
 
         var table: TableSchema { batch.table }
         private var firstKey: ByteView { batch.key(at: positions[positions.startIndex]) }
@@ -52,12 +49,12 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
         func decide(_ lookup: RowLookup, timestamp: Int64) throws(ProxyError) -> UpdateDecision<[Int]> {
             // The node has joined a cluster meanwhile, where each partition needs its own round.
             guard case .shard(let shard) = lookup, batch.proxy.isAlone else { return .keep([]) }
-            let new: [Int] = try findNew(on: shard)
-            guard !isProbe, !new.isEmpty else { return .keep(new) }
-            return .write(source.mutation(of: new) { timestamp + Int64($0 - (index ?? $0)) }, new)
+            let new: [Int] = try findNew(on: shard, isProbe: false)
+            return new.isEmpty ? .keep(new) : .write(source.mutation(of: new) { _ in timestamp }, new)
         }
 
-        private func findNew(on shard: Shard) throws(ProxyError) -> [Int] {
+        /// - Parameter isProbe: whether the rows are written in a later turn.
+        func findNew(on shard: Shard, isProbe: Bool) throws(ProxyError) -> [Int] {
             let store: ShardStore = shard.store
             let table: TableSchema = table
             let tracked: TrackedKeyspace? = shard.tracking(of: table)
@@ -71,7 +68,7 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
             var failure: StorageError?
             var new: [Int] = []
             new.reserveCapacity(positions.count)
-            for position in positions {
+            for position in positions where !shard.latches.covers(batch.key(at: position), of: table) {
                 let key: ByteView = batch.key(at: position)
                 let partition: ByteView = Key.partition(of: key)
                 // It goes on after a lookup that must wait for the disk, so that the blocks are read together.
@@ -87,6 +84,40 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
             }
             if let failure { throw .storage(failure) }
             return new
+        }
+    }
+
+    /// The leading rows of an ordered batch, which a lone node writes as one record.
+    private final class Leading: CommitSource {
+        let count: Int
+        let keyspaces: Set<String>
+        let tracked: [TrackedKeyspace]
+        private let batch: InsertBatch
+        private let source: any Source
+
+        init(_ count: Int, of batch: InsertBatch, from source: any Source) {
+            self.count = count
+            self.batch = batch
+            self.source = source
+            keyspaces = [batch.table.keyspace]
+            tracked = TrackedKeyspace(batch.table.keyspace, in: batch.proxy.node.schema).map { [$0] } ?? []
+        }
+
+        func table(at position: Int) -> TableSchema { batch.table }
+        func turnLength(of positions: ArraySlice<Int>) -> Int { min(positions.count, Run.countMax) }
+        func prerequisites(of position: Int) -> Range<Int>? { 0..<0 }
+
+        func latch(at position: Int) -> Latches.Name {
+            Latches.Name(table: batch.table.storageID, token: Key.token(of: batch.key(at: position)))
+        }
+
+        func test(_ positions: ArraySlice<Int>, on shard: Shard) throws(ProxyError) -> CommitFindings {
+            let new = try Run(batch: batch, source: source, positions: positions).findNew(on: shard, isProbe: true)
+            return CommitFindings(firstFailure: new.count == positions.count ? .max : positions.first { !new.contains($0) } ?? .max)
+        }
+
+        func mutation(of positions: ArraySlice<Int>, timestamp: (Int) -> Int64) -> [UInt8] {
+            source.mutation(of: Array(positions), timestamp: timestamp)
         }
     }
 
@@ -123,7 +154,7 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
 
     /// Inserts the first `count` rows, as far as they are new.
     ///
-    /// - Parameter stopsAtExisting: whether it ends before the first row that exists, unless that is written at the same time.
+    /// - Parameter stopsAtExisting: whether it ends before the first row that exists. A cluster may miss one that is being written.
     package func run(count: Int, from source: any Source, stopsAtExisting: Bool, options: UpdateOptions) async -> Outcome {
         var count: Int = count
         guard proxy.isAlone else {
@@ -135,24 +166,23 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
             }
             return await runByPartition(count: count, source, options)
         }
-        if stopsAtExisting {
-            var probe: Outcome = await runByShard(count: count, source, UpdateOptions(), isProbe: true)
-            count = exchange(&probe.isInserted, with: []).firstIndex(of: false) ?? count
-            guard probe.failures.isEmpty else { return probe }
+        guard stopsAtExisting, count > 0 else { return await runByShard(count: count, source, options) }
+        var outcome = Outcome(count: 0)
+        switch await LocalCommit.run(Leading(count, of: self, from: source), as: .leading, options: options, on: proxy.node) {
+        case .committed(let written, _): outcome.isInserted = Array(repeating: true, count: written)
+        case .unknown(let error): outcome.failures = [error]
+        case .conflict, .busy, .declined: break
         }
-        return await runByShard(count: count, source, options, isProbe: false)
+        return outcome
     }
 
-    private func runByShard(count: Int, _ source: any Source, _ options: UpdateOptions, isProbe: Bool) async -> Outcome {
+    private func runByShard(count: Int, _ source: any Source, _ options: UpdateOptions) async -> Outcome {
         var byShard: [[Int]] = Array(repeating: [], count: proxy.node.shards.count)
         for position in 0..<count { byShard[proxy.node.shardMap.shard(of: Key.token(of: key(at: position)))].append(position) }
         let slices: [ArraySlice<Int>] = byShard.flatMap { all in
             stride(from: 0, to: all.count, by: Run.countMax).map { all[$0...].prefix(Run.countMax) }
         }
-        // In this order, no row's position is below its run's index.
-        let runs: [Run] = slices.sorted { $0[$0.startIndex] < $1[$1.startIndex] }.enumerated().map {
-            Run(batch: self, source: source, positions: $1, isProbe: isProbe, index: options.isOrdered ? $0 : nil)
-        }
+        let runs: [Run] = slices.map { Run(batch: self, source: source, positions: $0) }
         var outcome = Outcome(count: count)
         for result in await proxy.compareAndSet(runs, options: options) {
             switch result {

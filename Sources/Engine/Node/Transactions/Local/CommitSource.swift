@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Model
+
+/// The writes of a `LocalCommit`, each of one partition. They are named by their positions, and used on any shard.
+protocol CommitSource: AnyObject, Sendable {
+    /// At least 1.
+    var count: Int { get }
+    var keyspaces: Set<String> { get }
+    /// Either all of `keyspaces` or none.
+    var tracked: [TrackedKeyspace] { get }
+
+    /// The table as the write was planned.
+    func table(at position: Int) -> TableSchema
+    func latch(at position: Int) -> Latches.Name
+    /// How many of the leading positions are worth one turn of a shard; at least 1.
+    func turnLength(of positions: ArraySlice<Int>) -> Int
+
+    /// Reads the rows of some writes, within `ShardStore.read`. It throws if they cannot be part of a record.
+    func test(_ positions: ArraySlice<Int>, on shard: Shard) throws(ProxyError) -> CommitFindings
+    func mutation(of positions: ArraySlice<Int>, timestamp: (_ position: Int) -> Int64) -> [UInt8]
+
+    /// The writes without which a crash must not keep this one; nil if it is itself such a prerequisite.
+    func prerequisites(of position: Int) -> Range<Int>?
+}
+
+/// What the test of some writes has found.
+struct CommitFindings: Sendable {
+    /// The first position whose condition does not hold.
+    var firstFailure: Int = .max
+    /// The latest timestamp in the rows that were read.
+    var latest: Int64 = 0
+    /// Whether a crash could still lose one of those rows.
+    var needsSync: Bool = false
+    /// About the bytes of the mutations.
+    var size: Int = 0
+
+    mutating func add(_ other: CommitFindings) {
+        firstFailure = min(firstFailure, other.firstFailure)
+        latest = max(latest, other.latest)
+        needsSync = needsSync || other.needsSync
+        size += other.size
+    }
+}

@@ -1,0 +1,340 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Environment
+internal import Model
+internal import Storage
+import Synchronization
+
+/// Writes several partitions of a lone node with one log record and one sync (docs/internals/transactions.md).
+///
+///     each shard: test and latch --> one shard: stamp, log and sync --> each shard: apply and unlatch
+///
+/// The shard that ends a step last begins the next.
+final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; within a step, each shard has its share.
+    enum Kind {
+        /// All writes or none, which plain reads see together.
+        case transaction(age: Int64, isDeletion: Bool)
+        /// All writes or none.
+        case whole
+        /// The writes before the first whose condition fails.
+        case leading
+    }
+
+    enum Ending: Sendable {
+        /// So many leading writes are applied. `time` is the last one's timestamp.
+        case committed(count: Int, time: Int64)
+        /// A condition does not hold, or an older commit has a latch.
+        case conflict
+        /// A younger commit has a latch.
+        case busy
+        /// Nothing was written. Compare-and-sets must do it, or tell why they cannot.
+        case declined
+        /// It may be applied later, or by the next start.
+        case unknown(ProxyError)
+    }
+
+    private static let bytesPerTurn: Int = 256 << 10
+    /// A shard checks for memtable space after so many nanoseconds, and at most so often.
+    private static let roomInterval: UInt64 = 5_000_000
+    private static let roomChecksMax: Int = 6000
+
+    /// The writes of one shard.
+    private final class Share: @unchecked Sendable {  // Owner: as for the commit.
+        let shard: Shard
+        var positions: [Int] = []
+        var latchedCount: Int = 0
+        var findings: CommitFindings = CommitFindings()
+        var failure: Ending?
+        /// Its rows in the record.
+        var chunks: [Range<Int>] = []
+        var roomCheckCount: Int = 0
+
+        init(_ shard: Shard) { self.shard = shard }
+    }
+
+    private let source: any CommitSource
+    private let kind: Kind
+    private let isOrdered: Bool
+    /// If false, `commitlog_sync` is periodic and the client does not wait for a sync.
+    private let isSynced: Bool
+    private let node: Node
+    private let holder: Latches.Holder
+    private var completion: UnsafeContinuation<Ending, Never>?
+    private var shares: [Share] = []
+    /// How many shares have not ended the current step.
+    private let pendingCount: Atomic<Int> = Atomic(0)
+    /// The shard that must log the record, if any.
+    private let loggerIndex: Atomic<Int> = Atomic(-1)
+    private var writtenCount: Int = 0
+    private var time: Int64 = 0
+    private var record: [UInt8] = []
+    private var segment: SharedSegment?
+    /// Its number in the `TransactionRegistry`, while plain reads wait for it.
+    private var applyingNumber: UInt64?
+
+    static func run(_ source: any CommitSource, as kind: Kind, options: UpdateOptions, on node: Node) async -> Ending {
+        guard let number = node.commits.begin(in: source.keyspaces) else { return .declined }
+        return await withUnsafeContinuation { LocalCommit(source, kind, options, number: number, node).start($0) }
+    }
+
+    private init(_ source: any CommitSource, _ kind: Kind, _ options: UpdateOptions, number: UInt64, _ node: Node) {
+        self.source = source
+        self.kind = kind
+        self.node = node
+        isOrdered = options.isOrdered
+        isSynced = options.durable || node.options.commitLog.sync == .group
+        holder = if case .transaction(let age, _) = kind { (age, number) } else { (.max, number) }
+    }
+
+    private func start(_ completion: UnsafeContinuation<Ending, Never>) {
+        self.completion = completion
+        var byShard = [Share?](repeating: nil, count: node.shards.count)
+        shares.reserveCapacity(min(byShard.count, source.count))
+        for position in 0..<source.count {
+            let index = node.shardMap.shard(of: source.latch(at: position).token)
+            if byShard[index] == nil {
+                let share = Share(node.shards[index])
+                share.positions.reserveCapacity(2 * source.count / byShard.count)
+                byShard[index] = share
+                shares.append(share)
+            }
+            byShard[index]?.positions.append(position)
+        }
+        beginStep { commit, share in
+            // Rows that are logged cannot be delayed, so backpressure is applied first.
+            let delay = share.shard.store.writeDelay
+            if delay == 0 { commit.latch(share) } else { share.shard.executor.schedule(after: delay) { commit.latch(share) } }
+        }
+    }
+
+    /// Runs a step on the shards of all shares: last, and within this call, on the current one.
+    private func beginStep(_ body: @escaping @Sendable (LocalCommit, Share) -> Void) {
+        pendingCount.store(shares.count, ordering: .releasing)
+        let own = shares.first { $0.shard.executor.isCurrent }
+        for share in shares where share !== own { share.shard.executor.execute { body(self, share) } }
+        if let own { body(self, own) }
+    }
+
+    /// Ends one share's step, and returns whether it was the last.
+    private func endStep() -> Bool { pendingCount.subtract(1, ordering: .acquiringAndReleasing).newValue == 0 }
+
+    private func waitsForRoom(_ share: Share) -> Bool {
+        guard share.shard.store.awaitsRoom else { return false }
+        share.roomCheckCount += 1
+        return share.roomCheckCount <= Self.roomChecksMax
+    }
+
+    // MARK: Latching
+
+    private func latch(_ share: Share) {
+        let shard = share.shard
+        guard !waitsForRoom(share) else { return shard.executor.schedule(after: Self.roomInterval) { self.latch(share) } }
+        let rest = share.positions[share.latchedCount...]
+        let positions = rest.prefix(source.turnLength(of: rest))
+        shard.store.read { [source] () throws(ProxyError) in
+            try source.test(positions, on: shard)
+        } done: { [self] result in
+            if case .success(let findings) = result, accepts(positions, size: findings.size, on: shard) {
+                share.findings.add(findings)
+                takeLatches(positions, of: share)
+            } else {
+                share.failure = .declined
+            }
+            guard share.failure == nil, share.findings.firstFailure == .max else { return endLatching(share) }
+            if share.latchedCount < share.positions.count { shard.executor.yield { self.latch(share) } } else { syncTested(share) }
+        }
+    }
+
+    private func accepts(_ positions: ArraySlice<Int>, size: Int, on shard: Shard) -> Bool {
+        let isDeletion = if case .transaction(_, true) = kind { true } else { false }
+        guard node.proxy.isAlone, shard.store.acceptsSharedRows(size: size, usesReserve: isDeletion),
+            shard.store.hasRoom || shard.store.awaitsRoom
+        else { return false }
+        let isTracked = !source.tracked.isEmpty
+        var last: TableSchema?
+        for position in positions {
+            let table = source.table(at: position)
+            guard table !== last else { continue }
+            guard shard.store.acceptsSharedRows(of: table), !shard.hasNewerIndexes(than: table) else { return false }
+            guard isTracked || shard.tracking(of: table) == nil else { return false }
+            last = table
+        }
+        return true
+    }
+
+    private func takeLatches(_ positions: ArraySlice<Int>, of share: Share) {
+        for position in positions where position < share.findings.firstFailure {
+            guard let other = share.shard.latches.take(source.latch(at: position), for: holder) else {
+                share.latchedCount += 1
+                continue
+            }
+            if case .leading = kind {
+                share.findings.firstFailure = position
+            } else {
+                share.failure = other == holder ? .declined : holder < other ? .busy : .conflict
+            }
+            return
+        }
+    }
+
+    /// No crash may keep the record and lose a row that it depends on. On one shard, the record's own sync can see to that.
+    private func syncTested(_ share: Share) {
+        guard share.findings.needsSync, isSynced, !node.environment.planted.contains(.commitOnUnsyncedRow),
+            !loggerIndex.compareExchange(expected: -1, desired: share.shard.index, ordering: .relaxed).exchanged
+        else { return endLatching(share) }
+        share.shard.store.whenDurable { [self] error in
+            if error != nil { share.failure = .declined }
+            endLatching(share)
+        }
+    }
+
+    private func endLatching(_ last: Share) {
+        guard endStep() else { return }
+        var findings = CommitFindings()
+        for share in shares { findings.add(share.findings) }
+        writtenCount = min(source.count, findings.firstFailure)
+        let neededCount = if case .leading = kind { 1 } else { source.count }
+        guard writtenCount >= neededCount else { return abort(.conflict) }
+        if let failure = shares.lazy.compactMap(\.failure).first { return abort(failure) }
+        // The record and the log's copy of it are in memory at once.
+        guard findings.size <= min(StoreOptions.documentMutationSizeMax, node.memory.size / 2) else { return abort(.declined) }
+        if isSynced { record.reserveCapacity(findings.size) }
+        let index = loggerIndex.load(ordering: .relaxed)
+        pickTime(above: min(findings.latest, .max - 2 - Int64(writtenCount)), logger: index < 0 ? last.shard : node.shards[index])
+    }
+
+    // MARK: Logging
+
+    private func timestamp(at position: Int) -> Int64 { isOrdered ? time + Int64(position) : time }
+
+    private func pickTime(above latest: Int64, logger: Shard) {
+        guard !source.tracked.isEmpty else {
+            time = max(node.writeClock.next(), latest + 1)
+            return write(on: logger)
+        }
+        time = node.commits.pickTime(of: holder.number, above: max(node.writeClock.next(), latest), by: node.clock)
+        node.clock.raise(to: timestamp(at: writtenCount - 1)) { [self] in $0 == nil ? write(on: logger) : abort(.declined) }
+    }
+
+    private func write(on logger: Shard) {
+        if isSynced { logger.run { self.stamp(self.shares[...], from: 0, on: $0) } } else { writeUnsynced(prerequisites: true) }
+    }
+
+    private func mutation(of positions: ArraySlice<Int>) -> [UInt8] {
+        guard !positions.isEmpty else { return [] }
+        let mutation = source.mutation(of: positions) { timestamp(at: $0) }
+        for keyspace in source.tracked { node.writeTimes.note(mutation, in: keyspace) }
+        return mutation
+    }
+
+    /// Adds the rows of some shares to the record, and logs it after the last.
+    ///
+    /// - Parameter offset: how many writes of the first share it has already.
+    private func stamp(_ rest: ArraySlice<Share>, from offset: Int, on logger: Shard) {
+        let turnEnd = record.count + Self.bytesPerTurn
+        for (index, share) in zip(rest.indices, rest) {
+            var open = share.positions[(index == rest.startIndex ? offset : 0)...]
+            while let first = open.first, first < writtenCount {
+                guard record.count < turnEnd else {
+                    return logger.executor.yield { [next = open.startIndex] in self.stamp(rest[index...], from: next, on: logger) }
+                }
+                let positions = open.prefix(source.turnLength(of: open)).prefix { $0 < writtenCount }
+                let start = record.count
+                record += mutation(of: positions)
+                share.chunks.append(start..<record.count)
+                open = open[positions.endIndex...]
+            }
+        }
+        let timed = source.table(at: (0..<writtenCount).first { source.prerequisites(of: $0) != nil } ?? 0)
+        segment = record.withView { logger.store.appendShared($0, timed: timed) { self.endSync($0) } }
+        if segment == nil { abort(.declined) }
+    }
+
+    private func endSync(_ error: WriteError?) {
+        if let error {
+            guard completion != nil else { return }
+            if node.environment.planted.contains(.unlatchInDoubt) { return abort(.unknown(.write(error))) }
+            // The record may be durable, so the latches stay until a later sync or the next start decides.
+            completion.take()?.resume(returning: .unknown(.write(error)))
+            return node.commits.noteDoubt(of: holder.number)
+        }
+        if case .transaction = kind {
+            let number = node.transactions.begin(at: .max)
+            node.transactions.beginApplying(number, in: source.keyspaces)
+            applyingNumber = number
+        }
+        beginStep { $0.apply($1.chunks[...], of: $1) }
+    }
+
+    // MARK: Applying
+
+    private func apply(_ chunks: ArraySlice<Range<Int>>, of share: Share) {
+        guard let segment else { invariantFailure("a commit is applied without a record") }
+        let executor = share.shard.executor
+        var size = 0
+        for (index, chunk) in zip(chunks.indices, chunks) {
+            if index > 0, waitsForRoom(share) {
+                return executor.schedule(after: Self.roomInterval) { self.apply(chunks[index...], of: share) }
+            }
+            guard size < Self.bytesPerTurn else { return executor.yield { self.apply(chunks[index...], of: share) } }
+            record.withView { share.shard.store.applyShared($0[chunk], from: segment) }
+            size += chunk.count
+        }
+        unlatch(share)
+        guard endStep() else { return }
+        segment.unpin()
+        endCommitted()
+    }
+
+    /// Without a sync, a later write of a row could outlast a record in another shard's log. So each shard logs its own rows:
+    /// first the prerequisites, and then the others with a copy of theirs.
+    private func writeUnsynced(prerequisites: Bool) {
+        beginStep { commit, share in
+            let source = commit.source
+            let own = share.positions.filter { $0 < commit.writtenCount && (source.prerequisites(of: $0) == nil) == prerequisites }
+            let copy = commit.mutation(of: own.flatMap { source.prerequisites(of: $0) ?? 0..<0 }[...])
+            let mutation = commit.mutation(of: own[...])
+            let done: @Sendable (WriteError?) -> Void = { error in
+                share.failure = error.map { prerequisites ? .declined : .unknown(.write($0)) }
+                if !prerequisites { commit.unlatch(share) }
+                guard commit.endStep() else { return }
+                if let failure = commit.shares.lazy.compactMap(\.failure).first { return commit.abort(failure) }
+                if prerequisites { commit.writeUnsynced(prerequisites: false) } else { commit.endCommitted() }
+            }
+            guard !mutation.isEmpty else { return done(nil) }
+            mutation.withView { share.shard.store.write($0, atOnce: true, usesReserve: true, copy: copy, completion: done) }
+        }
+    }
+
+    // MARK: Ending
+
+    private func unlatch(_ share: Share) {
+        for position in share.positions.prefix(share.latchedCount) { share.shard.latches.release(source.latch(at: position)) }
+        share.latchedCount = 0
+    }
+
+    private func abort(_ ending: Ending) {
+        beginStep { commit, share in
+            commit.unlatch(share)
+            if commit.endStep() { commit.end(ending) }
+        }
+    }
+
+    private func endCommitted() {
+        if let applyingNumber {
+            node.transactions.endApplying(applyingNumber)
+            node.transactions.end(applyingNumber)
+        }
+        // The document layer wakes its streams itself, unless it has given up on the commit.
+        if completion == nil || source.table(at: 0).collection == nil {
+            for keyspace in source.tracked { node.changeRecorder?.noteWrite(in: keyspace.locks.keyspace) }
+        }
+        end(.committed(count: writtenCount, time: timestamp(at: writtenCount - 1)))
+    }
+
+    private func end(_ ending: Ending) {
+        node.commits.end(holder.number)
+        completion.take()?.resume(returning: ending)
+    }
+}
