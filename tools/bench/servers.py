@@ -120,8 +120,13 @@ class Mongo(Server):
 class Tholos(Server):
     members: list[nodes.Node]
 
+    def __init__(self, binary: str, folder: Path, count: int, settings: dict[str, Any] | None = None) -> None:
+        super().__init__(binary, folder, count)
+        self.settings = settings or {}
+
     def start(self) -> list[int]:
         settings = {"seeds": f"127.0.0.1:{self.ports[0]}", "auto_repair": "disabled"} if self.count > 1 else {}
+        settings |= self.settings
         self.members = [
             nodes.Node(self.folder / f"node{n}", self.binary, storage_port=port, **settings) for n, port in enumerate(self.ports)
         ]
