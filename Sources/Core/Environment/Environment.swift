@@ -91,8 +91,16 @@ package protocol Executor: TaskExecutor {
     func schedule(after nanoseconds: UInt64, _ job: @escaping @Sendable () -> Void)
     /// Whether the caller runs on this executor.
     var isCurrent: Bool { get }
+    /// Whether `runIfIdle` would probably succeed.
+    var isIdle: Bool { get }
+    /// Runs `body` on the calling shard's thread as a turn of this executor, if that sleeps and no job is on its way to it.
+    ///
+    /// `isCurrent` stays false meanwhile, and `body` must not use the executor's connections. Returns whether it ran.
+    func runIfIdle(_ body: () -> Void) -> Bool
 }
 
 extension Executor {
     package func yield(to job: @escaping @Sendable () -> Void) { execute(job) }
+    package var isIdle: Bool { false }
+    package func runIfIdle(_ body: () -> Void) -> Bool { false }
 }

@@ -39,6 +39,9 @@ package final class Lock: @unchecked Sendable {  // The mutex itself is what mak
         invariant(status == 0, "a mutex could not be locked")
     }
 
+    /// Takes the lock if nobody holds it, and returns whether it has.
+    package func tryLock() -> Bool { pthread_mutex_trylock(mutex) == 0 }
+
     /// Gives the lock back.
     package func unlock() {
         let status = pthread_mutex_unlock(mutex)

@@ -10,6 +10,7 @@ package final class EventLoopExecutor: Environment::Executor {
     package let eventLoop: any EventLoop
     let slicer: TimeSlicer
     let batch: ConnectionBatch
+    let idleLock: IdleLock = IdleLock()
 
     package init(_ eventLoop: any EventLoop) {
         self.eventLoop = eventLoop
@@ -17,7 +18,7 @@ package final class EventLoopExecutor: Environment::Executor {
         batch = ConnectionBatch(eventLoop)
     }
 
-    package func execute(_ job: @escaping @Sendable () -> Void) { Outbox.post(to: eventLoop, job) }
+    package func execute(_ job: @escaping @Sendable () -> Void) { Outbox.post(to: eventLoop, idleLock: idleLock, job) }
 
     package func yield(to job: @escaping @Sendable () -> Void) { execute { self.slicer.runLong(job) } }
 
@@ -27,6 +28,10 @@ package final class EventLoopExecutor: Environment::Executor {
     }
 
     package var isCurrent: Bool { eventLoop.inEventLoop }
+
+    package var isIdle: Bool { idleLock.isIdle }
+
+    package func runIfIdle(_ body: () -> Void) -> Bool { idleLock.runIfIdle(body) }
 
     /// Unlike the jobs of `execute`, which keep their order, those of tasks give way to the sockets every 2 ms.
     package func enqueue(_ job: consuming ExecutorJob) {
@@ -55,7 +60,7 @@ package final class ShardLoops: Sendable {
         group = MultiThreadedEventLoopGroup(numberOfThreads: count, metricsDelegate: observer)
         executors = group.makeIterator().map { EventLoopExecutor($0) }
         for (shard, executor) in executors.enumerated() {
-            Outbox.install(on: executor.eventLoop, ofShard: shard, patience: patience)
+            Outbox.install(on: executor.eventLoop, ofShard: shard, executor.idleLock, patience: patience)
             observer.observe(executor.slicer)
         }
     }

@@ -16,7 +16,9 @@ package final class Outbox: @unchecked Sendable {  // Owner: the thread of its l
     /// What waits to go to another loop.
     private struct Destination {
         let loop: any EventLoop
-        var jobs: [Job?]
+        var jobs: [Job?] = []
+        /// Set if it expects these jobs.
+        var idleLock: IdleLock?
     }
 
     /// Jobs that go to another loop together. Whoever gets them keeps the memory, and sends its own jobs in it.
@@ -27,8 +29,10 @@ package final class Outbox: @unchecked Sendable {  // Owner: the thread of its l
         private static let keptCount = 8
 
         var jobs: [Job?] = []
+        var idleLock: IdleLock?
 
         func open() {
+            idleLock.take()?.receiveJobs()
             jobs.withUnsafeMutableBufferPointer { jobs in
                 // Taken out, and not copied: each copy would count a reference.
                 for index in jobs.indices { jobs[index].take()?.run() }
@@ -79,9 +83,11 @@ package final class Outbox: @unchecked Sendable {  // Owner: the thread of its l
 
     /// The number of the shard whose thread this is, among those of its node; nil on all other threads.
     static var currentShard: Int? { current?.shard }
+    static var currentIdleLock: IdleLock? { current?.idleLock }
 
     private let loop: any EventLoop
     private let shard: Int
+    private let idleLock: IdleLock
     private var destinations: [Destination] = []
     private var emptyParcels: [Parcel] = []
     /// Whether a job is there that sends them.
@@ -94,16 +100,17 @@ package final class Outbox: @unchecked Sendable {  // Owner: the thread of its l
     private let patience: TimeAmount
     private var isLookDue = false
 
-    private init(_ loop: any EventLoop, _ shard: Int, _ patience: TimeAmount) {
+    private init(_ loop: any EventLoop, _ shard: Int, _ idleLock: IdleLock, _ patience: TimeAmount) {
         self.loop = loop
         self.shard = shard
+        self.idleLock = idleLock
         self.patience = patience
     }
 
     /// Gives the thread of a shard's loop an outbox.
-    static func install(on loop: any EventLoop, ofShard shard: Int, patience: TimeAmount) {
+    static func install(on loop: any EventLoop, ofShard shard: Int, _ idleLock: IdleLock, patience: TimeAmount) {
         loop.execute {
-            let outbox = Unmanaged.passRetained(Outbox(loop, shard, patience)).toOpaque()
+            let outbox = Unmanaged.passRetained(Outbox(loop, shard, idleLock, patience)).toOpaque()
             invariant(pthread_setspecific(key, outbox) == 0, "no memory for an outbox")
         }
     }
@@ -112,9 +119,11 @@ package final class Outbox: @unchecked Sendable {  // Owner: the thread of its l
     ///
     /// What comes from a thread that isn't a shard's also runs after what the loop's own thread has posted before has left: who
     /// has asked each shard for something from there knows that all they had given each other until then is in their queues.
-    package static func post(to loop: any EventLoop, _ job: @escaping @Sendable () -> Void) {
+    package static func post(to loop: any EventLoop, idleLock: IdleLock? = nil, _ job: @escaping @Sendable () -> Void) {
         guard let outbox = pthread_getspecific(key) else {
+            idleLock?.expectJobs()
             return loop.execute {
+                idleLock?.receiveJobs()
                 current?.send()
                 job()
             }
@@ -124,7 +133,7 @@ package final class Outbox: @unchecked Sendable {  // Owner: the thread of its l
             if outbox.loop === loop {
                 loop.execute(job)
             } else {
-                outbox.add(job, for: loop)
+                outbox.add(job, for: loop, idleLock)
             }
         }
     }
@@ -140,11 +149,13 @@ package final class Outbox: @unchecked Sendable {  // Owner: the thread of its l
         return true
     }
 
-    private func add(_ job: @escaping @Sendable () -> Void, for loop: any EventLoop) {
-        if let index = destinations.firstIndex(where: { $0.loop === loop }) {
-            destinations[index].jobs.append(Job(run: job))
-        } else {
-            destinations.append(Destination(loop: loop, jobs: [Job(run: job)]))
+    private func add(_ job: @escaping @Sendable () -> Void, for loop: any EventLoop, _ idleLock: IdleLock?) {
+        let index = destinations.firstIndex { $0.loop === loop } ?? destinations.count
+        if index == destinations.count { destinations.append(Destination(loop: loop)) }
+        destinations[index].jobs.append(Job(run: job))
+        if destinations[index].idleLock == nil {
+            idleLock?.expectJobs()
+            destinations[index].idleLock = idleLock
         }
         guard !isDue else { return }
         isDue = true
@@ -164,6 +175,7 @@ package final class Outbox: @unchecked Sendable {  // Owner: the thread of its l
             }
             let parcel = emptyParcels.popLast() ?? Parcel()
             swap(&parcel.jobs, &destinations[index].jobs)
+            parcel.idleLock = destinations[index].idleLock.take()
             destinations[index].loop.execute { parcel.open() }
         }
     }

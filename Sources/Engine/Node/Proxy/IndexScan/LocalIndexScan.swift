@@ -47,18 +47,18 @@ struct LocalIndexScan: Sendable {
             addFragments(to: page, on: node, completion: completion)
         }
         scan.seen?.rewind(to: scan)
-        var part = scan.part(shardCount: node.shards.count, mayDeferRows: mayDeferRows)
-        for shard in node.shards {
-            if !scan.afterInShards.isEmpty { part.after = scan.afterInShards[shard.index] }
-            let page: @Sendable () -> Void = { [part] in
-                guard scan.afterInShards.isEmpty || part.after != nil else {
-                    return batch.finish([shard.index]) { _ in .success(.page(IndexPage())) }
-                }
-                read(part, on: shard, counted: IndexPage()) { outcome in batch.finish([shard.index]) { _ in outcome } }
+        let part = scan.part(shardCount: node.shards.count, mayDeferRows: mayDeferRows)
+        let page: @Sendable (Int) -> Void = { number in
+            var own = part
+            if !scan.afterInShards.isEmpty {
+                own.after = scan.afterInShards[number]
+                guard own.after != nil else { return batch.finish([number]) { _ in .success(.page(IndexPage())) } }
             }
-            // Most reads end with their first page, which therefore does not wait behind long scans.
-            if scan.after == nil { shard.executor.execute(page) } else { shard.executor.yield(to: page) }
+            read(own, on: node.shards[number], counted: IndexPage()) { outcome in batch.finish([number]) { _ in outcome } }
         }
+        // Most reads end with their first page, which therefore does not wait behind long scans.
+        guard scan.after != nil else { return node.readBriefly(on: node.shards, page) }
+        for shard in node.shards { shard.executor.yield { page(shard.index) } }
     }
 
     /// Reads a shard's page, or as many turns of a count as there is time for.
@@ -109,10 +109,10 @@ struct LocalIndexScan: Sendable {
         var part: OrderedScan = scan
         part.skipCount = 0
         part.bytesMax = scan.bytesMax / shards.count
-        for (number, shard) in shards.enumerated() {
+        node.readBriefly(on: shards) { [part, lacking] number in
             let cursor: OrderedIndexCursor = OrderedIndexCursor(part, tokens: [.all], now: now)
-            cursor.readRows(lacking[shard.index])
-            shard.executor.execute { read(cursor, on: shard) { outcome in batch.finish([number]) { _ in outcome } } }
+            cursor.readRows(lacking[shards[number].index])
+            read(cursor, on: shards[number]) { outcome in batch.finish([number]) { _ in outcome } }
         }
     }
 
@@ -161,7 +161,7 @@ struct LocalIndexScan: Sendable {
                 return done(.failure(.largeRow(size: size)))
             }
             guard isDurable, case .success = outcome else { return done(outcome) }
-            store.whenDurable { error in done(error.map { .failure(.storage($0)) } ?? outcome) }
+            shard.run { $0.store.whenDurable { error in done(error.map { .failure(.storage($0)) } ?? outcome) } }
         }
     }
 

@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+
+extension Node {
+    /// After so many nanoseconds, the shards that are left are woken and read in parallel.
+    private static let borrowTimeMax: UInt64 = 400_000
+
+    /// Runs a read in a later turn of each of some shards. The caller's shard takes the turns of those that sleep.
+    ///
+    /// - Parameter read: gets the shard's place in `targets`. It may use only the shard's store, and not its commit log.
+    func readBriefly(on targets: [Shard], _ read: @escaping @Sendable (Int) -> Void) {
+        let home = shards.first { $0.executor.isCurrent }
+        var idle: [Int] = []
+        for place in targets.indices {
+            if home != nil, targets[place].executor.isIdle {
+                idle.reserveCapacity(targets.count)
+                idle.append(place)
+            } else {
+                targets[place].executor.execute { read(place) }
+            }
+        }
+        guard let home, !idle.isEmpty else { return }
+        home.executor.execute { [idle, clock = environment.clock] in
+            let end = clock.monotonicNanoseconds() + Self.borrowTimeMax
+            for place in idle {
+                let executor = targets[place].executor
+                if clock.monotonicNanoseconds() < end, executor.runIfIdle({ read(place) }) { continue }
+                executor.execute { read(place) }
+            }
+        }
+    }
+}

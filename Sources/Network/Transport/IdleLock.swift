@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+internal import Synchronization
+
+/// Lets another thread take a turn of a shard while the shard's own thread sleeps, since a wake-up costs more than a short read.
+///
+/// The sleeping thread does nothing more until that turn is over. No such turn overtakes a job that was posted before it.
+package final class IdleLock: Sendable {
+    /// Held during another thread's turn.
+    private let lock: Lock = Lock()
+    private let isAsleep: Atomic<Bool> = Atomic(false)
+    /// The batches of jobs that other threads have posted, and that the shard has not begun to run.
+    private let expectedCount: Atomic<Int> = Atomic(0)
+
+    /// Runs the system call in which the calling thread waits for events. If it has a shard, others may use that meanwhile.
+    package static func whileSleeping(_ wait: () -> Int32) -> Int32 {
+        guard let own = Outbox.currentIdleLock else { return wait() }
+        own.isAsleep.store(true, ordering: .releasing)
+        let result = wait()
+        // Cleared first, so that it waits for one turn at most.
+        own.isAsleep.store(false, ordering: .relaxed)
+        own.lock.withLock {}
+        return result
+    }
+
+    func expectJobs() { expectedCount.add(1, ordering: .relaxed) }
+
+    func receiveJobs() { expectedCount.subtract(1, ordering: .relaxed) }
+
+    var isIdle: Bool { isAsleep.load(ordering: .acquiring) && expectedCount.load(ordering: .relaxed) == 0 }
+
+    func runIfIdle(_ body: () -> Void) -> Bool {
+        // Other threads than shards may have a low priority, and would keep this one waiting.
+        guard isIdle, Outbox.currentShard != nil, lock.tryLock() else { return false }
+        defer { lock.unlock() }
+        guard isIdle else { return false }
+        body()
+        return true
+    }
+}
