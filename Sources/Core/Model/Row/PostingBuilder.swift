@@ -19,7 +19,8 @@ package final class PostingBuilder {
         let analysis: TermAnalysis?
     }
     private struct ExtractedTarget {
-        let index: IndexSchema
+        let id: UInt32
+        let column: UInt32
         let extractor: any TermExtractor
         var multikeyFields: UInt32 = 0
     }
@@ -52,7 +53,7 @@ package final class PostingBuilder {
         for index in indexes ?? table.indexes where !table.isVectorIndex(index) {
             if let definition = index.definition {
                 guard let extractor = extractors?(definition) else { continue }
-                extracted.append(ExtractedTarget(index: index, extractor: extractor))
+                extracted.append(ExtractedTarget(id: index.id, column: index.column, extractor: extractor))
                 covered.append(index.id)
                 continue
             }
@@ -76,11 +77,11 @@ package final class PostingBuilder {
     }
 
     /// `TermList.multikeyFields` of an index, over all fragments so far.
-    package func multikeyFields(of index: UInt32) -> UInt32 { extracted.first { $0.index.id == index }?.multikeyFields ?? 0 }
+    package func multikeyFields(of index: UInt32) -> UInt32 { extracted.first { $0.id == index }?.multikeyFields ?? 0 }
 
     /// Adds the multikey fields of postings that were left out.
     package func note(multikeyFields: UInt32, of index: UInt32) {
-        for number in extracted.indices where extracted[number].index.id == index {
+        for number in extracted.indices where extracted[number].id == index {
             extracted[number].multikeyFields |= multikeyFields
         }
     }
@@ -177,15 +178,18 @@ package final class PostingBuilder {
     }
 
     private func appendExtracted(_ cell: Cell, _ key: ByteView) throws(MalformedBytes) {
-        for number in extracted.indices where extracted[number].index.column == cell.column {
-            scratch.removeAll()
-            var reader = ByteReader(key)
-            _ = try Key.readPartitionKey(from: &reader, into: &scratch)
+        scratch.removeAll()
+        for number in extracted.indices where extracted[number].column == cell.column {
+            if scratch.count == 0 {
+                var reader = ByteReader(key)
+                _ = try Key.readPartitionKey(from: &reader, into: &scratch)
+            }
             terms.fill(by: extracted[number].extractor, cell: cell.value, partitionKey: scratch.view)
-            if terms.isAbandoned { omitted.append(extracted[number].index.id) }
+            if terms.isAbandoned { omitted.append(extracted[number].id) }
             extracted[number].multikeyFields |= terms.multikeyFields
             for term in 0..<terms.count {
-                let start = begin(extracted[number].index)
+                let start = bytes.count
+                PostingKey.appendIndex(extracted[number].id, to: &bytes)
                 bytes.append(terms[term])
                 end(start, key)
             }

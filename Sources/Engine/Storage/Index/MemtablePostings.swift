@@ -19,6 +19,8 @@ package final class MemtablePostings {
     private var fullArenaBytes: Int = 0
     /// Maps with different parts of the postings; a posting is in one of them or more.
     private(set) var maps: [OrderedMap] = []
+    /// For the last of `maps`.
+    private var hints: InsertionHints = InsertionHints()
     private var value = ByteWriter(capacity: 16)
     /// The table's, which must hear of every posting.
     var deadTerms: DeadTerms?
@@ -79,6 +81,9 @@ package final class MemtablePostings {
             partitionLength: Key.partitionLength(of: key),
             value: value
         )
+        if builder.count > 1, let map = maps.last {
+            for number in 1..<min(builder.count, 8) { hints.approach(builder.term(number), in: map) }
+        }
         for number in 0..<builder.count {
             // One write can have far more postings than fit, since each repeats its row's key. Queries then read the table
             // without these indexes until the flush, which is due, has made the postings.
@@ -102,7 +107,7 @@ package final class MemtablePostings {
         if let deadTerms, !deadTerms.isEmpty {
             deadTerms.revive(key[4..<placeOffset - 1], of: key.loadBigEndian(0, as: UInt32.self))
         }
-        var slot = maps.isEmpty ? nil : maps[maps.count - 1].slot(key)
+        var slot = maps.isEmpty ? nil : hints.slot(key, in: maps[maps.count - 1])
         if slot?.isTaken == true { return }
         let need = key.count + OrderedMap.insertionOverheadMax + 64
         if !maps.isEmpty, maps[maps.count - 1].arena._withUnsafeGuaranteedRef({ $0.grow(for: need) }) {
@@ -112,12 +117,14 @@ package final class MemtablePostings {
             let arena = Arena(capacity: max(arenaCapacity, 2 * need), initialCapacity: 2 * need)
             arenas.append(arena)
             maps.append(OrderedMap(arena: arena))
+            hints = InsertionHints()
             slot = nil
         }
         value.removeAll()
         value.appendVarint(placeOffset)
         let place = slot ?? maps[maps.count - 1].slot(key)
         maps[maps.count - 1].insert(key, value.view, at: place)
+        hints.note(key, at: place, in: maps[maps.count - 1])
         arenaBytes = fullArenaBytes + maps[maps.count - 1].arena._withUnsafeGuaranteedRef { $0.used }
     }
 }

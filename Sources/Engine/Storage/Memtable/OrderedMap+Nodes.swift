@@ -167,7 +167,7 @@ extension OrderedMap {
     }
 
     /// Negative, zero or positive as the node's key sorts before, with or after `key`.
-    private func order(_ node: UInt32, _ index: Int, _ prefix: UInt64, _ key: ByteView) -> Int {
+    func order(_ node: UInt32, _ index: Int, _ prefix: UInt64, _ key: ByteView) -> Int {
         let own = loadPrefix(node, index)
         if own != prefix { return own < prefix ? -1 : 1 }
         return self.key(ofEntry: load(node, OrderedMap.entries + 4 * index)).compare(key)

@@ -112,6 +112,46 @@ package struct OrderedMap {
         return slot(in: isInside(nearLeaf, prefix) ? nearLeaf : leaf(prefix, key), prefix, key)
     }
 
+    /// An entry, and the leaf in which it was when it was inserted.
+    struct Hint {
+        fileprivate(set) var leaf: UInt32 = 0
+        fileprivate(set) var entry: UInt32 = 0
+    }
+
+    /// The slot of a new key if it is directly before or after a hint's entry; else nil. Only for maps that remove nothing.
+    func slot(_ key: ByteView, beside hint: Hint) -> Slot? {
+        guard hint.leaf != 0 else { return nil }
+        var near = Position(leaf: hint.leaf, index: nodeCount(hint.leaf) - 1)
+        while near.index >= 0, entry(near) != hint.entry { near.index -= 1 }
+        guard near.index >= 0 else { return nil }
+        let prefix = OrderedMap.prefix(of: key)
+        let side = order(near.leaf, near.index, prefix, key)
+        guard side < 0 else {
+            let isBefore = side > 0 && near.index > 0 && order(near.leaf, near.index - 1, prefix, key) < 0
+            return isBefore ? Slot(position: near, isTaken: false) : nil
+        }
+        near.index += 1
+        // The first key of the next leaf is also its separator, so a lower key belongs in this one.
+        let next = settled(near)
+        return !next.isValid || order(next.leaf, next.index, prefix, key) > 0 ? Slot(position: near, isTaken: false) : nil
+    }
+
+    /// The hint for the key that was just inserted at a slot.
+    func hint(at slot: Slot) -> Hint {
+        var position = slot.position
+        // A split has moved the upper part of the leaf to the next one.
+        if case let count = nodeCount(position.leaf), position.index >= count {
+            position = Position(leaf: load(position.leaf, OrderedMap.nextLeaf), index: position.index - count)
+        }
+        return Hint(leaf: position.leaf, entry: entry(position))
+    }
+
+    /// Has the processor fetch what `slot(_:beside:)` reads first.
+    func fetch(_ hint: Hint) {
+        prefetch(base + Int(hint.leaf), lines: OrderedMap.leafSize / OrderedMap.lineSize)
+        prefetch(base + Int(hint.entry), lines: 2)
+    }
+
     /// Has the processor fetch the leaf of a key that will be inserted in a moment, and doesn't wait for it.
     package mutating func approach(_ key: ByteView) {
         let prefix = OrderedMap.prefix(of: key)
