@@ -14,13 +14,9 @@ package struct WriteMark: Equatable, Sendable {
 extension Node {
     /// This node's answer to `ClockMessage.writeMark`.
     func writeMark(of storageID: UUID, done: @escaping @Sendable (WriteTimesAnswer) -> Void) {
-        let sum = Collected<UInt64>(0)
-        onEachShard { shard, finish in
-            let time = shard.store.table(storageID: storageID)?.lastWriteTime ?? 0
-            sum.change { $0 &+= time }
-            finish(nil)
-        } done: { _ in
-            done(WriteTimesAnswer([Int64(bitPattern: sum.value)]))
+        let times = ShardedBatch<UInt64>(count: shards.count) { done(WriteTimesAnswer([Int64(bitPattern: $0.reduce(0, &+))])) }
+        readBriefly(on: shards) { [shards] number in
+            times.finish([number]) { _ in shards[number].store.table(storageID: storageID)?.lastWriteTime ?? 0 }
         }
     }
 }

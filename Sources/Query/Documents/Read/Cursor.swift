@@ -32,6 +32,8 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     var tail: TailScan?
     /// Whether the last read has found that a tailable cursor has nothing new.
     private var isDrained: Bool = false
+    /// Whether a batch has reached `defaultBatch`, so that the next one probably will.
+    private var hasLongBatches: Bool = false
     private var stream: (any DocumentStream)?
     private var buffer: ArraySlice<Document> = []
     /// How many more documents a limit allows.
@@ -79,7 +81,9 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     @inline(__always)
     func prepare(count: Int, sizeMax: Int) async throws(DocumentError) -> Int {
         if buffer.isEmpty, count > 0, remaining > 0 { try await read(count: count, room: sizeMax) }
-        if count == .max, buffer.count >= Self.defaultBatch.countMin { return min(Self.defaultBatch.size, sizeMax) }
+        if count == .max, hasLongBatches || buffer.count >= Self.defaultBatch.countMin {
+            return min(Self.defaultBatch.size, sizeMax)
+        }
         // A large document must not be copied again for the few bytes behind it.
         return min(buffer.prefix(count).reduce(0) { $0 + $1.size + 8 }, max(1 << 20, (buffer.first?.size ?? 0) + 256))
     }
@@ -121,6 +125,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
             if size > Self.defaultBatch.size, added >= Self.defaultBatch.countMin, count == .max, mayShrink,
                 operation.service.quiesce.phase == .serving
             {
+                hasLongBatches = changes == nil && tail == nil
                 return
             }
             if size > reserved {

@@ -27,6 +27,8 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     var extraTurns: Int = 0
     /// The matches that it excludes are counted, but not copied.
     var cutoff: SortCutoff?
+    /// Rows outside it are passed over.
+    private let window: IDWindow?
     private let filter: StoredFilter
     private let groups: PartialGroups?
     private let operation: Operation
@@ -48,8 +50,10 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     ///   - filter: which documents match.
     ///   - fold: what to make of them; nil to copy them.
     ///   - share: how many sinks the scan has at once.
+    ///   - window: which rows to look at; nil for all.
     ///   - operation: has the deadline.
-    init(_ filter: Filter, _ fold: GroupFold?, share: Int, _ operation: Operation) {
+    init(_ filter: Filter, _ fold: GroupFold?, share: Int, window: IDWindow? = nil, _ operation: Operation) {
+        self.window = window
         self.filter = StoredFilter(filter)
         self.operation = operation
         groups = fold.map { PartialGroups($0, share: share) }
@@ -60,7 +64,7 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     func take(key: ByteView, fragment: ByteView) -> Bool {
         guard !hasFailed else { return false }
         do throws(DocumentError) {
-            guard let bytes = DocumentRow.bytes(in: fragment) else { return true }
+            guard window?.contains(row: key) != false, let bytes = DocumentRow.bytes(in: fragment) else { return true }
             let isCheap: Bool = isSimple && bytes.count <= Self.smallSize
             // Rows that replicas have sent keep coming after the page's time is up.
             let mayCompute: Bool = deferred.isEmpty && (hasTime || isCheap)

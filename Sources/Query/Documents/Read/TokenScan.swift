@@ -44,6 +44,7 @@ final class TokenScan: DocumentStream {
     weak var sort: SortStream?
     private let scan: ScanContext
     private let fold: GroupFold?
+    private let window: IDWindow?
     private let laneCount: Int
     private var waiting: ArraySlice<KeyBounds>
     private var lanes: [Lane] = []
@@ -58,13 +59,16 @@ final class TokenScan: DocumentStream {
 
     /// With a fold, the stream gives partial groups instead of documents.
     ///
-    /// - Parameter ranges: the tokens to read, if not all.
-    init(_ scan: ScanContext, fold: GroupFold? = nil, ranges: [TokenRange]? = nil) {
+    /// - Parameters:
+    ///   - ranges: the tokens to read, if not all.
+    ///   - window: the `_id`s to keep, if not all. Replicas cannot apply it, and would send all rows.
+    init(_ scan: ScanContext, fold: GroupFold? = nil, ranges: [TokenRange]? = nil, window: IDWindow? = nil) {
         let node: Node = scan.operation.service.node
         self.scan = scan
         self.fold = fold
+        self.window = window
         laneCount = 2 * node.shards.count
-        program = node.proxy.isAlone ? [] : ReplicaProgram.of(scan, fold)
+        program = node.proxy.isAlone || window != nil ? [] : ReplicaProgram.of(scan, fold)
         let all: [KeyBounds] = ranges?.map { KeyBounds($0) } ?? node.proxy.shardRanges
         waiting = (program.isEmpty ? all : all.flatMap { node.proxy.splitByReplicas($0, in: scan.table.keyspace) })[...]
     }
@@ -76,7 +80,7 @@ final class TokenScan: DocumentStream {
         while lanes.count < laneCount, let bounds = unfolded.popLast() ?? (usesProgram ? nil : waiting.popFirst()) {
             var request: ScanRequest = ScanRequest(scan.table, at: scan.level, bounds: bounds)
             request.durable = scan.operation.isDurable
-            lanes.append(Lane(request, DocumentSink(scan.filter, fold, share: laneCount, scan.operation)))
+            lanes.append(Lane(request, DocumentSink(scan.filter, fold, share: laneCount, window: window, scan.operation)))
         }
         guard !lanes.isEmpty else { return nil }
         if let cutoff = sort?.cutoff, let context = scan.context {

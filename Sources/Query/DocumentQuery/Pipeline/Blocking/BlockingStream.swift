@@ -84,7 +84,7 @@ func leaveShard() throws(DocumentError) {
     if Work.isOnShard, !Work.leaveShard() { throw .stopped }
 }
 
-extension Array {
+extension MutableCollection where Self: RandomAccessCollection {
     /// A stable sort that `Work` may stop; equal elements keep their order then too.
     mutating func interruptibleSort(by precedes: (Element, Element) -> Bool) throws {
         try charge(16 * count)

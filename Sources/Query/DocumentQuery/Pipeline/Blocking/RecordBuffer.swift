@@ -5,8 +5,8 @@ internal import Bytes
 /// Pairs of a key and a value, copied into a few large allocations so that their memory is known exactly.
 final class RecordBuffer {
     private struct Entry {
-        /// The first eight bytes of the key, which decide most comparisons without a cache miss.
-        let word: UInt64
+        /// The first eight bytes of the key, which decide most comparisons without a cache miss. A sort loads later ones for a while.
+        var word: UInt64
         let start: UnsafeRawPointer
         let keyCount: UInt32
         let valueCount: UInt32
@@ -14,7 +14,11 @@ final class RecordBuffer {
         var key: ByteView { ByteView(start, count: Int(keyCount)) }
     }
 
+    /// A buffer of four times this size grows by arenas, whose large pages are cheaper to get and to read at random.
+    private static let arenaSize: Int = 4 << 20
+
     private var chunks: [UnsafeMutableRawPointer] = []
+    private var arenas: [Arena] = []
     private var free: UnsafeMutableRawBufferPointer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     private var chunkBytes: Int = 0
     private var entries: [Entry] = []
@@ -22,10 +26,10 @@ final class RecordBuffer {
     deinit { for chunk in chunks { chunk.deallocate() } }
 
     var count: Int { entries.count }
-    /// The bytes held.
+    /// The bytes held, without most of an arena's untouched end.
     ///
     /// The array of entries may be twice as large as they are, and sorting it takes another half.
-    var size: Int { chunkBytes + entries.count * MemoryLayout<Entry>.stride * 2 }
+    var size: Int { chunkBytes - max(free.count - (1 << 20), 0) + entries.count * MemoryLayout<Entry>.stride * 2 }
 
     /// Valid as long as the buffer is.
     func key(_ index: Int) -> ByteView { entries[index].key }
@@ -33,14 +37,29 @@ final class RecordBuffer {
         ByteView(entries[index].start + Int(entries[index].keyCount), count: Int(entries[index].valueCount))
     }
 
-    func append(key: ByteView, value: ByteView) {
-        let size: Int = key.count + value.count
-        if free.count <= size {
+    /// For reading in order: has the processor fetch a record that comes soon after this one.
+    func fetch(after index: Int) {
+        guard index + 4 < entries.count, case let entry = entries[index + 4] else { return }
+        prefetch(entry.start, lines: min(Int(entry.keyCount + entry.valueCount) / 64 + 2, 12))
+    }
+
+    private func grow(for size: Int) {
+        if chunkBytes >= 4 * Self.arenaSize, size < Self.arenaSize / 16 {
+            let arena = Arena(capacity: Self.arenaSize)
+            let capacity = Self.arenaSize - arena.used
+            arenas.append(arena)
+            free = UnsafeMutableRawBufferPointer(start: arena.base + Int(arena.allocate(capacity)), count: capacity)
+        } else {
             let capacity: Int = max(size + 1, min(max(chunkBytes / 8, 960), 1 << 20))
             chunks.append(.allocate(byteCount: capacity, alignment: 1))
             free = UnsafeMutableRawBufferPointer(start: chunks.last, count: capacity)
-            chunkBytes += capacity
         }
+        chunkBytes += free.count
+    }
+
+    func append(key: ByteView, value: ByteView) {
+        let size: Int = key.count + value.count
+        if free.count <= size { grow(for: size) }
         guard let start = free.baseAddress else { invariantFailure("a chunk without memory") }
         start.copyMemory(from: key.base, byteCount: key.count)
         (start + key.count).copyMemory(from: value.base, byteCount: value.count)
@@ -51,7 +70,28 @@ final class RecordBuffer {
     /// Sorts by key; equal keys keep their order.
     func sort() throws {
         try charge(chunkBytes / 64)
-        try entries.interruptibleSort { $0.word == $1.word ? $0.key.compare($1.key) < 0 : $0.word < $1.word }
+        try entries.withUnsafeMutableBufferPointer { try Self.sort($0, from: 0) }
+    }
+
+    /// Sorts by the words at `offset`, and then each long run of equal words by the next ones.
+    private static func sort(_ entries: UnsafeMutableBufferPointer<Entry>, from offset: Int) throws {
+        var entries = entries
+        guard entries.count > 16, offset < 32 else {
+            return try entries.interruptibleSort { $0.word == $1.word ? $0.key.compare($1.key) < 0 : $0.word < $1.word }
+        }
+        try entries.interruptibleSort { $0.word < $1.word }
+        var rest = entries[...]
+        while let word = rest.first?.word {
+            let ties = UnsafeMutableBufferPointer(rebasing: rest.prefix { $0.word == word })
+            rest = rest.dropFirst(ties.count)
+            guard ties.count > 1 else { continue }
+            for index in ties.indices {
+                let key = ties[index].key
+                ties[index].word = key.leadingWord(from: min(offset + 8, key.count))
+            }
+            defer { for index in ties.indices { ties[index].word = word } }
+            try sort(ties, from: offset + 8)
+        }
     }
 
     /// A copy of the first records.

@@ -11,6 +11,7 @@ final class SortedRuns {
 
     private let workspace: any Workspace
     private let memory: Int
+    private let compresses: Bool
     private var runs: [SpillRun] = []
     /// For the blocks that a merge reads.
     private let lease: MemoryLease
@@ -20,8 +21,10 @@ final class SortedRuns {
     /// - Parameters:
     ///   - workspace: has the files.
     ///   - memory: the bytes that a merge should hold at most.
+    ///   - compresses: as for `RunWriter`.
     ///   - context: has the budget.
-    init(_ workspace: any Workspace, memory: Int, _ context: QueryContext) {
+    init(_ workspace: any Workspace, memory: Int, compresses: Bool = false, _ context: QueryContext) {
+        self.compresses = compresses
         self.workspace = workspace
         self.memory = memory
         lease = MemoryLease("merging temporary files", context)
@@ -60,16 +63,17 @@ final class SortedRuns {
         return try RunMerge(Array(runs[range]))
     }
 
-    private func makeWriter() throws -> RunWriter { RunWriter(try workspace.makeFile(), memory: memory) }
+    private func makeWriter() throws -> RunWriter { RunWriter(try workspace.makeFile(), memory: memory, compresses: compresses) }
 }
 
 /// A file of sorted records.
 ///
 ///     run    = block*
-///     block  = length (4) checksum (8) record*        numbers little-endian; XXH3 of the records
+///     block  = length (4) size (4) checksum (8) body  numbers little-endian; XXH3 of the body
+///     body   = record*                                `size` bytes, compressed with LZ4 if `length` is less
 ///     record = key value                              each length-prefixed
 struct SpillRun {
-    static let headerSize: Int = 12
+    static let headerSize: Int = 16
 
     let file: any SpillFile
     var size: Int = 0
@@ -80,13 +84,23 @@ struct SpillRun {
         block.removeAll()
         try file.read(at: offset, count: Self.headerSize, into: &block)
         let length: Int = Int(block.view.loadLittleEndian(0, as: UInt32.self))
-        let checksum: UInt64 = block.view.loadLittleEndian(4, as: UInt64.self)
+        let size: Int = Int(block.view.loadLittleEndian(4, as: UInt32.self))
+        let checksum: UInt64 = block.view.loadLittleEndian(8, as: UInt64.self)
         block.removeAll()
-        if length < largestBlock { try file.read(at: offset + Self.headerSize, count: length, into: &block) }
-        guard Checksum.xxh3(block.view) == checksum else {
-            throw DocumentError(.internalError, "a temporary file of the query is damaged; check the disk")
+        guard length <= size, size < largestBlock else { throw Self.damage }
+        try file.read(at: offset + Self.headerSize, count: length, into: &block)
+        guard Checksum.xxh3(block.view, seed: UInt64(size)) == checksum else { throw Self.damage }
+        if length < size {
+            var records = ByteWriter(capacity: size)
+            records.append(upTo: size) { Codec.lz4.decompress(block.view, into: $0) ? size : 0 }
+            guard records.count == size else { throw Self.damage }
+            swap(&block, &records)
         }
         return offset + Self.headerSize + length
+    }
+
+    private static var damage: DocumentError {
+        DocumentError(.internalError, "a temporary file of the query is damaged; check the disk")
     }
 }
 
@@ -94,12 +108,15 @@ final class RunWriter {
     private var run: SpillRun
     private let blockSize: Int
     private var block: ByteWriter
+    /// For how many more blocks it does not try to compress.
+    private var plainCount: Int
 
     /// Where the block of the next record begins.
     var blockOffset: Int { run.size }
 
-    /// Its blocks are a small part of `memory`.
-    init(_ file: any SpillFile, memory: Int) {
+    /// Its blocks are a small part of `memory`. If it `compresses`, it does so where that saves a third.
+    init(_ file: any SpillFile, memory: Int, compresses: Bool = false) {
+        plainCount = compresses ? 0 : .max
         run = SpillRun(file: file)
         blockSize = min(max(memory / 32, 1024), 64 << 10)
         block = ByteWriter(capacity: blockSize + 1024)
@@ -108,7 +125,7 @@ final class RunWriter {
     func add(key: ByteView, value: ByteView) throws {
         try charge(8 + (key.count + value.count) / 16)
         if block.count == 0 {
-            block.appendLittleEndian(UInt32(0))
+            block.appendLittleEndian(UInt64(0))
             block.appendLittleEndian(UInt64(0))
         }
         block.appendLengthPrefixed(key)
@@ -123,13 +140,26 @@ final class RunWriter {
     }
 
     private func flush() throws {
-        let checksum: UInt64 = Checksum.xxh3(block.view.dropFirst(SpillRun.headerSize))
+        let size = block.count - SpillRun.headerSize
+        run.largestBlock = max(run.largestBlock, block.count)
+        if plainCount > 0 { plainCount -= 1 } else { compress() }
+        let checksum: UInt64 = Checksum.xxh3(block.view.dropFirst(SpillRun.headerSize), seed: UInt64(size))
         block.putLittleEndian(UInt32(block.count - SpillRun.headerSize), at: 0)
-        block.putLittleEndian(checksum, at: 4)
+        block.putLittleEndian(UInt32(size), at: 4)
+        block.putLittleEndian(checksum, at: 8)
         try run.file.append(block.view)
         run.size += block.count
-        run.largestBlock = max(run.largestBlock, block.count)
         block.removeAll()
+    }
+
+    private func compress() {
+        // The budget does not cover a second copy of a large document.
+        guard case let records = block.view.dropFirst(SpillRun.headerSize), records.count <= 1 << 20 else { return }
+        var body = ByteWriter(capacity: 0)
+        guard Codec.lz4.compress(records, into: &body) < records.count / 3 * 2 else { return plainCount = 15 }
+        block.truncate(to: SpillRun.headerSize)
+        block.append(body.view)
+        extendLifetime(body)
     }
 }
 

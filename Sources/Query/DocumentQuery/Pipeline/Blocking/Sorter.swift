@@ -9,7 +9,10 @@ internal import Bytes
 final class Sorter: Collector {
     private let limit: Int
     private let context: QueryContext
-    private let key: (Document) throws -> [UInt8]
+    private let appendKey: (Document, inout ByteWriter) throws -> Void
+    private var key: ByteWriter = ByteWriter(capacity: 0)
+    /// Whether temporary files are compressed, which costs time and saves the disk.
+    var compresses: Bool = false
     private let lease: MemoryLease
     private var buffer: RecordBuffer = RecordBuffer()
     /// No key from this one on can be among the first `limit`.
@@ -27,12 +30,16 @@ final class Sorter: Collector {
     ///   - name: of the stage, for errors.
     ///   - limit: how many documents to keep.
     ///   - context: has the memory limit.
-    ///   - key: bytes that sort as a document does.
-    init(_ name: String = "the sort", limit: Int?, context: QueryContext, key: @escaping (Document) throws -> [UInt8]) {
+    ///   - appendKey: appends bytes that sort as a document does.
+    init(_ name: String, limit: Int?, context: QueryContext, appendKey: @escaping (Document, inout ByteWriter) throws -> Void) {
         self.limit = limit ?? .max
         self.context = context
         lease = MemoryLease(name, context)
-        self.key = key
+        self.appendKey = appendKey
+    }
+
+    convenience init(_ name: String = "the sort", limit: Int?, context: QueryContext, key: @escaping (Document) throws -> [UInt8]) {
+        self.init(name, limit: limit, context: context, appendKey: { $1.append(try key($0)) })
     }
 
     var size: Int { buffer.size }
@@ -41,11 +48,12 @@ final class Sorter: Collector {
     func add(_ document: Document) throws {
         // Trimming at twice the limit costs O(log limit) for each document.
         if buffer.count > 0, buffer.count / 2 >= limit { try trim() }
-        let key: [UInt8] = try key(document)
+        defer { key.removeAll(keepingAtMost: 4096) }
+        try appendKey(document, &key)
         try charge(key.count / 8)
-        if bound?.withView({ bound in key.withView { $0.compare(bound) < 0 } }) ?? true {
+        if bound?.withView({ key.view.compare($0) < 0 }) ?? true {
             try makeRoom(for: key.count + document.size)
-            key.withView { buffer.append(key: $0, value: document.bytes) }
+            buffer.append(key: key.view, value: document.bytes)
         }
         extendLifetime(document)
         count += 1
@@ -58,7 +66,7 @@ final class Sorter: Collector {
             if lease.allows(size + added) { return }
         }
         if let workspace = try lease.spillSpace(for: size + added), buffer.count > 0 {
-            runs = runs ?? SortedRuns(workspace, memory: size + added, context)
+            runs = runs ?? SortedRuns(workspace, memory: size + added, compresses: compresses, context)
             try spill()
         }
         try lease.hold(size + added)
@@ -75,7 +83,10 @@ final class Sorter: Collector {
         try leaveShard()
         try buffer.sort()
         try runs?.write { writer in
-            for index in 0..<min(buffer.count, limit) { try writer.add(key: buffer.key(index), value: buffer.value(index)) }
+            for index in 0..<min(buffer.count, limit) {
+                buffer.fetch(after: index)
+                try writer.add(key: buffer.key(index), value: buffer.value(index))
+            }
         }
         buffer = RecordBuffer()
         lease.release()
@@ -98,6 +109,7 @@ final class Sorter: Collector {
             try buffer.sort()
             isSorted = true
         }
+        buffer.fetch(after: position)
         let bytes: ByteView = merge?.current?.value ?? buffer.value(position)
         try charge(8 + bytes.count / 32)
         head = Document(trusted: bytes)

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import DocumentQuery
+internal import Environment
 internal import Model
 internal import Node
 internal import Storage
@@ -9,28 +10,40 @@ internal import Synchronization
 
 /// Reads the matches of a filter that no index serves, in `_id` order.
 ///
-/// It starts with the index `_id_`, which costs a read by key for each document. If few of those match, or if each needs a block
-/// that is not cached, it also scans the files in their order and sorts the matches. That scan advances in step with the index,
+/// It starts with the index `_id_`, which costs a read by key for each document. If few of those match, or if the client
+/// reads on, it also scans the files in their order and sorts the matches. That scan advances in step with the index,
 /// so that no batch waits for all of it and a cursor that is abandoned has wasted little. It takes over when it is complete.
 /// If a later batch finds that the collection has been written, the sorted documents are discarded and the index goes on.
+///
+/// Where a few scans cost less than temporary files, each sorts only the next `IDWindow` that fits in memory.
 final class IDOrderScan: DocumentStream {
     /// The scan in token order, which has its own counts.
     private struct Sort {
         let scan: ScanContext
         let stream: ReadAhead
+        /// Whether more documents may follow its last.
+        let isPartial: Bool
         /// From before its first read.
         let mark: WriteMark?
         /// The cursor's batch in which the mark was last current.
         var batch: UInt64
     }
 
-    /// Beyond so many bytes the sort spills.
+    /// A sort has more bytes only if the node can spare them.
     private static let sortMemoryMax: Int = 32 << 20
     /// So many documents are read through the index before it is judged.
     private static let probeCount: Int = 256
-    /// How many documents are scanned for each one that the index has read. A match counts five times, since it is sorted.
-    private static let pace: Int = 128
+    /// No more are given at once, as from the index, since those that a cursor's batch leaves over are not read again.
+    private static let pageCountMax: Int = 1024
+    /// A larger cached document costs more to sort than to read by key.
+    private static let cachedSizeMax: Int = 2048
+    /// About the bytes that a sort needs for a document besides its own.
+    private static let sortOverhead: Int = 64
 
+    /// How many documents are scanned for each one that the index has read. A match counts five times, since it is sorted.
+    private var pace: Int = 128
+    /// Whether the index is nearly as good, so that the sort may use only spare memory.
+    private var isSortOptional: Bool = false
     /// Nil once the sort has taken over.
     private var index: IndexStream?
     private var sort: Sort?
@@ -40,6 +53,8 @@ final class IDOrderScan: DocumentStream {
     private var context: QueryContext
     private var matchCount: Int = 0
     private var matchBytes: Int = 0
+    /// The documents that the index has read for those matches.
+    private var readCount: Int = 0
     /// That of the last document that was given.
     private var lastID: [UInt8] = []
     /// A write after the short first batch should not cost a long result its sort, so there is a second attempt.
@@ -63,34 +78,57 @@ final class IDOrderScan: DocumentStream {
         hasLimit = query.limit != nil
         context = query.context
         context.collator = nil
-        context.memoryMax = min(context.memoryMax, Self.sortMemoryMax)
     }
 
     private var examinedCount: Int { scan.documentsExamined.load(ordering: .relaxed) }
 
+    private var isSparse: Bool { readCount > Self.probeCount + 16 * matchCount }
+
+    /// Negative if stages hold over half of their budget, well before idle cursors are evicted for it.
+    private var spareMemory: Int {
+        let budget = scan.operation.service.node.memory
+        return (budget.available(for: .stages) - budget.limit(of: .stages) / 2) / 2
+    }
+
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
         await discardStaleSort()
-        guard let index else { return try await sort?.stream.next(wanted: wanted).map(unseen) }
+        guard let index else { return try await nextSorted(wanted: wanted) }
         if !index.hasPage, !index.isAtEnd {
-            if sort == nil, sortsLeft > 0, await isWorthSorting(wanted: wanted) { try await beginSort() }
+            if sort == nil, sortsLeft > 0 { try await beginSortIfCheaper(wanted: wanted) }
             if let first = await advanceSort(wanted: wanted) { return first }
         }
+        let before = index.hasPage ? 0 : examinedCount
         guard let documents = try await index.next(wanted: wanted) else {
             sort = nil
             return nil
         }
+        readCount += examinedCount - before
         matchCount += documents.count
         if index.isAtEnd, lastID.isEmpty { return documents }
-        matchBytes += documents.count * (documents.last?.size ?? 0)
+        matchBytes += documents.reduce(0) { $0 + $1.size + Self.sortOverhead }
         return unseen(documents)
+    }
+
+    private func nextSorted(wanted: Int) async throws(DocumentError) -> [Document]? {
+        if let documents = try await sort?.stream.next(wanted: min(wanted, Self.pageCountMax)) { return unseen(documents) }
+        guard sort?.isPartial == true else { return nil }
+        sortsLeft += 1
+        returnToIndex()
+        return []
     }
 
     private func discardStaleSort() async {
         let operation = scan.operation
-        guard let sort, sort.batch != operation.batchID, operation.snapshot == nil else { return }
+        guard let sort else { return }
+        if isSortOptional, spareMemory < 0 { return returnToIndex() }
+        guard sort.batch != operation.batchID, operation.snapshot == nil else { return }
         self.sort?.batch = operation.batchID
         if let mark = sort.mark, await operation.proxy.writeMark(of: scan.table) == mark { return }
-        self.sort = nil
+        returnToIndex()
+    }
+
+    private func returnToIndex() {
+        sort = nil
         guard index == nil else { return }
         index = IndexStream(
             OrderedScan(index: collection.indexes[0].schema.id, ranges: [KeyBounds(lower: lastID, upper: [])]),
@@ -98,34 +136,63 @@ final class IDOrderScan: DocumentStream {
         )
     }
 
-    private func isWorthSorting(wanted: Int) async -> Bool {
-        let examined: Int = examinedCount
-        let isSparse: Bool = examined > Self.probeCount + 16 * matchCount
-        guard isSparse || !hasLimit && (wanted >= 1024 || examined > 2048) else { return false }
-        if estimate == nil {
-            estimate = await scan.operation.proxy.estimate([], of: collection.indexes[0].schema.id, in: scan.table)
+    private func beginSortIfCheaper(wanted: Int) async throws(DocumentError) {
+        let readsOn = examinedCount > 2 * Self.pageCountMax
+        guard isSparse || !hasLimit && (wanted >= Self.pageCountMax || readsOn) else { return }
+        let proxy = scan.operation.proxy
+        if estimate == nil { estimate = await proxy.estimate([], of: collection.indexes[0].schema.id, in: scan.table) }
+        let rowCount = estimate?.rowCount ?? 0
+        let isCached = estimate?.exceedsCache != true
+        let size = Double(matchBytes) / Double(max(readCount, 1)) * rowCount
+        isSortOptional = isCached && !isSparse
+        var context = context
+        context.memoryMax = min(context.memoryMax, max(spareMemory, isSortOptional ? 1 : Self.sortMemoryMax))
+        // An eighth is left for the errors of the estimate and the sample.
+        let fills = size / Double(context.memoryMax) * 8 / 7
+        let usesWindows = proxy.isAlone && fills <= (isCached ? 6 : 2)
+        if isSortOptional {
+            guard usesWindows, readsOn, rowCount > Double(2 * readCount), matchBytes <= Self.cachedSizeMax * readCount else { return }
+        } else if !usesWindows {
+            let disk = context.allowsDiskUse ? scan.operation.service.workspace.spareDisk : 0
+            guard size <= Double(max(context.memoryMax, disk)) else { return }
+            if size > Double(context.memoryMax) { context.memoryMax = min(context.memoryMax, Self.sortMemoryMax) }
         }
-        guard isSparse || estimate?.exceedsCache == true else { return false }
-        let size: Double = Double(matchBytes) / Double(max(examined, 1)) * (estimate?.rowCount ?? 0)
-        return size <= Double(max(context.memoryMax, context.allowsDiskUse ? scan.operation.service.workspace.spareDisk : 0))
+        // Each document from the index costs a whole block.
+        if !isCached, !isSparse, wanted >= Self.pageCountMax { pace = 512 }
+        try await beginSort(through: usesWindows && fills > 1 ? await windowEnd(fills: fills) : nil, context)
     }
 
-    private func beginSort() async throws(DocumentError) {
+    /// The `_id` that ends the first of equal parts of the remaining matches; nil if one part is enough.
+    ///
+    /// - Parameter fills: how many times all matches would fill the sort's memory.
+    private func windowEnd(fills: Double) async -> [UInt8]? {
+        // Tokens are hashes, so any page is a fair sample. The index meets an error again.
+        let wanted = 256 / scan.operation.service.node.shards.count + 1
+        guard let sample = try? await TokenScan(newScan()).next(wanted: wanted), !sample.isEmpty else { return nil }
+        let ids = sample.map(DocumentRow.id).filter { lastID.lexicographicallyPrecedes($0) }
+        let partCount = Int((fills * Double(ids.count) / Double(sample.count)).rounded(.up))
+        return partCount > 1 ? ids.sorted { $0.lexicographicallyPrecedes($1) }[ids.count / partCount] : nil
+    }
+
+    private func newScan() -> ScanContext { ScanContext(scan.table, filter: scan.filter, context: scan.context, scan.operation) }
+
+    private func beginSort(through end: [UInt8]?, _ context: QueryContext) async throws(DocumentError) {
         sortsLeft -= 1
-        let mark = await scan.operation.proxy.writeMark(of: scan.table)
-        let own: ScanContext = ScanContext(scan.table, filter: scan.filter, context: scan.context, scan.operation)
-        let order: SortOrder = try SortOrder(["_id": 1], context: context)
-        let stream = SortStream(TokenScan(own), order: order, limit: nil, context: context)
-        sort = Sort(scan: own, stream: ReadAhead(stream, own, rereads: false), mark: mark, batch: scan.operation.batchID)
+        let operation = scan.operation
+        let mark = await operation.proxy.writeMark(of: scan.table)
+        let own = newScan()
+        let input = TokenScan(own, window: operation.proxy.isAlone ? IDWindow(after: lastID, through: end) : nil)
+        let stream = ReadAhead(try SortStream(byID: input, context: context), own, rereads: false)
+        sort = Sort(scan: own, stream: stream, isPartial: end != nil, mark: mark, batch: operation.batchID)
     }
 
     /// Whether matches are so rare that most of the sort would be done before the index fills this batch. Its reads are wasted then.
     ///
     /// The index has seen only the lowest `_id`s, so the sort's scan, which is a fair sample, must find them rare too.
     private func outlastsSort(wanted: Int, scanned: Int, matches: Int) -> Bool {
-        guard !hasLimit, examinedCount > Self.probeCount + 16 * matchCount, let total = estimate?.rowCount else { return false }
-        let readsPerMatch: Int = min(examinedCount / (matchCount + 1), matches == 0 ? .max : scanned / matches)
-        return Double(2 * Self.pace * (examinedCount + min(wanted, 1024) * readsPerMatch)) >= total
+        guard !hasLimit, isSparse, let total = estimate?.rowCount else { return false }
+        let readsPerMatch: Int = min(readCount / (matchCount + 1), matches == 0 ? .max : scanned / matches)
+        return Double(2 * pace * (examinedCount + min(wanted, 1024) * readsPerMatch)) >= total
     }
 
     /// Lets the sort catch up with the index, and gives its first documents if it takes over.
@@ -134,10 +201,10 @@ final class IDOrderScan: DocumentStream {
             let scanned: Int = sort.scan.documentsExamined.load(ordering: .relaxed)
             let matches: Int = sort.scan.matchCount.load(ordering: .relaxed)
             let isPaced: Bool = !outlastsSort(wanted: wanted, scanned: scanned, matches: matches)
-            guard !isPaced || scanned + 4 * matches < Self.pace * examinedCount else { return nil }
+            guard !isPaced || scanned + 4 * matches < pace * examinedCount else { return nil }
             let documents: [Document]?
             do {
-                documents = try await sort.stream.next(wanted: wanted)
+                documents = try await sort.stream.next(wanted: min(wanted, Self.pageCountMax))
             } catch {
                 // The index needs neither memory nor disk, and meets any other error again.
                 self.sort = nil
