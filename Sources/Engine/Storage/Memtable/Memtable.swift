@@ -140,8 +140,13 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     /// Prepares for the lookup of a key that is probably absent.
     func expectMiss(of key: ByteView) {
         tokens.cover(rows)
-        tokens.prefetchWord(of: key.leadingWord())
+        fetchFilter(of: key)
     }
+
+    func fetchFilter(of key: ByteView) { tokens.prefetchWord(of: key.leadingWord()) }
+
+    /// False if it has no row with the token of a key.
+    func mayHold(_ key: ByteView) -> Bool { tokens.mayContain(key.leadingWord()) }
 
     /// Merges one entry of a mutation in.
     ///

@@ -117,8 +117,17 @@ extension TableStore {
         return RowMerge.isEmpty(spare.view) ? nil : spare.view
     }
 
+    /// False if no source has a row of a partition, as far as that is known without a search. It mostly is for ascending keys.
+    package func mayHold(_ partition: ByteView) -> Bool {
+        let rank = PartitionRank(partition)
+        guard unreadable.isEmpty, active?.mayHold(partition) != true else { return true }
+        return flushing.indices.contains { flushing[$0].mayHold(partition) }
+            || byTimestamp.indices.contains { byTimestamp[$0].highestRank.map { $0 >= rank } ?? true }
+    }
+
     /// Has the processor fetch what the lookup of a key needs that is probably new, and what its write needs if one follows.
     package func prefetch(new key: ByteView, forWrite: Bool) {
+        flushing.last?.fetchFilter(of: key)
         guard let active else { return }
         active.expectMiss(of: key)
         if forWrite { _ = active.rows.prefetchLeaf(of: key) }

@@ -48,13 +48,20 @@ package enum CollectionTables {
         lazy var coveredKey: CoveredKey? = CoveredKey(definition)
         let definition: IndexDefinition
         let plainKey: PlainKey?
+        /// Whether a document's key in the index is its partition key.
+        let isID: Bool
 
-        init(_ definition: IndexDefinition) { (self.definition, plainKey) = (definition, PlainKey(definition)) }
+        init(_ definition: IndexDefinition) {
+            self.definition = definition
+            plainKey = PlainKey(definition)
+            isID = definition.isID && definition.collation == nil
+        }
 
         func isWholeKey(_ prefix: ByteView) -> Bool { plainKey?.isWhole(prefix) ?? false }
 
         func extract(cell: ByteView, partitionKey: ByteView, into terms: inout TermList) {
-            if plainKey?.append(of: cell, to: &terms.bytes) == true { return terms.append(partitionKey) }
+            if isID { terms.bytes.append(partitionKey) }
+            if isID || plainKey?.append(of: cell, to: &terms.bytes) == true { return terms.append(partitionKey) }
             let left: Int? = Work.limit(to: terms.credit) {
                 terms.multikeyFields = forEachKey(of: cell) { key in
                     // This is for its posting, which has the partition key twice.

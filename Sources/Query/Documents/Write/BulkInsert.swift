@@ -15,10 +15,13 @@ final class BulkInsert: InsertBatch.Source {
     private static let sizeMax: Int = 1 << 20
     /// A row's bytes besides its key and document, at most.
     private static let rowOverhead: Int = 128
+    private static let idPath: FieldPath = FieldPath([Array("_id".utf8)])
 
     private let collection: Collection
     private let operation: Operation
+    /// These borrow from `owners`, which share one buffer. The shards would contend for its reference count.
     private let documents: [Document]
+    private let owners: [Document]
     private let rows: InsertBatch
     private let firstStatement: Int
     private let retry: RetryID?
@@ -43,15 +46,17 @@ final class BulkInsert: InsertBatch.Source {
         let countMax: Int = isOrdered && collection.history != nil ? operation.proxy.orderedCountMax : DocumentWriter.batchMax
         let rows = InsertBatch(into: collection.table, capacity: countMax, operation.gatedProxy)
         var documents: [Document] = []
-        var id: [UInt8] = []
+        documents.reserveCapacity(min(countMax, candidates.underestimatedCount))
+        let idPath = Self.idPath
+        var id = ByteWriter(capacity: 64)
         var key = ByteWriter(capacity: 128)
         var room: Int = min(Self.sizeMax, operation.service.node.options.writeSizeMax / 2)
         for document in candidates.prefix(countMax) {
-            guard let document, let value = document.first?.value else { break }
-            id.removeAll(keepingCapacity: true)
+            guard let document else { break }
+            id.removeAll()
             key.removeAll()
-            OrderedKey.append(value, to: &id)
-            id.withView { DocumentRow.appendKey($0, to: &key) }
+            if !OrderedKey.append(idPath.value(in: document.bytes), to: &id) { id.append(DocumentRow.id(of: document)) }
+            DocumentRow.appendKey(id.view, to: &key)
             room -= (document.size + key.count + Self.rowOverhead) * (collection.history == nil ? 1 : 2)
             guard room >= 0, id.count <= DocumentRow.idSizeMax, rows.add(key.view) else { break }
             documents.append(document)
@@ -59,7 +64,8 @@ final class BulkInsert: InsertBatch.Source {
         guard documents.count >= InsertBatch.countMin else { return nil }
         self.collection = collection
         self.operation = operation
-        self.documents = documents
+        owners = documents
+        self.documents = documents.map { Document(borrowing: $0.bytes) }
         self.rows = rows
         self.firstStatement = firstStatement
         self.retry = retry
@@ -104,19 +110,29 @@ final class BulkInsert: InsertBatch.Source {
     }
 
     func mutation(of positions: [Int], timestamp: (Int) -> Int64) -> [UInt8] {
-        let size: Int = positions.reduce(0) { $0 + documents[$1].size + Self.rowOverhead * (collection.history == nil ? 1 : 2) }
-        var mutation = RowMutation(timestamp: 0, capacity: size)
+        defer { extendLifetime(owners) }
         let leavesReceipts: Bool = operation.leavesInsertReceipts
+        let overhead = Self.rowOverhead * ((collection.history == nil ? 1 : 2) + (leavesReceipts ? 1 : 0))
+        var mutation = RowMutation(timestamp: 0, capacity: positions.reduce(0) { $0 + documents[$1].size + overhead })
+        let table = collection.table
         for (place, position) in positions.enumerated() {
             // Another shard has received the documents, and this one takes only some of them.
             if place + 2 < positions.count { prefetch(documents[positions[place + 2]].bytes.base, lines: 8) }
             mutation.timestamp = timestamp(position)
-            mutation.put(documents[position], origin: attempt(at: position), at: rows.key(at: position), in: collection.table)
-            guard leavesReceipts, let attempt = attempt(at: position) else { continue }
-            mutation.putReceipt(ofInsert: attempt, besides: rows.key(at: position).array, in: collection)
+            mutation.put(documents[position], origin: attempt(at: position), at: rows.key(at: position), in: table)
+        }
+        // Rows that follow each other in one table share the lookups of that table.
+        if leavesReceipts, let retry {
+            let receipt = Receipt(number: retry.number, result: .success(WriteResult(count: 1))).document
+            var key = ByteWriter(capacity: 128)
+            for position in positions {
+                mutation.timestamp = timestamp(position)
+                appendReceiptKey(at: position, to: &key)
+                mutation.put(receipt, origin: nil, at: key.view, in: collection.receipts, lifetime: Attempt.lifetime)
+                key.removeAll()
+            }
         }
         guard collection.history != nil else { return mutation.bytes }
-        // Rows that follow each other in one table share the lookups of that table.
         let now: Int64 = operation.service.node.recordedWallTime
         for position in positions {
             mutation.timestamp = timestamp(position)

@@ -63,6 +63,7 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
             let locks: TableStore? = tracked.flatMap { store.table(storageID: $0.locks.storageID) }
             let history: TableStore? = isProbe ? nil : tracked.flatMap { store.table(storageID: $0.history.storageID) }
             for position in positions { rows?.prefetch(new: batch.key(at: position), forWrite: !isProbe) }
+            if let receipts { for position in positions { receipts.prefetch(new: batch.key(at: position), forWrite: !isProbe) } }
             if let history { for position in positions { history.prefetch(batch.key(at: position)) } }
             var otherKey = ByteWriter(capacity: 128)
             var failure: StorageError?
@@ -73,11 +74,14 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
                 let partition: ByteView = Key.partition(of: key)
                 // It goes on after a lookup that must wait for the disk, so that the blocks are read together.
                 do throws(StorageError) {
-                    guard try rows?.get(key, partitionLength: partition.count) == nil else { continue }
+                    if let rows, rows.mayHold(partition), try rows.get(key, partitionLength: partition.count) != nil { continue }
                     if let locks, try TrackedKeyspace.isLocked(partition, of: table, in: locks, key: &otherKey) { continue }
-                    otherKey.removeAll()
-                    source.appendReceiptKey(at: position, to: &otherKey)
-                    if try receipts?.get(otherKey.view, partitionLength: partition.count) == nil { new.append(position) }
+                    if let receipts, receipts.mayHold(partition) {
+                        otherKey.removeAll()
+                        source.appendReceiptKey(at: position, to: &otherKey)
+                        if try receipts.get(otherKey.view, partitionLength: partition.count) != nil { continue }
+                    }
+                    new.append(position)
                 } catch {
                     failure = failure ?? error
                 }

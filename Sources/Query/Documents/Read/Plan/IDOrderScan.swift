@@ -151,7 +151,9 @@ final class IDOrderScan: DocumentStream {
         let fills = size / Double(context.memoryMax) * 8 / 7
         let usesWindows = proxy.isAlone && fills <= (isCached ? 6 : 2)
         if isSortOptional {
-            guard usesWindows, readsOn, rowCount > Double(2 * readCount), matchBytes <= Self.cachedSizeMax * readCount else { return }
+            guard usesWindows, readsOn, rowCount > Double(2 * readCount), matchBytes <= Self.cachedSizeMax * readCount else {
+                return
+            }
         } else if !usesWindows {
             let disk = context.allowsDiskUse ? scan.operation.service.workspace.spareDisk : 0
             guard size <= Double(max(context.memoryMax, disk)) else { return }
