@@ -1,0 +1,2 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Workloads that take turns on MongoDB, Tholos and an earlier Tholos."""
