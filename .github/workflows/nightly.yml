@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: Apache-2.0
+# Runs the long checks with fresh seeds for an hour each night.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  soak:
+    runs-on: ubuntu-24.04
+    container:
+      image: swift:6.3-bookworm
+      # The checks leave orphans, which a first process must reap. Some make network namespaces.
+      options: --init --privileged
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@v6
+      - run: tools/setup iproute2 && tools/test python
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+          post-cleanup: none
+      - run: micromamba create --quiet --yes --prefix /opt/mongodb --channel conda-forge mongodb=7.0.34
+      - run: .build-venv/tests/bin/python tools/checks/soak --minutes 60 --mongod /opt/mongodb/bin/mongod
