@@ -12,8 +12,6 @@ final class ConnectionBatch: @unchecked Sendable {  // Owner: the event loop.
     private var answered: [CQLConnectionHandler] = []
     /// The stage that is running, so that its connections can add themselves again.
     private var running: [CQLConnectionHandler] = []
-    /// Document connections have only the last stage, since their commands are tasks, which start after the poll anyway.
-    private var replied: [DocumentConnectionHandler] = []
     private var isScheduled: Bool = false
 
     init(_ eventLoop: any EventLoop) { self.eventLoop = eventLoop }
@@ -27,12 +25,6 @@ final class ConnectionBatch: @unchecked Sendable {  // Owner: the event loop.
     /// Calls `flushAsScheduled` after the running job.
     func add(answered connection: CQLConnectionHandler) {
         answered.append(connection)
-        schedule()
-    }
-
-    /// Calls `sendReply` after the jobs that are queued.
-    func add(replied connection: DocumentConnectionHandler) {
-        replied.append(connection)
         schedule()
     }
 
@@ -50,8 +42,5 @@ final class ConnectionBatch: @unchecked Sendable {  // Owner: the event loop.
         swap(&running, &answered)
         for connection in running { connection.flushAsScheduled() }
         running.removeAll(keepingCapacity: true)
-        // A reply only starts the next command's task, so none is added meanwhile.
-        for connection in replied { connection.sendReply() }
-        replied.removeAll(keepingCapacity: true)
     }
 }

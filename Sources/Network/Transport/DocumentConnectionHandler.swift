@@ -27,7 +27,6 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     let eventLoop: any EventLoop
     private(set) var takenCount = 0
     private let executor: EventLoopExecutor
-    private let commands: CommandExecutor
     private let handler: any DocumentRequestHandler
     private let registry: ConnectionRegistry<DocumentConnectionHandler>
     private let notices: RareNotices
@@ -47,8 +46,11 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     private var largeSize: Int = 0
     /// The bytes of its unsent replies that count in `answerSpace`.
     private var countedReplySize: Int = 0
-    private var running: (task: Task<Void, Never>, expectsReply: Bool)?
-    /// The reply of the running command, while it waits for the shard's `ConnectionBatch`.
+    /// The task is nil once it has the reply, since it goes on to other connections' commands.
+    private var running: (task: Task<Void, Never>?, expectsReply: Bool)?
+    /// The running command, until its task takes it.
+    private var command: (content: Result<CommandRequest, DocumentError>, envelope: Envelope, wait: EventLoopFuture<Void>?)?
+    /// The reply of the running command, while it waits for the shard's `CommandPool`.
     private var due: (request: Envelope, reply: Document)?
     /// Holds the running command back until it fires or is cancelled.
     private var delayTimer: Scheduled<Void>?
@@ -73,7 +75,6 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     ) {
         id = client.id
         executor = listener.loops.executors[client.shard]
-        commands = CommandExecutor(executor)
         eventLoop = executor.eventLoop
         self.handler = handler
         registry = listener.registry(client.shard)
@@ -90,6 +91,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         self.context = context
         socket = SocketWriter(context.channel)
         registry.add(self)
+        executor.commands.addConnection()
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
@@ -254,29 +256,32 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
             delayTimer = eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: delay))) {}
             wait = delayTimer?.futureResult
         }
-        commands.beginCommand()
-        let task = Task(executorPreference: commands) { [self, wait] in
-            if let wait { try? await wait.get() }
-            switch content {
-            case .success(let request):
-                let reply: Document = await handler.run(request)
-                if envelope.isExhaustAllowed, !envelope.isMoreToCome {
-                    successor = handler.successor(of: request, reply: reply).map { (envelope, $0) }
-                }
-                guard reply.size > Self.shortMax * 4, !envelope.isMoreToCome, let coding,
-                    reply.size > LargeMessageSpace.sizeMin || envelope.compressor != nil
-                else { return complete(envelope, reply: reply) }
-                await complete(envelope, encoding: reply, on: coding)
-            case .failure(let error): complete(envelope, reply: handler.reply(to: error))
-            }
-        }
-        running = (task, !envelope.isMoreToCome)
+        command = (content, envelope, wait)
+        running = (executor.commands.start(self), !envelope.isMoreToCome)
         if isInputClosed { cancelAbandonedCommand() }
+    }
+
+    @inline(__always)
+    func runCommand() async {
+        guard let (content, envelope, wait) = command.take() else { return }
+        if let wait { try? await wait.get() }
+        switch content {
+        case .success(let request):
+            let reply: Document = await handler.run(request)
+            if envelope.isExhaustAllowed, !envelope.isMoreToCome {
+                successor = handler.successor(of: request, reply: reply).map { (envelope, $0) }
+            }
+            guard reply.size > Self.shortMax * 4, !envelope.isMoreToCome, let coding,
+                reply.size > LargeMessageSpace.sizeMin || envelope.compressor != nil
+            else { return complete(envelope, reply: reply) }
+            await complete(envelope, encoding: reply, on: coding)
+        case .failure(let error): complete(envelope, reply: handler.reply(to: error))
+        }
     }
 
     /// Unacknowledged writes run to their end, since their client may leave as soon as it has sent them.
     private func cancelAbandonedCommand() {
-        if let running, running.expectsReply { running.task.cancel() }
+        if let running, running.expectsReply { running.task?.cancel() }
         endDelay()
     }
 
@@ -286,9 +291,10 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
 
     private func complete(_ request: Envelope, reply: Document) {
         eventLoop.assertInEventLoop()
+        running?.task = nil
         due = (request, reply)
         // Large replies would add up in memory.
-        if reply.size <= Self.shortMax { executor.batch.add(replied: self) } else { sendReply() }
+        if reply.size <= Self.shortMax { executor.commands.add(replied: self) } else { sendReply() }
     }
 
     private func complete(_ request: Envelope, encoding reply: Document, on coding: any Environment::Executor) async {
@@ -388,7 +394,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     }
 
     func close() {
-        running?.task.cancel()
+        running?.task?.cancel()
         context?.close(promise: nil)
         registry.remove(self)
     }
@@ -406,6 +412,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     private func release() {
         giveBackRoom()
         handler.close()
+        executor.commands.removeConnection()
         registry.remove(self)
     }
 }

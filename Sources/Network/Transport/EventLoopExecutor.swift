@@ -8,6 +8,7 @@ package import NIOPosix
 package final class EventLoopExecutor: Environment::Executor {
     /// The loop that runs the jobs.
     package let eventLoop: any EventLoop
+    let commands: CommandPool
     let slicer: TimeSlicer
     let batch: ConnectionBatch
     let idleLock: IdleLock = IdleLock()
@@ -16,6 +17,7 @@ package final class EventLoopExecutor: Environment::Executor {
         self.eventLoop = eventLoop
         slicer = TimeSlicer(eventLoop)
         batch = ConnectionBatch(eventLoop)
+        commands = CommandPool(eventLoop, slicer)
     }
 
     package func execute(_ job: @escaping @Sendable () -> Void) { Outbox.post(to: eventLoop, idleLock: idleLock, job) }
