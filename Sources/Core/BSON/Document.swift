@@ -13,9 +13,13 @@ package struct Document: @unchecked Sendable {  // The bytes never change, and `
 
     /// The bytes follow the object in one allocation.
     final class Buffer: ManagedBuffer<Void, UInt8> {
+        static func allocate(capacity: Int) -> (owner: Buffer, start: UnsafeMutableRawPointer) {
+            let buffer = unsafeDowncast(create(minimumCapacity: capacity) { _ in }, to: Buffer.self)
+            return (buffer, buffer.withUnsafeMutablePointerToElements { UnsafeMutableRawPointer($0) })
+        }
+
         static func copy(_ bytes: ByteView) -> (owner: Buffer, bytes: ByteView) {
-            let buffer = unsafeDowncast(create(minimumCapacity: bytes.count) { _ in }, to: Buffer.self)
-            let start = buffer.withUnsafeMutablePointerToElements { UnsafeMutableRawPointer($0) }
+            let (buffer, start) = allocate(capacity: bytes.count)
             start.copyMemory(from: bytes.base, byteCount: bytes.count)
             return (buffer, ByteView(start, count: bytes.count))
         }

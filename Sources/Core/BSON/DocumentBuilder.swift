@@ -9,13 +9,13 @@ internal import Bytes
 /// NUL cannot stand in a name or a regular expression. Callers refuse it in users' text; here it is left out, so that the
 /// result is always well-formed.
 package struct DocumentBuilder: Sendable {
-    private var bytes: [UInt8] = []
+    private var bytes: DocumentBytes
 
     /// Where an embedded document or array begins.
     package struct Mark: Sendable { fileprivate let offset: Int }
 
-    package init(capacity: Int = 128) {
-        bytes.reserveCapacity(capacity)
+    package init(capacity: Int = 88) {
+        bytes = DocumentBytes(capacity: capacity)
         bytes.append(integer: Int32(0))
     }
 
@@ -54,12 +54,12 @@ package struct DocumentBuilder: Sendable {
 
     package mutating func end(_ mark: Mark) {
         bytes.append(0)
-        putLength(at: mark)
+        bytes.putLength(at: mark.offset)
     }
 
     package consuming func finish() -> Document {
         end(Mark(offset: 0))
-        return bytes.withView { Document(trusted: $0) }
+        return bytes.document
     }
 
     private mutating func open() -> Mark {
@@ -67,9 +67,9 @@ package struct DocumentBuilder: Sendable {
         return Mark(offset: bytes.count - 4)
     }
 
-    private mutating func putLength(at mark: Mark) {
-        let length = Int32(clamping: bytes.count - mark.offset).littleEndian
-        bytes.withUnsafeMutableBytes { $0.storeBytes(of: length, toByteOffset: mark.offset, as: Int32.self) }
+    private mutating func appendID(_ id: ObjectID) {
+        bytes.append(integer: id.seconds.bigEndian)
+        bytes.append(integer: id.rest.bigEndian)
     }
 
     private mutating func appendHeader(_ type: BSONType, _ name: String) {
@@ -80,14 +80,16 @@ package struct DocumentBuilder: Sendable {
     private mutating func appendCString(_ text: String) {
         var text = text
         text.withUTF8 { utf8 in
-            if utf8.contains(0) { bytes += utf8.filter { $0 != 0 } } else { bytes.append(contentsOf: utf8) }
+            guard utf8.contains(0) else { return bytes.append(contentsOf: UnsafeRawBufferPointer(utf8)) }
+            for byte in utf8 where byte != 0 { bytes.append(byte) }
         }
         bytes.append(0)
     }
 
     private mutating func appendString(_ text: String) {
         bytes.append(integer: Int32(clamping: text.utf8.count + 1).littleEndian)
-        bytes.append(contentsOf: text.utf8)
+        var text = text
+        text.withUTF8 { bytes.append(contentsOf: UnsafeRawBufferPointer($0)) }
         bytes.append(0)
     }
 
@@ -104,8 +106,8 @@ package struct DocumentBuilder: Sendable {
         case .binary(let subtype, let data):
             bytes.append(integer: Int32(clamping: data.count).littleEndian)
             bytes.append(subtype)
-            bytes.append(contentsOf: data)
-        case .objectID(let id): id.append(to: &bytes)
+            data.withUnsafeBytes { bytes.append(contentsOf: $0) }
+        case .objectID(let id): appendID(id)
         case .bool(let flag): bytes.append(flag ? 1 : 0)
         case .date(let number), .int64(let number): bytes.append(integer: number.littleEndian)
         case .regex(let pattern, let options):
@@ -113,12 +115,12 @@ package struct DocumentBuilder: Sendable {
             appendCString(options)
         case .dbPointer(let name, let id):
             appendString(name)
-            id.append(to: &bytes)
+            appendID(id)
         case .codeWithScope(let code, let scope):
             let mark = open()
             appendString(code)
             appendPayload(.document(scope))
-            putLength(at: mark)
+            bytes.putLength(at: mark.offset)
         case .int32(let number): bytes.append(integer: number.littleEndian)
         case .timestamp(let seconds, let increment):
             bytes.append(integer: increment.littleEndian)

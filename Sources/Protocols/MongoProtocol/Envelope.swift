@@ -66,7 +66,7 @@ package struct Envelope: Sendable, Equatable {
     }
 
     func header(length: Int, operation: Int32) -> ByteWriter {
-        var writer = ByteWriter()
+        var writer = ByteWriter(capacity: 128)
         writer.appendLittleEndian(Int32(clamping: length))
         writer.appendLittleEndian(requestID)
         writer.appendLittleEndian(responseTo)

@@ -57,7 +57,10 @@ extension QueryContext {
     package func compute<Output>(_ body: () throws -> Output) async throws(DocumentError) -> Output {
         do {
             guard let request else { return try body() }
-            return try await request.compute(body)
+            var output: Output?
+            if try request.computesOnShard({ output = try body() }), let output { return output }
+            output = nil
+            return try await request.computeOffShard(body)
         } catch {
             throw DocumentError(wrapping: error)
         }

@@ -55,8 +55,10 @@ package final class MemoryBudget: Sendable {
     private let hasShares: Bool
     private let total: Counter
     private let counters: [Counter]
-    /// What one request holds, by kind; empty unless this is the result of `forRequest`.
-    private let own: [Counter]
+    /// Whether this is the result of `forRequest`.
+    private let isOfRequest: Bool
+    /// What that request holds, by kind.
+    private let own: Mutex<SIMD8<Int>> = Mutex(.zero)
 
     /// - Parameter hasShares: if false, any kind may take all of it.
     package init(size: Int, hasShares: Bool = true) {
@@ -64,7 +66,7 @@ package final class MemoryBudget: Sendable {
         self.hasShares = hasShares
         total = Counter()
         counters = Kind.allCases.map { _ in Counter() }
-        own = []
+        isOfRequest = false
     }
 
     private init(sharing budget: MemoryBudget) {
@@ -72,7 +74,7 @@ package final class MemoryBudget: Sendable {
         hasShares = budget.hasShares
         total = budget.total
         counters = budget.counters
-        own = Kind.allCases.map { _ in Counter() }
+        isOfRequest = true
     }
 
     /// The same budget for one request. It also counts what that request holds, so its shortages tell whether waiting can help.
@@ -101,7 +103,7 @@ package final class MemoryBudget: Sendable {
     package func take(_ count: Int, for kind: Kind) {
         counters[kind.rawValue].bytes.add(count, ordering: .relaxed)
         total.bytes.add(count, ordering: .relaxed)
-        if !own.isEmpty { own[kind.rawValue].bytes.add(count, ordering: .relaxed) }
+        if isOfRequest { own.withLock { $0[kind.rawValue] += count } }
     }
 
     package func release(_ count: Int, for kind: Kind) { take(-count, for: kind) }
@@ -110,10 +112,10 @@ package final class MemoryBudget: Sendable {
     ///
     /// - Parameter held: how many of them it has already.
     package func shortage(of count: Int, for kind: Kind, held: Int = 0) -> MemoryShortage {
-        guard !own.isEmpty else { return MemoryShortage(kind: kind, needed: count, limit: limit(of: kind)) }
-        let sizes: [Int] = own.map { $0.bytes.load(ordering: .relaxed) }
+        guard isOfRequest else { return MemoryShortage(kind: kind, needed: count, limit: limit(of: kind)) }
+        let sizes = own.withLock { $0 }
         // Waiting frees neither the request's other kinds nor the prepared statements.
-        let lasting: Int = sizes.reduce(used(by: .preparedStatements), +) - sizes[kind.rawValue]
+        let lasting: Int = used(by: .preparedStatements) + sizes.wrappedSum() - sizes[kind.rawValue]
         return MemoryShortage(
             kind: kind,
             needed: max(sizes[kind.rawValue] - held, 0) + count,
@@ -147,7 +149,7 @@ package final class MemoryReservation: @unchecked Sendable {  // Owner: one task
 
     package init(_ budget: MemoryBudget, _ kind: MemoryBudget.Kind) { (self.budget, self.kind) = (budget, kind) }
 
-    deinit { budget.release(size, for: kind) }
+    deinit { if size != 0 { budget.release(size, for: kind) } }
 
     /// Grows or shrinks to `newSize` bytes; false, and unchanged, if the budget lacks them.
     @discardableResult

@@ -87,16 +87,24 @@ extension MeteredRequest {
     ///
     /// `body` may be ended at any `Work.charge` and called again. So it must be repeatable, or resume at the step that failed.
     package func compute<Output>(_ body: () throws -> Output) async throws -> Output {
-        try checkDeadline()
-        if case let spent = addShardTime(0), spent < Work.slice {
-            let start: UInt64 = pool.clock.monotonicNanoseconds()
-            var scope: Work.Scope = Work.Scope(request: self, reservation: nil, end: start + Work.slice - UInt64(spent))
-            var result: Result<Output, any Error>?
-            Work.run(&scope) { result = Result { try body() } }
-            _ = addShardTime(Int(pool.clock.monotonicNanoseconds() - start))
-            if scope.stop == nil, let result { return try result.get() }
-        }
+        var output: Output?
+        if try computesOnShard({ output = try body() }), let output { return output }
+        output = nil
         return try await computeOffShard(body)
+    }
+
+    /// The part of `compute` that is neither generic nor `async`; false if `body` must run off the shard.
+    package func computesOnShard(_ body: () throws -> Void) throws -> Bool {
+        try checkDeadline()
+        guard case let spent = addShardTime(0), spent < Work.slice else { return false }
+        let clock = pool.clock
+        let start = clock.monotonicNanoseconds()
+        var scope = Work.Scope(request: self, reservation: nil, end: start + Work.slice - UInt64(spent))
+        var failure: (any Error)?
+        Work.run(&scope) { do { try body() } catch { failure = error } }
+        _ = addShardTime(Int(clock.monotonicNanoseconds() - start))
+        if scope.stop == nil, let failure { throw failure }
+        return scope.stop == nil
     }
 
     /// Runs a computation on the `ComputePool`.

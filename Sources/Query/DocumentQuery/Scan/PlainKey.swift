@@ -44,6 +44,20 @@ package final class PlainKey: Sendable {
         return true
     }
 
+    /// Whether the index's fields have only scalars in a document, so that it has one key at most.
+    package func hasOnlyScalars(in document: ByteView) -> Bool {
+        paths.allSatisfy { if case .other = $0.value(in: document) { false } else { true } }
+    }
+
+    /// Whether two documents have one key, and the same; false may also mean that `IndexDefinition.extractTerms` must decide.
+    package func isSame(in first: ByteView, _ second: ByteView) -> Bool {
+        var keys = ByteWriter(capacity: 128)
+        guard append(of: first, to: &keys), case let count = keys.count, append(of: second, to: &keys) else { return false }
+        let isSame = keys.view.prefix(count).equals(keys.view.dropFirst(count))
+        extendLifetime(keys)
+        return isSame
+    }
+
     /// Whether some bytes are a value for each field and nothing more.
     package func isWhole(_ bytes: ByteView) -> Bool {
         var rest: ByteView = bytes

@@ -100,6 +100,7 @@ struct DocumentEditor {
         let byName = node.children.count <= 8 ? nil : try Self.fields(of: document, namedIn: node)
         try charge(document.size / 16)
         var edits: [(offset: Int, size: Int, name: String, edit: Edit)] = []
+        edits.reserveCapacity(min(node.children.count, 16))
         for child in node.children {
             let name = child.component.name
             try charge(name.utf8.count / 4)

@@ -25,14 +25,15 @@ struct OperatorUpdate: Sendable {
                 throw DocumentError(.failedToParse, name, needs: "a document of paths and values", got: group.value)
             }
             try charge(16)
+            if operations.isEmpty { operations.reserveCapacity(min(fields.size / 12, 8)) }
             for field in fields {
                 try charge(32 + field.bytes.count / 8)
-                let path = try UpdatePath(field.name)
+                let path = try UpdatePath(field)
                 guard let parser else {
                     operations += try Self.rename(path, to: field.value)
                     continue
                 }
-                try arrayFilters.checkIdentifiers(in: path)
+                if path.isPositional { try arrayFilters.checkIdentifiers(in: path) }
                 let modifier = try parser(field.meteredValue(), context)
                 operations.append(UpdateOperation(path: path, modifier: modifier, operandSize: field.bytes.count))
             }

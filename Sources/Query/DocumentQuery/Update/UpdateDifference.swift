@@ -32,13 +32,17 @@ package enum UpdateDifference {
         /// Nil if nothing has changed.
         func finish() -> Document? {
             var difference = DocumentBuilder()
-            for (section, fields) in [("d", removed), ("u", updated), ("i", added)] where !fields.isEmpty {
+            func append(_ section: String, _ fields: [Field], hasValues: Bool = true) {
+                guard !fields.isEmpty else { return }
                 let mark = difference.begin(section)
                 for field in fields {
-                    if section == "d" { difference.append(field.name, false) } else { difference.append(field) }
+                    if hasValues { difference.append(field) } else { difference.append(field.name, false) }
                 }
                 difference.end(mark)
             }
+            append("d", removed, hasValues: false)
+            append("u", updated)
+            append("i", added)
             for (name, inner) in nested { difference.append("s" + name, .document(inner)) }
             return difference.size == 5 ? nil : difference.finish()
         }

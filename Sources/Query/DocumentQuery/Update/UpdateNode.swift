@@ -44,18 +44,23 @@ struct UpdateNode: Sendable {
                 (first.components[depth].kind == .elements) == (other.path.components[depth].kind == .elements)
             else { throw Self.conflict(first, other.path) }
         }
-        func name(_ operation: UpdateOperation) -> String.UTF8View { operation.path.components[depth].name.utf8 }
+        let components = operations.map { $0.path.components[depth] }
         var rest = try withDocumentError {
-            try operations.sorted { a, b in
-                try charge(8 + name(a).count / 4)
-                return name(a).lexicographicallyPrecedes(name(b))
+            try components.indices.sorted { a, b in
+                try charge(8 + components[a].name.utf8.count / 4)
+                return components[a].compare(components[b]) < 0
             }[...]
         }
         var children: [UpdateNode] = []
+        children.reserveCapacity(min(operations.count, 16))
         while let next = rest.first {
-            let group = rest.prefix { name($0).elementsEqual(name(next)) }
-            children.append(try UpdateNode(Array(group), depth: depth + 1))
+            let group = rest.prefix { $0 == next || components[$0].compare(components[next]) == 0 }
+            children.append(try UpdateNode(group.map { operations[$0] }, depth: depth + 1))
             rest.removeFirst(group.count)
+        }
+        guard components.contains(where: { $0.index != nil }) else {
+            self.children = children
+            return
         }
         self.children = try withDocumentError {
             try children.sorted { a, b in
@@ -73,7 +78,7 @@ struct UpdateNode: Sendable {
     /// Numbers by value, other names by their bytes.
     private static func precedes(_ a: UpdatePath.Component, _ b: UpdatePath.Component) -> Bool {
         if let x = a.index, let y = b.index, a.name.first != "0", b.name.first != "0" { return x < y }
-        return a.name.utf8.lexicographicallyPrecedes(b.name.utf8)
+        return a.compare(b) < 0
     }
 
     private static func conflict(_ a: UpdatePath, _ b: UpdatePath) -> DocumentError {

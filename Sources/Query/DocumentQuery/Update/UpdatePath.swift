@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 
 /// A dotted path in an update.
 struct UpdatePath: Sendable {
@@ -18,6 +19,15 @@ struct UpdatePath: Sendable {
 
         /// What stands between the brackets of `$[…]`.
         var identifier: String { String(decoding: name.utf8.dropFirst(2).dropLast(), as: UTF8.self) }
+
+        /// Orders names by their bytes.
+        func compare(_ other: Component) -> Int {
+            var own = name
+            var rival = other.name
+            return own.withUTF8 { a in
+                rival.withUTF8 { ByteView(UnsafeRawBufferPointer(a)).compare(ByteView(UnsafeRawBufferPointer($0))) }
+            }
+        }
 
         /// The position that it names in an array, if it is all digits.
         var index: Int? { name.utf8.allSatisfy { $0 &- UInt8(ascii: "0") <= 9 } ? Int(name) : nil }
@@ -51,6 +61,22 @@ struct UpdatePath: Sendable {
         guard components[0].kind == .field else {
             throw DocumentError(.badValue, "the path \(self) begins with a positional operator; name the array first")
         }
+    }
+
+    /// The path that a field of an update names.
+    init(_ field: Field) throws(DocumentError) {
+        let name = field.nameBytes.buffer
+        guard !name.isEmpty, name[0] != UInt8(ascii: "$"), !name.contains(UInt8(ascii: ".")) else {
+            self = try UpdatePath(field.name)
+            return
+        }
+        try allocate(name.count + MemoryLayout<Component>.stride)
+        self = UpdatePath(name: field.name)
+    }
+
+    private init(name: String) {
+        text = name
+        components = [Component(name: name)]
     }
 
     func has(_ kind: Component.Kind) -> Bool { components.contains { $0.kind == kind } }

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+
+/// A growing buffer that becomes a `Document` without a copy. Like an array, it is copied when it is written while shared.
+struct DocumentBytes: @unchecked Sendable {  // Only a unique `owner` is written.
+    private var memory: (owner: Document.Buffer, start: UnsafeMutableRawPointer)
+    private var capacity: Int
+    private(set) var count: Int = 0
+
+    init(capacity: Int) {
+        self.capacity = max(capacity, 8)
+        memory = Document.Buffer.allocate(capacity: self.capacity)
+    }
+
+    /// The bytes must be a whole document. They are copied if much room is unused, since memory budgets count only their size.
+    var document: Document {
+        let document = Document(owner: memory.owner, bytes: ByteView(memory.start, count: count))
+        return capacity - count <= 64 + count / 8 ? document : withExtendedLifetime(document) { document.detached }
+    }
+
+    /// Adds `size` bytes, which the caller writes at the returned address.
+    @inline(__always)
+    private mutating func extend(by size: Int) -> UnsafeMutableRawPointer {
+        if count + size > capacity || !isKnownUniquelyReferenced(&memory.owner) { reallocate(for: count + size) }
+        defer { count += size }
+        return memory.start + count
+    }
+
+    @inline(never)
+    private mutating func reallocate(for needed: Int) {
+        // A few bytes follow even the last value, and must not double the buffer.
+        if needed > capacity { capacity = max(2 * capacity, needed + 32) }
+        let new = Document.Buffer.allocate(capacity: capacity)
+        withExtendedLifetime(memory.owner) { new.start.copyMemory(from: memory.start, byteCount: count) }
+        memory = new
+    }
+
+    @inline(__always)
+    mutating func append(_ byte: UInt8) { append(integer: byte) }
+
+    /// Appends an integer as it is in memory.
+    @inline(__always)
+    mutating func append<Integer: FixedWidthInteger & BitwiseCopyable>(integer: Integer) {
+        extend(by: MemoryLayout<Integer>.size).storeBytes(of: integer, as: Integer.self)
+    }
+
+    mutating func append(contentsOf bytes: UnsafeRawBufferPointer) {
+        if let source = bytes.baseAddress { extend(by: bytes.count).copyMemory(from: source, byteCount: bytes.count) }
+    }
+
+    /// Overwrites the four bytes at `offset` with the number of bytes from there on.
+    mutating func putLength(at offset: Int) {
+        invariant(offset >= 0 && offset + 4 <= count, "a length lies within its document")
+        _ = extend(by: 0)
+        memory.start.storeBytes(of: Int32(clamping: count - offset).littleEndian, toByteOffset: offset, as: Int32.self)
+    }
+}
