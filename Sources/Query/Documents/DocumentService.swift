@@ -56,6 +56,7 @@ package final class DocumentService: Sendable {
     // Parts of the node's environment, which is costly to copy for each request.
     let clock: any Clock
     let random: any RandomSource
+    let randomBits: @Sendable () -> UInt64
     let planted: PlantedBugs
     let pool: ComputePool
     let documentMemory: DocumentMemory
@@ -83,6 +84,7 @@ package final class DocumentService: Sendable {
         failPoints = settings.hasTestCommands ? FailPoints() : nil
         replicaSetStatus = Mutex(settings.replicaSet)
         (clock, random, planted) = (node.environment.clock, node.environment.random, node.environment.planted)
+        randomBits = { [source = node.environment.random] in source.next() }
         pool = node.computePool
         documentMemory = DocumentMemory(node.memory)
         activity = Activity(start: node.environment.clock.monotonicNanoseconds())
@@ -134,8 +136,12 @@ package final class DocumentService: Sendable {
             if let session = started.session { cursors.refresh(session) }
             defer { started.operation.releaseMemory() }
             if let retry = started.operation.retry { try transactions.supersede(by: retry) }
-            if started.clientTime > 0 { await started.operation.proxy.advanceClock(toClientTime: started.clientTime) }
-            if !node.proxy.isAlone { try await started.catchUpIfCollectionIsMissing() }
+            if !node.proxy.isAlone {
+                if started.clientTime > node.clock.now() {
+                    await started.operation.proxy.advanceClock(toClientTime: started.clientTime)
+                }
+                try await started.catchUpIfCollectionIsMissing()
+            }
             let isPlain: Bool = started.step == nil && started.operation.snapshot == nil
             let result: Document = isPlain ? try await admission.run(started) : try await started.runIsolated()
             let hasOK: Bool = result.field("ok") != nil

@@ -22,6 +22,33 @@ extension Operation {
         return isDone
     }
 
+    /// `QueryContext.compactMap` for hot paths of this module, which would run that unspecialized.
+    ///
+    /// - Parameter size: the bytes of an input's document.
+    @inline(__always)
+    func compactMap<Input, Output>(
+        _ inputs: [Input],
+        size: (Input) -> Int,
+        _ transform: (Input) throws(DocumentError) -> Output?
+    ) async throws(DocumentError) -> [Output] {
+        try checkDeadline()
+        var outputs: [Output] = []
+        outputs.reserveCapacity(inputs.count)
+        var position = 0
+        try await run { () throws(DocumentError) in
+            while position < inputs.count {
+                let held = Work.held
+                try charge(16 + size(inputs[position]) / 16)
+                let output = try transform(inputs[position])
+                try charge(0)
+                Work.hold(held)
+                if let output { outputs.append(output) }
+                position += 1
+            }
+        }
+        return outputs
+    }
+
     /// Resizes a reservation, after a wait if the budget is short.
     func reserve(_ size: Int, in reservation: MemoryReservation) async throws(DocumentError) {
         do { try await wait(for: reservation, size: size) } catch { throw DocumentError(wrapping: error) }
@@ -69,13 +96,13 @@ extension Invocation {
         run: (Parsed) async throws(DocumentError) -> Bool
     ) async throws(DocumentError) {
         let partSize: Int = 4 * DocumentWriter.batchMax
-        for isCheck in statements.count > partSize ? [true, false] : [false] {
+        for pass in (statements.count > partSize ? 0 : 1)..<2 {
             for start in stride(from: 0, to: statements.count, by: partSize) {
                 let part: ArraySlice<Document> = statements[start...].prefix(partSize)
                 let parsed: Parsed = try await parse(size: part.reduce(0) { $0 + $1.size }) { () throws(DocumentError) in
                     try body(part)
                 }
-                if !isCheck, try await !run(parsed) { return }
+                if pass == 1, try await !run(parsed) { return }
             }
         }
     }

@@ -56,6 +56,8 @@ final class Operation: MeteredRequest {
     private let idleTime = Atomic<UInt64>(0)
     /// How many nanoseconds it has waited for open transactions.
     let intentWaitTime: Atomic<UInt64> = Atomic(0)
+    /// How many `DocumentLookup`s it has run.
+    let lookupCount: Atomic<Int> = Atomic(0)
     private let shardTime: Atomic<Int> = Atomic(0)
     private let ownBudget: Mutex<MemoryBudget?> = Mutex(nil)
     private let planReservation: Mutex<MemoryReservation?> = Mutex(nil)
@@ -190,8 +192,7 @@ final class Operation: MeteredRequest {
     var now: Int64 { service.clock.microsecondsSinceEpoch() / 1000 }
 
     var context: QueryContext {
-        let random = service.random
-        var context = QueryContext(now: now) { random.next() }
+        var context = QueryContext(now: now, random: service.randomBits)
         context.request = self
         (context.workspace, context.memoryMax) = (self, service.workspace.stageMemory)
         return context

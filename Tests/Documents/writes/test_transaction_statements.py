@@ -191,3 +191,17 @@ def test_the_wait_and_the_lifetime_are_settings(new_node):
         wait_for(lambda: client.admin.command("serverStatus")["transactions"]["currentOpen"] == 0, "the transaction's end")
         with pytest.raises(OperationFailure, match=r"limit of 2 s \(document_transaction_lifetime\)"):
             session.commit_transaction()
+
+
+@pytest.mark.parametrize("padding", [0, 300_000])
+def test_single_statements_see_the_earlier_writes_of_their_transaction(client, db, padding):
+    count = 2 if padding else 20
+    db.c.create_index([("w", 1), ("k", 1)], unique=True)
+    db.c.insert_many({"_id": key, "w": 1, "k": key, "n": 0, "padding": "x" * padding} for key in range(count))
+    with client.start_session() as session, session.start_transaction():
+        for key in range(count):
+            assert db.c.update_one({"w": 1, "k": key}, INCREMENT | {"$set": {"k": key - 1}}, session=session).modified_count == 1
+            assert db.c.update_one({"w": 1, "k": key}, INCREMENT, session=session).matched_count == 0
+        for key in range(count):
+            assert db.c.find_one_and_update({"w": 1, "k": key - 1}, INCREMENT, {"n": 1}, session=session) == {"_id": key, "n": 1}
+    assert [(each["k"], each["n"]) for each in db.c.find({}, {"padding": 0})] == [(key - 1, 2) for key in range(count)]

@@ -113,16 +113,27 @@ final class WriteTimes: @unchecked Sendable {  // The slots are atomic.
 
     /// The time of each key. A change of the schema or of the replicas counts as a write of all keys.
     func times(of keys: [UInt32], on node: Node) -> [Int64] {
+        let least = leastTime(on: node)
+        return keys.map { max(least, slots[slot(of: WriteKey(rawValue: $0))].load(ordering: .sequentiallyConsistent)) }
+    }
+
+    func time(of key: WriteKey, on node: Node) -> Int64 {
+        max(leastTime(on: node), slots[slot(of: key)].load(ordering: .sequentiallyConsistent))
+    }
+
+    private func leastTime(on node: Node) -> Int64 {
         let epoch = node.schemaEpoch &+ (node.coordinator?.view.epoch ?? 0)
-        let least = floor.withLock { floor in
+        return floor.withLock { floor in
             if floor.epoch != epoch { floor = (epoch, max(floor.time, node.clock.now())) }
             return floor.time
         }
-        return keys.map { max(least, slots[slot(of: WriteKey(rawValue: $0))].load(ordering: .sequentiallyConsistent)) }
     }
 }
 
 extension StorageProxy {
+    /// `writeTimes` for one key; nil if other nodes would have to be asked.
+    package func localWriteTime(of key: WriteKey) -> Int64? { isAlone ? node.writeTimes.time(of: key, on: node) : nil }
+
     /// Tells for each key whether it has changed after a closed time, without a read and without waiting for any write.
     ///
     /// A time is above the closed one if a later write with that key was visible anywhere before the call. Sometimes it is without

@@ -26,18 +26,35 @@ final class ShardedBatch<Output: Sendable>: Sendable {
 
     /// Calls `body` on each shard that owns some items, with their indices in ascending order.
     ///
-    /// - Parameter indices: the items to start, ascending; nil for all.
+    /// - Parameters:
+    ///   - indices: the items to start, ascending; nil for all.
+    ///   - isBriefRead: whether `body` may run on the caller's thread, by the rules of `Node.readBriefly`.
     func start(
         _ indices: [Int]? = nil,
         on node: Node,
+        isBriefRead: Bool = false,
         keyAt: (Int) -> [UInt8],
         _ body: @escaping @Sendable ([Int], Shard, ShardedBatch) -> Void
     ) {
         guard count > 0 else { return completion([]) }
         func owner(_ index: Int) -> Shard { node.shard(of: keyAt(index).withView { Key.token(of: $0) }) }
-        guard count > 1 else { return owner(0).run { body([0], $0, self) } }
+        guard count > 1 else {
+            let shard = owner(0)
+            if isBriefRead, shard.executor.isIdle { return node.readBriefly(on: [shard]) { _ in body([0], shard, self) } }
+            return shard.executor.isCurrent ? body([0], shard, self) : shard.executor.execute { body([0], shard, self) }
+        }
         var byShard = [[Int]](repeating: [], count: node.shards.count)
-        for index in indices ?? Array(0..<count) { byShard[owner(index).index].append(index) }
+        let total = indices?.count ?? count
+        for position in 0..<total {
+            let index = indices?[position] ?? position
+            let shard = owner(index).index
+            if byShard[shard].isEmpty { byShard[shard].reserveCapacity(min(total, 2 * total / byShard.count + 4)) }
+            byShard[shard].append(index)
+        }
+        if isBriefRead {
+            let shards = node.shards.filter { !byShard[$0.index].isEmpty }
+            return node.readBriefly(on: shards) { [byShard] in body(byShard[shards[$0].index], shards[$0], self) }
+        }
         // Queued even on the caller's own shard, so that the others do not wait for its share of the work.
         for (shard, indices) in zip(node.shards, byShard) where !indices.isEmpty {
             shard.executor.execute { body(indices, shard, self) }
@@ -50,7 +67,11 @@ final class ShardedBatch<Output: Sendable>: Sendable {
         let outputs = state.withLock { state -> [Output]? in
             for (offset, index) in indices.enumerated() { state.outputs[index] = output(offset) }
             state.missing -= indices.count
-            return state.missing == 0 ? state.outputs.compactMap { $0 } : nil
+            guard state.missing == 0 else { return nil }
+            var all: [Output] = []
+            all.reserveCapacity(count)
+            for case let output? in state.outputs { all.append(output) }
+            return all
         }
         if let outputs { completion(outputs) }
     }

@@ -67,7 +67,7 @@ final class CommandAdmission: Sendable {
         }
         // No timer: it could not fire while a long expression holds the shard.
         let working: Operation = invocation.working
-        if let limit = control.documentTimeLimit, Self.dataCommands.contains(invocation.arguments.owner),
+        if let limit = control.documentTimeLimit, invocation.command.isDataCommand,
             invocation.maxTime == nil
         {
             working.setDefaultDeadline(now + limit)
@@ -140,7 +140,7 @@ extension Invocation: RunningRequest {
     ///
     /// Those of other commands may hold passwords.
     var isShown: Bool {
-        CommandAdmission.dataCommands.contains(arguments.owner)
+        command.isDataCommand
             || ["createIndexes", "collMod", "validate", "currentOp"].contains(arguments.owner)
     }
 

@@ -29,6 +29,7 @@ final class Catalog: Sendable {
     private let lastParsed: Mutex<[UUID: Collection]> = Mutex([:])
     private let cache = Mutex<(epoch: UInt64, sources: [Namespace: Source])>((0, [:]))
     let refusedWrites: RefusedWrites = RefusedWrites()
+    private let histories: Mutex<(epoch: UInt64, byDatabase: KeyMap<History>)> = Mutex((0, KeyMap()))
 
     init(node: Node, keepsAllHistories: Bool = false) {
         self.node = node
@@ -57,6 +58,17 @@ final class Catalog: Sendable {
         case .table: throw Self.readOnly(namespace)
         case .view: throw Self.notCollection(namespace)
         case nil: return nil
+        }
+    }
+
+    /// The `History` of a database in the current schema.
+    func history(of database: String) -> History? {
+        let name = Array(database.utf8)
+        return histories.withLock { known in
+            if known.epoch == node.schemaEpoch, let history = known.byDatabase[name] { return history }
+            let schema = node.schema
+            if known.epoch != schema.epoch { known = (schema.epoch, KeyMap()) }
+            return History(database, in: schema).map { known.byDatabase.update(name, initial: $0) { $0 } }
         }
     }
 

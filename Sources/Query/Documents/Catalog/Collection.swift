@@ -13,7 +13,7 @@ final class Collection: Sendable {
         let definition: IndexDefinition
         /// The table of claims of a unique index other than `_id_`.
         let claims: TableSchema?
-        /// Makes the terms of most claims cheaply.
+        /// Makes the terms of most documents cheaply.
         let plainKey: PlainKey?
         /// Whether it has the sort keys of another ICU than this node's.
         let isOutdated: Bool
@@ -21,6 +21,8 @@ final class Collection: Sendable {
         let rebuilder: UUID?
         /// Whether no build of it has been acknowledged yet, so that the one that added it may still remove it.
         let isPending: Bool
+        /// False while existing documents are still being checked against a new unique index.
+        let isUniquenessChecked: Bool
         /// The fields that scans have found to be multikey, a bit for each.
         ///
         /// Only a cache: scans verify what plans assume.
@@ -33,16 +35,14 @@ final class Collection: Sendable {
             self.isPending = isPending
             self.definition = definition
             self.claims = claims
-            plainKey = claims == nil ? nil : PlainKey(definition)
+            plainKey = PlainKey(definition)
             isOutdated = definition.isOutdated
             rebuilder = claims.flatMap(CollectionTables.rebuilder)
+            isUniquenessChecked = claims.map { CollectionTables.definition(of: $0)["complete"] == true } ?? true
         }
 
         /// Whether `CollationRebuild` has yet to make it usable on this node.
         var awaitsRebuild: Bool { isOutdated || rebuilder != nil }
-
-        /// False while existing documents are still being checked against a new unique index.
-        var isUniquenessChecked: Bool { claims.map { CollectionTables.definition(of: $0)["complete"] == true } ?? true }
     }
 
     let namespace: Namespace
@@ -71,9 +71,12 @@ final class Collection: Sendable {
     let searchIndexes: [(index: SearchIndex, parts: [IndexSchema])]
     /// When the definitions were parsed, in milliseconds since 1970.
     let loadTime: Int64
+    /// That of the schema from which they were parsed.
+    let epoch: UInt64
 
     init(_ table: TableSchema, in schema: Schema, loadTime: Int64 = 0) throws(DocumentError) {
         self.loadTime = loadTime
+        epoch = schema.epoch
         let namespace = try Namespace(database: table.keyspace, collection: table.name)
         let definition = CollectionTables.definition(of: table)
         guard !table.isDocumentView else { throw Catalog.notCollection(namespace) }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 
 /// The name of a collection with that of its database, checked by MongoDB's rules.
 struct Namespace: Hashable, Sendable, CustomStringConvertible {
@@ -11,12 +12,23 @@ struct Namespace: Hashable, Sendable, CustomStringConvertible {
         try Self.validate(database: database)
         self.database = database
         self.collection = collection
-        guard let first = collection.utf8.first, first != UInt8(ascii: "."), !collection.utf8.contains(0) else {
+        guard Self.isValid(collection: collection) else {
             throw DocumentError(
                 .invalidNamespace,
                 "invalid namespace '\(self)': a collection name is empty, starts with '.' or has NUL"
             )
         }
+    }
+
+    /// Nil if the collection's name is invalid.
+    init?(validDatabase database: String, collection: String) {
+        guard Self.isValid(collection: collection) else { return nil }
+        self.database = database
+        self.collection = collection
+    }
+
+    private static func isValid(collection: String) -> Bool {
+        collection.withView { !$0.isEmpty && $0[0] != UInt8(ascii: ".") && !$0.buffer.contains(0) }
     }
 
     /// A name of the form `database.collection`.
@@ -28,13 +40,18 @@ struct Namespace: Hashable, Sendable, CustomStringConvertible {
 
     /// Names are equal if their bytes are; `String` would also equate different spellings of one letter.
     static func == (a: Namespace, b: Namespace) -> Bool {
-        Value.string(a.collection) == .string(b.collection) && Value.string(a.database) == .string(b.database)
+        a.collection.withView { b.collection.withView($0.equals) } && a.database.withView { b.database.withView($0.equals) }
+    }
+
+    func hash(into hasher: inout Hasher) {
+        let seed = database.withView { Checksum.xxh3($0) }
+        hasher.combine(collection.withView { Checksum.xxh3($0, seed: seed) })
     }
 
     var description: String { "\(database).\(collection)" }
 
     static func validate(database: String) throws(DocumentError) {
-        guard (1...63).contains(database.utf8.count), !database.utf8.contains(where: isForbidden) else {
+        guard (1...63).contains(database.utf8.count), !database.withView({ $0.buffer.contains(where: isForbidden) }) else {
             let rule = "it has 1 to 63 bytes and none of / \\ . \" space and NUL"
             throw DocumentError(.invalidNamespace, "invalid database name '\(database)': \(rule)")
         }

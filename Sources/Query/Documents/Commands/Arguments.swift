@@ -21,6 +21,7 @@ struct Arguments: Sendable {
         self.present = present
     }
 
+    @inline(__always)
     private static func bit(count: Int, first: UInt8?) -> UInt64 { 1 << UInt64((count &* 11 &+ Int(first ?? 0)) & 63) }
 
     /// Refuses a field that is not among `names`.
@@ -43,17 +44,26 @@ struct Arguments: Sendable {
     @inline(__always)
     func value(_ name: String) -> Value? { mayHave(name) ? find(name) : nil }
 
+    @inline(__always)
     private func mayHave(_ name: String) -> Bool {
         var name: String = name
         return present & name.withUTF8 { Self.bit(count: $0.count, first: $0.first) } != 0
     }
 
+    @inline(never)
     private func find(_ name: String) -> Value? { body[name].flatMap { $0.isNullish ? nil : $0 } }
 
-    func document(_ name: String) throws(DocumentError) -> Document? { try read(name, "object", \.asDocument) }
-    func array(_ name: String) throws(DocumentError) -> [Value]? { try read(name, "array", \.asArray) }
-    func string(_ name: String) throws(DocumentError) -> String? { try read(name, "string", \.asString) }
-    func bool(_ name: String) throws(DocumentError) -> Bool? { try read(name, "bool", \.asBool) }
+    @inline(never)
+    private func find(_ name: String, _ type: BSONType) throws(DocumentError) -> Field? {
+        guard let field = body.field(name), field.type != .null, field.type != .undefined else { return nil }
+        guard field.type == type else { throw wrongType(name, field.value, expected: type.name) }
+        return field
+    }
+
+    func document(_ name: String) throws(DocumentError) -> Document? { mayHave(name) ? try find(name, .document)?.container : nil }
+    func array(_ name: String) throws(DocumentError) -> [Value]? { mayHave(name) ? try find(name, .array)?.value.asArray : nil }
+    func string(_ name: String) throws(DocumentError) -> String? { mayHave(name) ? try find(name, .string)?.value.asString : nil }
+    func bool(_ name: String) throws(DocumentError) -> Bool? { mayHave(name) ? try find(name, .bool)?.value.asBool : nil }
 
     /// A boolean, or a number that stands for one.
     func flag(_ name: String) throws(DocumentError) -> Bool? {

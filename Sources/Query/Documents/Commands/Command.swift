@@ -10,13 +10,18 @@ final class Command: Sendable {
     let names: [String]
     let needs: Requirement
     /// The fields that it takes besides its name and the generic ones; nil if it ignores unknown fields.
-    let fields: Set<String>?
+    let fields: FieldNames?
     /// The same with the generic ones.
     let allFields: FieldNames
     /// Whether it must be sent to the database `admin`.
     let isAdminOnly: Bool
     /// Whether it changes data or the catalog, and so takes a write concern.
     let isWrite: Bool
+    // Each run asks for these, so they are looked up once.
+    let transactionRole: TransactionStep.Role?
+    let isRetryable: Bool
+    /// Whether it is among `CommandAdmission.dataCommands`.
+    let isDataCommand: Bool
     /// Returns the reply without `ok`.
     let run: @Sendable (Invocation) async throws(DocumentError) -> Document
 
@@ -30,10 +35,13 @@ final class Command: Sendable {
     ) {
         self.names = names
         self.needs = needs
-        self.fields = fields
+        self.fields = fields.map { FieldNames($0) }
         allFields = FieldNames(Invocation.genericFields.union(fields ?? []))
         self.isAdminOnly = isAdminOnly
         self.isWrite = isWrite
+        transactionRole = TransactionStep.Role(command: names[0])
+        isRetryable = ["insert", "update", "delete", "findAndModify", "bulkWrite"].contains(names[0])
+        isDataCommand = CommandAdmission.dataCommands.contains(names[0])
         self.run = run
     }
 

@@ -61,6 +61,8 @@ struct WriteConcern: Sendable {
 
 /// A command's `readConcern` as a consistency level.
 enum ReadConcern {
+    private static let fields: FieldNames = ["level", "afterClusterTime", "atClusterTime", "afterOpTime", "provenance"]
+
     /// - Parameter preferred: the level of the read preference.
     /// - Returns: also the snapshot that the command asks for.
     static func level(
@@ -70,7 +72,7 @@ enum ReadConcern {
     ) throws(DocumentError) -> (level: Consistency, isDurable: Bool, snapshot: Snapshot?) {
         guard let document = try generic.document("readConcern") else { return (inTransaction ? .quorum : preferred, false, nil) }
         let concern = Arguments(document, of: "readConcern")
-        try concern.allow(only: ["level", "afterClusterTime", "atClusterTime", "afterOpTime", "provenance"])
+        try concern.allow(fields)
         try checkProvenance(concern)
         for name in ["afterClusterTime", "atClusterTime"] {
             if let time = concern.value(name), time.type != .timestamp {
@@ -111,8 +113,9 @@ enum ReadConcern {
 
 /// Routers add `provenance`, which has no effect, to say where a concern came from.
 private func checkProvenance(_ concern: Arguments) throws(DocumentError) {
+    guard let name = try concern.string("provenance") else { return }
     let known: [String] = ["clientSupplied", "implicitDefault", "customDefault", "getLastErrorDefaults", "internalWriteDefault"]
-    guard let name = try concern.string("provenance"), !known.contains(name) else { return }
+    guard !known.contains(name) else { return }
     throw DocumentError(
         .badValue,
         "\(concern.owner).provenance is one of \(known.joined(separator: ", ")), got \(ExtendedJSON.quoted(name))"

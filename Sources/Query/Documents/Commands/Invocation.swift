@@ -24,6 +24,8 @@ final class Invocation: Sendable {
     let operation: Operation
     /// The latest time of the hybrid clock that the client says it has seen; 0 for a command that needs no login.
     let clientTime: Int64
+    /// Nil unless the first field is a valid name of a collection.
+    private let named: Namespace?
     private let sequences: [(name: String, documents: [Document])]
 
     static let genericFields: Set<String> = [
@@ -31,7 +33,6 @@ final class Invocation: Sendable {
         "$clusterTime", "apiVersion", "apiStrict", "apiDeprecationErrors", "maxTimeMS", "comment", "$audit", "$client",
         "$queryOptions",
     ]
-    private static let retryable: Set<String> = ["insert", "update", "delete", "findAndModify", "bulkWrite"]
 
     /// - Parameter outer: the operation of a command that runs this one, whose deadline and cancellation it shares.
     init(
@@ -62,9 +63,12 @@ final class Invocation: Sendable {
         self.arguments = arguments
         self.database = database
         sequences = request.sequences
+        named = request.body.first.flatMap { $0.type == .string ? $0.value.asString : nil }.flatMap {
+            Namespace(validDatabase: database, collection: $0)
+        }
         let user = permissions?.privileges.principal.login?.id
         session = try arguments.document("lsid").map { (lsid) throws(DocumentError) in try Self.sessionID(lsid, of: user) }
-        step = try TransactionStep(arguments, session: session)
+        step = try TransactionStep(command, arguments, session: session)
         writeConcern = try WriteConcern(arguments, isWrite: command.isWrite, replicas: service.catalog.replicas(of: database))
         let preference = try ReadPreference(arguments, service)
         let read = try ReadConcern.level(arguments, preferred: preference.level, inTransaction: step != nil)
@@ -75,7 +79,7 @@ final class Invocation: Sendable {
             commitLevel: writeConcern.level,
             commitTimeout: writeConcern.timeout,
             isDurable: writeConcern.isDurable || read.isDurable,
-            retry: step == nil ? try Self.retry(arguments, session: session, service) : nil,
+            retry: step == nil ? try Self.retry(command, arguments, session: session, service) : nil,
             isWrite: command.isWrite,
             bypassesValidation: try arguments.flag("bypassDocumentValidation") == true,
             connection: connection,
@@ -92,6 +96,7 @@ final class Invocation: Sendable {
         (service, connection, command) = (operation.service, ConnectionState(), Aggregate.command)
         arguments = Arguments(Document(), of: command.names[0])
         clientTime = 0
+        named = nil
         writeConcern = try WriteConcern(arguments, isWrite: false, replicas: 1)
         (self.database, session, step, self.operation, sequences) = (database, nil, nil, operation, [])
     }
@@ -125,7 +130,7 @@ final class Invocation: Sendable {
     }
 
     /// Whether it is a write of documents that has changed none so far.
-    var isUnappliedWrite: Bool { step == nil && Self.retryable.contains(arguments.owner) && !operation.hasWritten }
+    var isUnappliedWrite: Bool { step == nil && command.isRetryable && !operation.hasWritten }
 
     /// Logs once that each of these options has no effect, if it is set.
     ///
@@ -141,6 +146,7 @@ final class Invocation: Sendable {
 
     /// The collection that the command's first field names.
     func namespace() throws(DocumentError) -> Namespace {
+        if let named { return named }
         guard let name = subject.asString else {
             throw DocumentError(.invalidNamespace, "\(arguments.owner): a collection name is a string, got \(subject.type.name)")
         }
@@ -195,10 +201,10 @@ final class Invocation: Sendable {
     private static func seenTime(_ arguments: Arguments) throws(DocumentError) -> Int64 {
         let ofSession: Int64 = arguments.value("readConcern")?.asDocument?["afterClusterTime"]?.asClusterTime ?? 0
         guard let document = try arguments.document("$clusterTime") else { return ofSession }
+        if let seen = document["clusterTime"]?.asClusterTime { return max(seen, ofSession) }
         let fields: Arguments = Arguments(document, of: "$clusterTime")
         let time: Value = try fields.require("clusterTime", fields.value("clusterTime"))
-        guard let seen = time.asClusterTime else { throw fields.wrongType("clusterTime", time, expected: "timestamp") }
-        return max(seen, ofSession)
+        throw fields.wrongType("clusterTime", time, expected: "timestamp")
     }
 
     private static func checkAPIVersion(_ arguments: Arguments) throws(DocumentError) {
@@ -222,11 +228,15 @@ final class Invocation: Sendable {
         return limit == 0 ? nil : UInt64(limit) * 1_000_000
     }
 
-    private static func retry(_ arguments: Arguments, session: UUID?, _ service: DocumentService) throws(DocumentError) -> RetryID?
-    {
+    private static func retry(
+        _ command: Command,
+        _ arguments: Arguments,
+        session: UUID?,
+        _ service: DocumentService
+    ) throws(DocumentError) -> RetryID? {
         guard let number = try arguments.count("txnNumber") else { return nil }
         guard let session else { throw DocumentError(.invalidOptions, "txnNumber needs a session: add lsid") }
-        guard retryable.contains(arguments.owner) else {
+        guard command.isRetryable else {
             throw DocumentError(50768, "\(arguments.owner) is not a retryable write and takes no txnNumber")
         }
         var id = RetryID(session: session, number: Int64(number))

@@ -74,7 +74,7 @@ struct Revision: Sendable {
         // The larger the delta, the likelier a checkpoint: the deltas between two then take about as much as one document.
         let interval = min(before.size / undo.count, Self.checkpointInterval)
         let lot = ((UInt64(checksum) ^ UInt64(bitPattern: seed)) &* 0x9E37_79B9_7F4A_7C15) >> 32
-        var fields = DocumentBuilder(capacity: 64 + undo.count + (difference?.size ?? 0))
+        var fields = DocumentBuilder(capacity: 48 + undo.count + (difference?.size ?? 0))
         if interval <= 1 || lot % UInt64(interval) == 0 {
             fields.append("b", .document(before))
         } else {

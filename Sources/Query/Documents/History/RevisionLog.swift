@@ -18,25 +18,24 @@ struct RevisionLog {
     private static let documentSizeMax: Int = 4 << 20
 
     /// By partition key.
-    private var documents: [[UInt8]: Writes] = [:]
+    private var documents: KeyMap<Writes> = KeyMap()
 
     /// Adds a write, and returns by how many bytes the log has grown.
     mutating func add(_ revision: Revision?, of id: [UInt8], at index: Int, in collection: Collection) -> Int {
         guard let revision else { return 0 }
-        let isFirst = documents[id] == nil
-        var writes = documents.removeValue(forKey: id) ?? Writes(firstIndex: index)
-        let oldSize = writes.size
-        writes.isReplaced = writes.isReplaced || revision.kind != .update
-        let fits = !writes.revisions.isEmpty && writes.size + revision.size <= Self.documentSizeMax
-        if collection.history?.keepsDeltas == true, isFirst || fits {
-            writes.revisions.append((index, revision))
-            writes.size += revision.size
-        } else {
-            writes.revisions = []
-            writes.size = 0
+        return documents.update(id, initial: Writes(firstIndex: index)) { writes in
+            let oldSize = writes.size
+            writes.isReplaced = writes.isReplaced || revision.kind != .update
+            let fits = !writes.revisions.isEmpty && writes.size + revision.size <= Self.documentSizeMax
+            if collection.history?.keepsDeltas == true, writes.firstIndex == index || fits {
+                writes.revisions.append((index, revision))
+                writes.size += revision.size
+            } else {
+                writes.revisions = []
+                writes.size = 0
+            }
+            return writes.size - oldSize
         }
-        documents[id] = writes
-        return writes.size - oldSize
     }
 
     /// The records of a document, whose state is `before` outside the transaction and `after` in it. It charges `Work`.

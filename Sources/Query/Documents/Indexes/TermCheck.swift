@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 internal import DocumentQuery
 
 /// Refuses a document that indexes cannot hold.
@@ -28,6 +29,9 @@ enum TermCheck {
         let isLarge: Bool = mayExceed(size: document.size, idSize: idSize, indexCount: collection.indexes.count - 1)
         var total: Int = 0
         for index in collection.indexes.dropFirst() where isLarge || index.definition.mayRefuse(size: document.size) {
+            if !isLarge, document.size <= Claim.plainSizeMax, index.plainKey?.hasOnlyScalars(in: document.bytes) == true {
+                continue
+            }
             try add(document, idSize: idSize, in: index.definition, to: &total)
         }
     }

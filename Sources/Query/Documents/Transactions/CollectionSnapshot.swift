@@ -40,28 +40,49 @@ final class CollectionSnapshot {
         writesMemory = MemoryReservation(operation.budget, .stages)
     }
 
+    /// A document as the snapshot has it; nil if that needs the history, or a stored row that is not given.
+    func row(_ id: [UInt8], stored: DocumentRow? = nil) -> Row? {
+        if let entry = overlaid(id) { return entry.isEvicted ? nil : Row(document: entry.document) }
+        guard id.count <= DocumentRow.idSizeMax else { return Row(document: nil, stored: DocumentRow(unversioned: nil)) }
+        guard let stored, stored.version <= time else { return nil }
+        return Row(document: stored.document, stored: stored)
+    }
+
+    /// Reads a document by partition key.
+    @inline(__always)
+    func read(_ id: [UInt8], _ operation: Operation) async throws(DocumentError) -> Row {
+        if let row = row(id) { return row }
+        let lookup = DocumentLookup(id, in: table)
+        if await lookup.run(operation), let row = row(id, stored: lookup.stored) { return row }
+        return try await read(leading: [id], operation)[0]
+    }
+
     /// Reads leading documents by partition key, one at least.
     func read(leading ids: ArraySlice<[UInt8]>, _ operation: Operation) async throws(DocumentError) -> [Row] {
         let ids: ArraySlice<[UInt8]> = ids.prefix(256)
-        func needsRead(_ id: [UInt8]) -> Bool { id.count <= DocumentRow.idSizeMax && overlaid(id) == nil }
-        let wanted: [[UInt8]] = ids.filter(needsRead)
-        var stored: [[UInt8]: DocumentRow] = [:]
-        if !wanted.isEmpty {
-            let rows: [StoredRow] = try await storedRows(leading: wanted[...], operation)
-            for (id, row) in rows { stored[id] = row }
-            if rows.contains(where: { $0.stored.version > time }) {
-                try await checkCatalog(operation)
-                try await rewind(rows, operation)
+        let wanted = ids.filter { $0.count <= DocumentRow.idSizeMax && overlaid($0) == nil }
+        let stored = wanted.isEmpty ? [] : try await storedRows(leading: wanted[...], operation)
+        if stored.contains(where: { $0.stored.version > time }) {
+            try await checkCatalog(operation)
+            try await rewind(stored, operation)
+        }
+        let evicted = changes.entries.isEmpty ? nil : try await rebuildEvicted(among: ids, operation)
+        var rows: [Row] = []
+        rows.reserveCapacity(ids.count)
+        var rest = stored[...]
+        for id in ids {
+            let found = rest.first?.id == id ? rest.removeFirst().stored : nil
+            if let row = row(id) {
+                rows.append(row)
+            } else if let document = evicted?[id] {
+                rows.append(Row(document: document))
+            } else if let found, overlaid(id) == nil {
+                rows.append(Row(document: found.document, stored: found))
+            } else {
+                break
             }
         }
-        let evicted: [[UInt8]: Document] = try await rebuildEvicted(among: ids, operation)
-        func isKnown(_ id: [UInt8]) -> Bool {
-            overlaid(id).map { !$0.isEvicted || evicted[id] != nil } ?? (stored[id] != nil || !needsRead(id))
-        }
-        return ids.prefix(while: isKnown).map { id in
-            if let entry = overlaid(id) { return Row(document: entry.document ?? evicted[id]) }
-            return Row(document: stored[id]?.document, stored: stored[id] ?? DocumentRow(unversioned: nil))
-        }
+        return rows
     }
 
     private func overlaid(_ id: [UInt8]) -> Overlay.Entry? { writes.entries[id] ?? changes.entries[id] }
@@ -101,6 +122,14 @@ final class CollectionSnapshot {
     /// Throws if the collection was dropped or renamed since the snapshot.
     func checkCatalog(_ operation: Operation) async throws(DocumentError) { _ = try await catchUp(on: [], asking: [], operation) }
 
+    /// Whether it is known without a message that nobody has written the collection since the snapshot. Ask after a read.
+    func isUnchanged(_ operation: Operation) throws(DocumentError) -> Bool {
+        let proxy = operation.proxy
+        guard let written = proxy.localWriteTime(of: .anyWrite(to: table.id)), written <= time else { return false }
+        let history = try History(reachingBackTo: time, for: namespace, operation)
+        return proxy.localWriteTime(of: .anyWrite(to: history.table.id)) ?? .max <= time
+    }
+
     /// Adds to `changes` all documents that a scan may have read or missed because of writes since the snapshot.
     ///
     /// As a rule there are none, and finding that out takes no read.
@@ -119,6 +148,7 @@ final class CollectionSnapshot {
         let ids = ids.filter { changes.entries[$0] == nil }
         let documentKeys: [WriteKey] = ids.map { id in .document(id.withView { Token(partitionKey: $0) }, of: table.id) }
         let isWritten = try await catchUp(on: keys, asking: documentKeys, reported: reported, operation)
+        guard isWritten.contains(true) else { return }
         try await lookUp(zip(ids, isWritten).compactMap { $1 ? $0 : nil }, operation)
     }
 
@@ -131,8 +161,15 @@ final class CollectionSnapshot {
 
     /// The keys of the writes that may change some fields.
     private static func writeKeys(of paths: [String], in table: UUID) -> [WriteKey] {
-        let hashes = Set(paths.map { path in Array(path.utf8.prefix { $0 != UInt8(ascii: ".") }).withView(Revision.hash) })
-        return [.anyField(of: table)] + hashes.sorted().map { .field($0, of: table) }
+        var hashes = paths.map { path in
+            path.withView { Revision.hash(ofField: $0.prefix($0.buffer.firstIndex(of: UInt8(ascii: ".")) ?? $0.count)) }
+        }
+        hashes.sort()
+        var keys: [WriteKey] = []
+        keys.reserveCapacity(hashes.count + 1)
+        keys.append(.anyField(of: table))
+        for hash in hashes where keys.last != .field(hash, of: table) { keys.append(.field(hash, of: table)) }
+        return keys
     }
 
     /// Adds to `changes` the documents that were written with some keys, and tells whether documents may have been written.

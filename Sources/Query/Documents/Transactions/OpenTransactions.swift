@@ -65,6 +65,18 @@ final class OpenTransactions: Sendable {
         var holder: Invocation?
         /// Why it is aborted as soon as that command ends.
         var abortReason: String?
+
+        mutating func takeTurn(_ id: RetryID, _ invocation: Invocation) -> Transaction? {
+            guard id.number == transaction.id.number, holder == nil, abortReason == nil else { return nil }
+            holder = invocation
+            return transaction
+        }
+
+        /// Returns `abortReason`. The turn of a transaction that is to be aborted goes on.
+        mutating func endTurn(hasFailed: Bool) -> String? {
+            if abortReason == nil, !hasFailed { holder = nil }
+            return abortReason
+        }
     }
 
     private struct Ended {
@@ -113,7 +125,18 @@ final class OpenTransactions: Sendable {
     func isActive(_ transaction: Transaction) -> Bool { state.withLock { $0.open[transaction.id.session]?.holder != nil } }
 
     /// Finds or starts the transaction of a command, and waits while another of its commands runs.
+    @inline(__always)
     func takeTurn(_ step: TransactionStep, _ invocation: Invocation) async throws(DocumentError) -> Found {
+        if let transaction = resume(step, invocation) { .open(transaction) } else { try await awaitTurn(step, invocation) }
+    }
+
+    /// Takes the turn of a transaction that is open and idle.
+    private func resume(_ step: TransactionStep, _ invocation: Invocation) -> Transaction? {
+        guard !step.isStart else { return nil }
+        return state.withLock { $0.open[step.id.session]?.takeTurn(step.id, invocation) }
+    }
+
+    private func awaitTurn(_ step: TransactionStep, _ invocation: Invocation) async throws(DocumentError) -> Found {
         var attempt: Int = 0
         while true {
             try supersede(by: step.id)
@@ -134,11 +157,7 @@ final class OpenTransactions: Sendable {
         guard id.number > latest || !step.isStart else {
             throw DocumentError(.conflictingOperationInProgress, "this session has started transaction \(id.number) already")
         }
-        if let entry {
-            guard id.number == latest, entry.holder == nil, entry.abortReason == nil else { return nil }
-            state.open[session]?.holder = invocation
-            return .open(entry.transaction)
-        }
+        if entry != nil { return state.open[session]?.takeTurn(id, invocation).map { .open($0) } }
         if let last, last.number == id.number { return .ended(last.ending) }
         guard step.isStart else { return .unknown }
         let transaction: Transaction = Transaction(id, startedBy: invocation, in: self)
@@ -171,11 +190,7 @@ final class OpenTransactions: Sendable {
     @discardableResult
     func endTurn(of transaction: Transaction, failure: DocumentError?) -> String? {
         let failed: String? = failure.map { "a statement failed with error \($0.code.number) (\($0.code.name))" }
-        let interruption: String? = state.withLock { state in
-            let reason: String? = state.open[transaction.id.session]?.abortReason
-            if reason == nil, failed == nil { state.open[transaction.id.session]?.holder = nil }
-            return reason
-        }
+        let interruption = state.withLock { $0.open[transaction.id.session]?.endTurn(hasFailed: failed != nil) }
         if let reason = interruption ?? failed { end(transaction, .aborted(reason), isConflict: failure?.code == .writeConflict) }
         return interruption
     }

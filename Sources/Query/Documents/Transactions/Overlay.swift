@@ -42,7 +42,7 @@ final class Overlay {
     /// About the bytes of an entry or a posting, besides its values.
     private static let overhead: Int = 128
 
-    private(set) var entries: [[UInt8]: Entry] = [:]
+    private(set) var entries: KeyMap<Entry> = KeyMap()
     /// The partition key of each change, in order.
     private(set) var log: [[UInt8]] = []
     /// About how many bytes it holds.
@@ -51,20 +51,21 @@ final class Overlay {
     private var postings: [UInt32: Postings] = [:]
 
     func put(_ document: Document?, at id: [UInt8]) {
-        size += Self.overhead + id.count + (document?.size ?? 0) - (entries[id]?.document?.size ?? 0)
-        entries[id, default: Entry(sequence: log.count)].document = document
+        let old = entries.update(id, initial: Entry(sequence: log.count)) { exchange(&$0.document, with: document) }
+        size += Self.overhead + id.count + (document?.size ?? 0) - (old?.size ?? 0)
         log.append(id)
     }
 
     func putEvicted(at id: [UInt8]) {
         put(nil, at: id)
-        entries[id]?.isEvicted = true
+        entries.update(id, initial: Entry(sequence: log.count)) { $0.isEvicted = true }
     }
 
     /// The partition keys of at least those documents that a plan's query matches, in ascending order.
     ///
     /// It charges `Work`, and may be repeated.
     func candidates(for plan: QueryPlan, in collection: Collection) throws(DocumentError) -> [[UInt8]] {
+        guard !entries.isEmpty else { return [] }
         var ids: Set<[UInt8]> = []
         for branch in plan.scans {
             if case .ids(let keys) = branch.access {

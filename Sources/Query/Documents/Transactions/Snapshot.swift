@@ -30,6 +30,8 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
         (self.time, self.isOfTransaction, isFixed) = (time, isOfTransaction, time != nil)
     }
 
+    func includes(_ database: String) -> Bool { databases.contains(database) }
+
     /// Makes a database readable, which starts its history if need be. The first call picks the time.
     func include(_ database: String, _ operation: Operation) async throws(DocumentError) {
         guard !databases.contains(database) else { return }
@@ -82,7 +84,7 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
             guard known.table.id == collection.table.id else { throw Self.replaced(namespace) }
             return known
         }
-        try await include(namespace.database, operation)
+        if !includes(namespace.database) { try await include(namespace.database, operation) }
         let view: CollectionSnapshot = CollectionSnapshot(collection, at: time ?? 0, isOfTransaction: isOfTransaction, operation)
         // A read by key would not notice that another collection has taken the name.
         if operation.service.node.schemaEpoch != firstEpoch { try await view.checkCatalog(operation) }
@@ -101,11 +103,13 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
             history.horizon
         )
         if !asks { try await history.close(present, operation) }
-        let unavailable: DocumentError = DocumentError(
-            .snapshotUnavailable,
-            "the history of the database \(ExtendedJSON.quoted(history.database)) starts after the transaction's snapshot; "
-                + "run the transaction again"
-        )
+        var unavailable: DocumentError {
+            DocumentError(
+                .snapshotUnavailable,
+                "the history of the database \(ExtendedJSON.quoted(history.database)) starts after the transaction's snapshot; "
+                    + "run the transaction again"
+            )
+        }
         for database in databases { try await History.start(database, operation).close(present, operation) }
         for view in collections.values.sorted(by: { $0.namespace.description < $1.namespace.description }) {
             let own = try History(reachingBackTo: view.time, for: view.namespace, operation)
@@ -138,7 +142,7 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
 extension History {
     /// The history of a collection's database. Throws unless it has all writes after a snapshot's time.
     init(reachingBackTo time: Int64, for namespace: Namespace, _ operation: Operation) throws(DocumentError) {
-        guard let history = History(namespace.database, in: operation.service.node.schema) else {
+        guard let history = operation.service.catalog.history(of: namespace.database) else {
             throw Snapshot.replaced(namespace)
         }
         guard history.horizon <= time else { throw Snapshot.tooOld(time, history) }

@@ -55,7 +55,16 @@ final class SnapshotStream: DocumentStream {
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
         if ready.isEmpty, let input {
-            ready = try await merge(pageOf: input, wanted: wanted)[...]
+            // Pages grow while their documents are dropped.
+            let page = try await input.next(wanted: max(wanted, droppedCount))
+            let isLast = page == nil || (input as? any PlanStream)?.isAtEnd == true
+            let isUnchanged = try view.isUnchanged(operation)
+            if isLast, isUnchanged, view.writes.entries.isEmpty, view.changes.entries.isEmpty {
+                self.input = nil
+                given = []
+                return page
+            }
+            ready = try await merge(page ?? [], isLast: isLast, isUnchanged: isUnchanged, wanted: wanted)[...]
         } else if ready.isEmpty {
             guard !pending.isEmpty else { return nil }
             ready = (0..<min(max(wanted, 1), pending.count, 1024)).map { _ in pending.removeLast() }[...]
@@ -63,6 +72,7 @@ final class SnapshotStream: DocumentStream {
         let missing: [[UInt8]] = ready.prefix(1024).compactMap { $0.document == nil ? $0.id : nil }
         let evicted: [[UInt8]: Document] = missing.isEmpty ? [:] : try await view.rebuildEvicted(among: missing[...], operation)
         var documents: [Document] = []
+        documents.reserveCapacity(ready.count)
         while let match = ready.first, let document = match.document ?? evicted[match.id] {
             documents.append(document)
             ready.removeFirst()
@@ -72,15 +82,12 @@ final class SnapshotStream: DocumentStream {
         return documents
     }
 
-    /// Reads a page of the stored matches, and returns those of the snapshot up to its end.
-    private func merge(pageOf input: any DocumentStream, wanted: Int) async throws(DocumentError) -> [Match] {
-        // Pages grow while their documents are dropped.
-        let page: [Document]? = try await input.next(wanted: max(wanted, droppedCount))
-        let isLast: Bool = page == nil || (input as? any PlanStream)?.isAtEnd == true
-        let found: [(id: [UInt8], document: Document)] = try await query.context.compactMap(page ?? []) {
+    /// Returns the matches of the snapshot up to the end of a page of the stored ones.
+    private func merge(_ page: [Document], isLast: Bool, isUnchanged: Bool, wanted: Int) async throws(DocumentError) -> [Match] {
+        let found: [(id: [UInt8], document: Document)] = try await operation.compactMap(page, size: \.size) {
             (DocumentRow.id(of: $0), $0)
         }
-        if !operation.service.planted.contains(.scanWithoutOverlay) {
+        if !isUnchanged, !operation.service.planted.contains(.scanWithoutOverlay) {
             try await view.findChanges(
                 of: decidingPaths(isLast: isLast),
                 among: found.map(\.id).filter { !isWritten($0) },
@@ -89,13 +96,15 @@ final class SnapshotStream: DocumentStream {
             )
         }
         try await takeOverlays()
-        let stored: [(match: Match, hash: UInt128)] = try await query.context.compactMap(page ?? []) { document in
-            let id: [UInt8] = DocumentRow.id(of: document)
+        let stored: [(match: Match, hash: UInt128)] = try await operation.compactMap(found, size: \.document.size) {
+            (each) throws(DocumentError) in
+            let (id, document) = each
             guard view.changes.entries[id] == nil, !isWritten(id) else { return nil }
             return ((pending.isEmpty ? [] : try key(of: document, id), id, document), hash(id))
         }
-        droppedCount += (page?.count ?? 0) - stored.count
+        droppedCount += page.count - stored.count
         var matches: [Match] = []
+        matches.reserveCapacity(stored.count)
         for (match, hash) in stored where isLast || given.insert(hash).inserted {
             while order != nil, let next = pending.last, next.key.lexicographicallyPrecedes(match.key) {
                 matches.append(pending.removeLast())
@@ -158,9 +167,10 @@ final class SnapshotStream: DocumentStream {
     }
 
     private func matches(among documents: [Document], in overlay: Overlay) async throws(DocumentError) -> [Match] {
-        let found: [Match] = try await query.context.compactMap(documents) { document in
+        let found: [Match] = try await operation.compactMap(documents, size: \.size) { (document) throws(DocumentError) in
             // A hinted index decides too, since it may lack matches.
-            guard try query.filter.matches(document), try query.hint == nil || plan.reaches(document) else { return nil }
+            guard try query.filter.matches(document) else { return nil }
+            if query.hint != nil, try !plan.reaches(document) { return nil }
             let id: [UInt8] = DocumentRow.id(of: document)
             return (try key(of: document, id), id, overlay.entries[id]?.isEvicted == true ? nil : document)
         }
@@ -191,7 +201,9 @@ final class SnapshotLookup: DocumentStream {
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
         guard !ids.isEmpty else { return nil }
-        let rows: [CollectionSnapshot.Row] = try await view.read(leading: ids, scan.operation)
+        let rows =
+            ids.count == 1
+            ? [try await view.read(ids[ids.startIndex], scan.operation)] : try await view.read(leading: ids, scan.operation)
         ids = ids.dropFirst(rows.count)
         let documents: [Document] = rows.compactMap(\.document)
         let matches: [Document] = try await scan.matches(among: documents)

@@ -14,7 +14,8 @@ extension StatementRunner {
             while writer.results.count < documents.count {
                 let part = Array(documents[writer.results.count...].prefix(TransactionWriter.batchMax))
                 var invalid: DocumentError?
-                let changes: [DocumentChange] = try await operation.context.compactMap(part) { document in
+                let changes: [DocumentChange] = try await operation.compactMap(part, size: \.size) {
+                    (document) throws(DocumentError) in
                     guard invalid == nil else { return nil }
                     do throws(DocumentError) {
                         let stored: Document = try StoredDocument.prepare(document, now: now) { operation.service.newObjectID() }
@@ -25,13 +26,27 @@ extension StatementRunner {
                         return nil
                     }
                 }
-                try await writer.apply(changes)
+                if documents.count == 1, let only = changes.first {
+                    _ = try await writer.apply(only)
+                } else {
+                    try await writer.apply(changes)
+                }
                 if let invalid { throw invalid }
             }
         } catch {
             outcomes.append(try failing(transaction, with: error))
         }
         return outcomes
+    }
+
+    /// Runs the only update or delete of a command in a transaction.
+    func run(_ statement: WriteStatement, in transaction: Transaction) async throws(DocumentError) -> Outcome {
+        do throws(DocumentError) {
+            let writer = try await TransactionWriter(namespace, creates: statement.upsert != nil, transaction, operation)
+            return .success(try await writer?.run(statement, direct: direct(statement)) ?? WriteResult())
+        } catch {
+            return withholdingValues(try failing(transaction, with: error))
+        }
     }
 
     /// Runs updates and deletes in a transaction. The outcomes end with the first failure.

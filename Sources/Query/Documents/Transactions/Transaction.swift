@@ -19,7 +19,8 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     /// As the client sent it.
     let lsid: Document
     let user: UUID?
-    let summary: RequestSummary
+    /// Who started it, and on what.
+    private let origin: (requester: Requester, database: String, collection: String)
     /// In microseconds since 1970.
     let startTime: Int64
     /// In nanoseconds.
@@ -56,14 +57,15 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     /// The schema from before its snapshot; nil if the client has chosen the snapshot's time.
     private let earlierSchema: Schema?
     private var buffersByName: [Namespace: WriteBuffer] = [:]
+    /// `recoveryToken`, once it has a home.
+    private var token: Document?
     private let memory: MemoryReservation
     private weak var registry: OpenTransactions?
 
     init(_ id: RetryID, startedBy invocation: Invocation, in registry: OpenTransactions) {
         (self.id, self.registry, user) = (id, registry, invocation.operation.user)
         lsid = invocation.arguments.value("lsid")?.asDocument?.detached ?? Document()
-        let table: String = "\(invocation.database).\(invocation.subject.asString ?? "$cmd")"
-        summary = RequestSummary(.documents, invocation.connection.requester, table: table, shape: "transaction \(id.number)")
+        origin = (invocation.connection.requester, invocation.database, invocation.subject.asString ?? "$cmd")
         startTime = invocation.service.clock.microsecondsSinceEpoch()
         snapshot = Snapshot(at: invocation.operation.snapshot?.time, isOfTransaction: true)
         lifetime = invocation.service.settings.transactionLifetime
@@ -86,7 +88,15 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     var mayRestart: Bool { restartsLeft > 0 }
 
     /// Drivers send the latest one with a commit or an abort, so that another node can find the outcome.
-    var recoveryToken: Document { home.map { ["database": .string($0), "started": .date(startTime / 1000)] } ?? Document() }
+    var recoveryToken: Document {
+        if token == nil, let home { token = ["database": .string(home), "started": .date(startTime / 1000)] }
+        return token ?? Document()
+    }
+
+    /// The buffer for a collection that it has written lately, if the schema has not changed since.
+    func recentBuffer(for namespace: Namespace, epoch: UInt64) -> WriteBuffer? {
+        buffers.suffix(8).last { $0.collection.epoch == epoch && $0.view.namespace == namespace }
+    }
 
     /// The buffer for writes to a collection.
     func buffer(for collection: Collection, _ operation: Operation) async throws(DocumentError) -> WriteBuffer {
@@ -105,6 +115,7 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
         snapshot = Snapshot(isOfTransaction: true)
         buffers = []
         buffersByName = [:]
+        token = nil
         written = []
         writeCount = 0
         size = 0
@@ -127,9 +138,9 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
 
     /// Whether a query may use the claims of an index, which needs its values to be unique in the snapshot too.
     func mayLookUp(_ index: Collection.Index, in collection: Collection) -> Bool {
-        guard index.definition.isUnique, !index.definition.isHidden, !index.awaitsRebuild, let schema = earlierSchema,
-            let claims = index.claims.flatMap({ schema.table(id: $0.id) })
-        else { return false }
+        guard index.definition.isUnique, !index.definition.isHidden, !index.awaitsRebuild else { return false }
+        if collection.epoch == earlierSchema?.epoch { return index.claims != nil && index.isUniquenessChecked }
+        guard let schema = earlierSchema, let claims = index.claims.flatMap({ schema.table(id: $0.id) }) else { return false }
         return CollectionTables.definition(of: claims)["complete"] == true
             && schema.liveTable(id: collection.table.id)?.indexes.contains(index.schema) == true
     }
@@ -144,6 +155,24 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
         return claims.indices.map { position in
             buffer?.gained[WriteBuffer.Term(claims[position])] ?? rows.flatMap { Claims.Holder($0[position]) }?.owner
         }
+    }
+
+    /// The document that probably has a unique value, as the transaction sees it; nil if none is known.
+    @inline(__always)
+    func owner(
+        of claim: Claim,
+        in collection: Collection,
+        _ view: CollectionSnapshot,
+        _ operation: Operation
+    ) async throws(DocumentError) -> (id: [UInt8], row: CollectionSnapshot.Row)? {
+        let isGained = claimCount > 0 && buffersByName[collection.namespace]?.gained[WriteBuffer.Term(claim)] != nil
+        if !isGained, let lookup = DocumentLookup(ownerOf: claim, in: view.table), await lookup.run(operation) {
+            guard let id = lookup.id else { return nil }
+            if let row = view.row(id, stored: lookup.stored) { return (id, row) }
+            return (id, try await view.read(leading: [id], operation)[0])
+        }
+        guard let id = await owners(of: [claim], in: collection, operation)[0] else { return nil }
+        return (id, try await view.read(leading: [id], operation)[0])
     }
 
     /// Call it for each new partition. The decision of the commit lists all their keys in one record, which this bounds.
@@ -165,6 +194,15 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
 }
 
 extension Transaction: RunningRequest {
+    var summary: RequestSummary {
+        RequestSummary(
+            .documents,
+            origin.requester,
+            table: "\(origin.database).\(origin.collection)",
+            shape: "transaction \(id.number)"
+        )
+    }
+
     func stop(_ reason: StopReason) {
         let limit: String = "it was open for longer than the limit of \(lifetime / 1_000_000_000) s (document_transaction_lifetime)"
         registry?.abort(id, because: reason == .timedOut ? limit : "an operator cancelled it", isExpiry: reason == .timedOut)

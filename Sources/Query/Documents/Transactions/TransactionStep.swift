@@ -7,14 +7,27 @@ internal import Node
 
 /// What makes a command part of a transaction: `lsid`, `txnNumber`, `autocommit` and `startTransaction`.
 struct TransactionStep: Sendable {
-    /// They run at once, and an abort does not undo them.
-    static let definitions: Set<String> = ["create", "createIndexes"]
-    static let statements: Set<String> = definitions.union([
-        "find", "aggregate", "distinct", "insert", "update", "delete", "findAndModify", "bulkWrite",
-    ])
-    static let endings: Set<String> = ["commitTransaction", "abortTransaction"]
-    /// They may be sent in a transaction, but cannot start one.
-    private static let others: Set<String> = ["getMore", "killCursors", "hello", "isMaster", "buildInfo", "connectionStatus"]
+    /// What a command is to a transaction.
+    enum Role {
+        case statement
+        /// It runs at once, and an abort does not undo it.
+        case definition
+        case ending
+        /// It may be sent in a transaction, but cannot start one.
+        case other
+
+        /// Nil for a command that transactions refuse.
+        init?(command: String) {
+            switch command {
+            case "find", "aggregate", "distinct", "insert", "update", "delete", "findAndModify", "bulkWrite": self = .statement
+            case "create", "createIndexes": self = .definition
+            case "commitTransaction", "abortTransaction": self = .ending
+            case "getMore", "killCursors", "hello", "isMaster", "buildInfo", "connectionStatus": self = .other
+            default: return nil
+            }
+        }
+    }
+
     /// They write, or read something other than documents.
     private static let refusedStages: Set<String> = [
         "$out", "$merge", "$changeStream", "$collStats", "$indexStats", "$currentOp", "$listSearchIndexes", "$listSessions",
@@ -27,7 +40,7 @@ struct TransactionStep: Sendable {
     let isEnd: Bool
 
     /// Nil for a command outside a transaction.
-    init?(_ arguments: Arguments, session: UUID?) throws(DocumentError) {
+    init?(_ command: Command, _ arguments: Arguments, session: UUID?) throws(DocumentError) {
         let (autocommit, start): (Bool?, Bool?) = try (arguments.bool("autocommit"), arguments.bool("startTransaction"))
         guard autocommit != nil || start != nil else { return nil }
         func invalid(_ message: String) -> DocumentError { DocumentError(.invalidOptions, message) }
@@ -37,9 +50,12 @@ struct TransactionStep: Sendable {
             throw invalid("autocommit needs lsid and txnNumber")
         }
         let name: String = arguments.owner
-        (id, isStart, isEnd) = (RetryID(session: session, number: Int64(number)), start == true, Self.endings.contains(name))
-        guard Self.statements.contains(name) || !isStart && (isEnd || Self.others.contains(name)) else {
-            let verb: String = isEnd || Self.others.contains(name) ? "start" : "run in"
+        let role = command.transactionRole
+        id = RetryID(session: session, number: Int64(number))
+        isStart = start == true
+        isEnd = role == .ending
+        guard role == .statement || role == .definition || start == nil && role != nil else {
+            let verb: String = role != nil ? "start" : "run in"
             let advice: String = name == "count" ? "; use countDocuments or the stage $count" : ""
             throw DocumentError(.notSupportedInTransaction, "\(name) cannot \(verb) a transaction\(advice)")
         }
@@ -90,9 +106,10 @@ extension Invocation {
             throw DocumentError(.transactionAborted, "transaction \(step.id.number) was aborted: \(reason)").inTransaction
         }
         if let id = result["cursor"]?.asDocument?["id"]?.asExactInt64, id != 0 { transaction.cursors.insert(id) }
-        var reply: DocumentBuilder = DocumentBuilder(capacity: result.size + 128)
+        let token = transaction.recoveryToken
+        var reply = DocumentBuilder(capacity: result.size + token.size + 16)
         reply.append(contentsOf: result)
-        reply.append("recoveryToken", .document(transaction.recoveryToken))
+        reply.append("recoveryToken", .document(token))
         registry.endTurn(of: transaction, failure: transaction.failure)
         return reply.finish()
     }
@@ -100,11 +117,11 @@ extension Invocation {
     private func runStatement(of transaction: Transaction, isFirst: Bool) async throws(DocumentError) -> Document {
         if isFirst { try transaction.reserve() }
         operation.snapshot = nil
-        if TransactionStep.definitions.contains(arguments.owner) {
+        if command.transactionRole == .definition {
             try await checkDefinition(in: transaction)
         } else {
             (operation.transaction, operation.snapshot) = (transaction, transaction.snapshot)
-            if !command.isWrite, TransactionStep.statements.contains(arguments.owner) {
+            if !command.isWrite, command.transactionRole == .statement, !transaction.snapshot.includes(database) {
                 try await transaction.snapshot.begin(in: database, operation)
             }
         }

@@ -49,11 +49,27 @@ final class TransactionWriter {
     private var waitEnd: UInt64?
 
     /// Nil if the collection does not exist and is not to be created.
+    @inline(__always)
     init?(_ namespace: Namespace, creates: Bool, _ transaction: Transaction, _ operation: Operation) async throws(DocumentError) {
+        var buffer = transaction.recentBuffer(for: namespace, epoch: operation.service.node.schemaEpoch)
+        if buffer == nil { buffer = try await Self.buffer(for: namespace, creates: creates, transaction, operation) }
+        guard let buffer else { return nil }
+        self.transaction = transaction
+        self.operation = operation
+        self.buffer = buffer
+    }
+
+    private static func buffer(
+        for namespace: Namespace,
+        creates: Bool,
+        _ transaction: Transaction,
+        _ operation: Operation
+    ) async throws(DocumentError) -> WriteBuffer? {
         let (catalog, snapshot): (Catalog, Snapshot) = (operation.service.catalog, transaction.snapshot)
         // This brings the node's catalog up to the snapshot's time.
-        try await snapshot.begin(in: namespace.database, operation)
-        let exists: Bool = try catalog.collection(namespace) != nil
+        if !snapshot.includes(namespace.database) { try await snapshot.begin(in: namespace.database, operation) }
+        var found = try catalog.collection(namespace)
+        let exists = found != nil
         if !exists {
             guard creates else {
                 try await snapshot.noteMissing(namespace, operation)
@@ -65,24 +81,49 @@ final class TransactionWriter {
             if Catalog.table(namespace, in: schema) == nil { _ = try catalog.creating(namespace, in: schema) }
             transaction.created.insert(namespace)
         }
-        // This may change the collection's definition.
-        try await snapshot.include(namespace.database, operation)
-        guard var collection = exists ? try catalog.collection(namespace) : try await catalog.ensure(namespace, for: operation)
-        else {
-            throw Snapshot.replaced(namespace)
+        if !exists || !snapshot.includes(namespace.database) {
+            // This may change the collection's definition.
+            try await snapshot.include(namespace.database, operation)
+            found = exists ? try catalog.collection(namespace) : try await catalog.ensure(namespace, for: operation)
         }
+        guard var collection = found else { throw Snapshot.replaced(namespace) }
         guard collection.capped == nil else {
             throw DocumentError(.notSupportedInTransaction, "a transaction cannot write to the capped collection \(namespace)")
         }
         if !collection.isWritable { collection = try await catalog.makeWritable(collection) }
-        self.transaction = transaction
-        self.operation = operation
-        buffer = try await transaction.buffer(for: collection, operation)
+        return try await transaction.buffer(for: collection, operation)
     }
 
     private var namespace: Namespace { buffer.view.namespace }
 
     // MARK: Statements
+
+    /// Runs the only statement of a command, which has no reads to share.
+    @inline(__always)
+    func run(_ statement: WriteStatement, direct: DocumentChange?) async throws(DocumentError) -> WriteResult {
+        if let direct { return try await apply(direct) }
+        try operation.checkDeadline()
+        try await finishing { () async throws(DocumentError) in
+            var result: WriteResult?
+            if let claim = claim(namedBy: statement),
+                let (id, row) = try await transaction.owner(of: claim, in: buffer.collection, buffer.view, operation)
+            {
+                result = try await run(statement, as: validating(statement.change(id, in: namespace)), on: row, foundBy: claim)
+            }
+            if let result { results.append(result) } else { results.append(try await query(statement)) }
+        }
+        return results[0]
+    }
+
+    /// Applies the only change of a command.
+    func apply(_ change: DocumentChange) async throws(DocumentError) -> WriteResult {
+        try operation.checkDeadline()
+        let change = try validating(change)
+        try await finishing { () async throws(DocumentError) in
+            results.append(try await apply(change, to: buffer.view.read(change.id, operation)))
+        }
+        return results[0]
+    }
 
     /// Applies changes in order, each as one statement.
     func apply(_ changes: [DocumentChange]) async throws(DocumentError) {
@@ -94,7 +135,10 @@ final class TransactionWriter {
 
     /// Runs updates and deletes in order. Those that name an `_id` or a whole unique key need no query.
     func run(_ statements: [Statement]) async throws(DocumentError) {
-        let claims: [Claim?] = try await claims(namedBy: statements)
+        let claims: [Claim?] = try await operation.run { () throws(DocumentError) in
+            try charge(32 * statements.count * buffer.collection.uniqueIndexes.count)
+            return statements.map { $0.direct == nil ? claim(namedBy: $0.statement) : nil }
+        }
         var owners: ArraySlice<[UInt8]?> = await transaction.owners(of: claims.compactMap { $0 }, in: buffer.collection, operation)[
             ...
         ]
@@ -114,26 +158,19 @@ final class TransactionWriter {
         }
     }
 
-    /// For each statement without an `_id`, the unique value that its match must have.
-    private func claims(namedBy statements: [Statement]) async throws(DocumentError) -> [Claim?] {
-        let collection: Collection = buffer.collection
-        let indexes: [Collection.Index] =
-            statements.allSatisfy({ $0.direct != nil })
-            ? [] : collection.uniqueIndexes.filter { transaction.mayLookUp($0, in: collection) }
-        guard !indexes.isEmpty else { return statements.map { _ in nil } }
-        return try await operation.run { () throws(DocumentError) in
-            try charge(32 * statements.count * indexes.count)
-            return statements.map { statement, direct in
-                guard direct == nil, statement.query.hint == nil else { return nil }
-                for index in indexes {
-                    if let term = statement.query.filter.key(in: index.definition) { return Claim(index: index, term: term) }
-                }
-                return nil
+    /// The unique value that the match of a statement must have.
+    private func claim(namedBy statement: WriteStatement) -> Claim? {
+        guard statement.query.hint == nil else { return nil }
+        for index in buffer.collection.uniqueIndexes {
+            if let term = statement.query.filter.key(in: index.definition), transaction.mayLookUp(index, in: buffer.collection) {
+                return Claim(index: index, term: term)
             }
         }
+        return nil
     }
 
     /// Runs a statement on the document that it names; nil if a claim has named the wrong one, or an upsert has to insert.
+    @inline(__always)
     private func run(
         _ statement: WriteStatement,
         as change: DocumentChange,
@@ -179,8 +216,12 @@ final class TransactionWriter {
         let new: Document = try await operation.run { () throws(DocumentError) in
             try update.upserted(from: statement.query.filter) { operation.service.newObjectID() }
         }
-        let insert: DocumentChange = try validating([statement.change(DocumentRow.id(of: new), in: namespace) { new }])[0]
-        return try await apply(insert, to: buffer.view.read(leading: [insert.id], operation)[0])
+        let insert: DocumentChange = try validating(statement.change(DocumentRow.id(of: new), in: namespace) { new })
+        return try await apply(insert, to: buffer.view.read(insert.id, operation))
+    }
+
+    private func validating(_ change: DocumentChange) throws(DocumentError) -> DocumentChange {
+        buffer.collection.validator == nil ? change : try validating([change])[0]
     }
 
     private func validating(_ changes: [DocumentChange]) throws(DocumentError) -> [DocumentChange] {
@@ -189,6 +230,7 @@ final class TransactionWriter {
     }
 
     /// Runs statements, and then the checks that they have put off. An earlier duplicate goes before a later failure.
+    @inline(__always)
     private func finishing(_ statements: () async throws(DocumentError) -> Void) async throws(DocumentError) {
         do throws(DocumentError) {
             try await statements()
@@ -197,7 +239,7 @@ final class TransactionWriter {
             throw error
         }
         operation.proxy.announceIntents()
-        try await checkGains()
+        if !gains.isEmpty { try await checkGains() }
     }
 
     // MARK: Documents
@@ -233,7 +275,7 @@ final class TransactionWriter {
         } else {
             let stored: DocumentRow = try await takeIntent(on: id, row)
             storedSize = stored.document?.size ?? 0
-            buffer.stored[id] = stored
+            buffer.stored.add(stored, at: id)
             transaction.written.append((buffer, id))
             transaction.noteKey(ofSize: id.count)
             transaction.heldSize += storedSize + 2 * id.count
@@ -249,6 +291,7 @@ final class TransactionWriter {
     }
 
     /// Returns the stored row of a document that the transaction writes for the first time, unless another writer came first.
+    @inline(__always)
     private func takeIntent(on id: [UInt8], _ row: CollectionSnapshot.Row) async throws(DocumentError) -> DocumentRow {
         var stored: DocumentRow? = row.stored
         // Nobody waits for a document that does not exist, so the other nodes need not hear of an insert.
@@ -279,7 +322,7 @@ final class TransactionWriter {
     private func record(_ plan: PlannedChange, of id: [UInt8]) async throws(DocumentError) {
         var lost: ArraySlice<Claim> = plan.lost[...]
         var gained: ArraySlice<Claim> = plan.gained[...]
-        try await operation.context.compute {
+        try await operation.run { () throws(DocumentError) in
             while let claim = lost.first {
                 try charge(48)
                 lose(WriteBuffer.Term(claim), by: id)

@@ -12,6 +12,11 @@ final class WriteBuffer {
         let bytes: [UInt8]
 
         init(_ claim: Claim) { (index, bytes) = (claim.index.schema.id, claim.term) }
+
+        func hash(into hasher: inout Hasher) {
+            hasher.combine(index)
+            bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+        }
     }
 
     /// Beyond so many, reading claims again is a small part of a commit.
@@ -20,7 +25,7 @@ final class WriteBuffer {
     private(set) var collection: Collection
     let view: CollectionSnapshot
     /// The stored rows of the written documents, by partition key. The commit requires their versions.
-    var stored: [[UInt8]: DocumentRow] = [:]
+    var stored: KeyMap<DocumentRow> = KeyMap()
     /// What the history gets.
     var log: RevisionLog = RevisionLog()
     /// The unique values that documents have and their stored rows have not, and the reverse, each with its document.

@@ -9,12 +9,15 @@ internal import Node
 
 /// A term of a unique index, as a row of the index's table of claims.
 struct Claim: Hashable, Sendable {
+    /// A `PlainKey` charges no `Work`, so it is only for documents up to this size.
+    static let plainSizeMax: Int = 16 << 10
+
     let index: Collection.Index
     let term: [UInt8]
 
     static func all(of document: Document, in index: Collection.Index) throws(DocumentError) -> [Claim] {
         var key: ByteWriter = ByteWriter(capacity: 128)
-        if document.size <= 16 << 10,
+        if document.size <= plainSizeMax,
             withExtendedLifetime(document, { index.plainKey?.append(of: document.bytes, to: &key) }) == true
         {
             return [Claim(index: index, term: key.array)]
@@ -24,7 +27,7 @@ struct Claim: Hashable, Sendable {
 
     static func == (a: Claim, b: Claim) -> Bool { a.index === b.index && a.term == b.term }
 
-    func hash(into hasher: inout Hasher) { hasher.combine(term) }
+    func hash(into hasher: inout Hasher) { term.withUnsafeBytes { hasher.combine(bytes: $0) } }
 
     /// A long term is replaced by its hash, behind a byte that no term starts with.
     var row: RowKey? {

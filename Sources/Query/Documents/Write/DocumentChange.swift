@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 internal import DocumentQuery
 internal import Model
 
@@ -88,6 +89,11 @@ final class PlannedChange: Sendable {
         }
         var (gained, lost): ([Claim], [Claim]) = ([], [])
         for index in uniqueIndexes {
+            if let old = row.document, let new, max(old.size, new.size) <= Claim.plainSizeMax,
+                withExtendedLifetime((old, new), { index.plainKey?.isSame(in: old.bytes, new.bytes) }) == true
+            {
+                continue
+            }
             let before = try row.document.map { (old) throws(DocumentError) in try Claim.all(of: old, in: index) } ?? []
             let after = try new.map { (new) throws(DocumentError) in try Claim.all(of: new, in: index) } ?? []
             guard !before.isEmpty, !after.isEmpty else {

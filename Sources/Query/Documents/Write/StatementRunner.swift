@@ -131,20 +131,25 @@ struct StatementRunner {
         return outcomes
     }
 
+    /// Runs the only statement of a command.
+    @inline(__always)
+    func run(_ parsed: Result<WriteStatement, DocumentError>) async throws(DocumentError) -> Outcome {
+        if case .success(let statement) = parsed {
+            if let transaction = operation.transaction { return try await run(statement, in: transaction) }
+            if var change = direct(statement), let collection = try? catalog.collection(namespace) {
+                try catalog.requireReceipts(of: namespace.database, for: operation)
+                change.attempt = attempt(0)
+                let outcomes = try await DocumentWriter(collection, operation).apply([change], isOrdered: false)
+                return withholdingValues(try outcomes[0].checkedResult())
+            }
+        }
+        return try await run([parsed])[0]
+    }
+
     /// - Parameter statements: each with its error if it could not be parsed.
     func run(_ statements: [Result<WriteStatement, DocumentError>]) async throws(DocumentError) -> [Outcome] {
         if let transaction = operation.transaction { return try await run(statements, in: transaction) }
         try catalog.requireReceipts(of: namespace.database, for: operation)
-        if statements.count == 1, case .success(let statement) = statements[0], var change = direct(statement),
-            let collection = try? catalog.collection(namespace)
-        {
-            change.attempt = attempt(0)
-            return [
-                withholdingValues(
-                    try await DocumentWriter(collection, operation).apply([change], isOrdered: false)[0].checkedResult()
-                )
-            ]
-        }
         var outcomes: [Outcome] = []
         while outcomes.count < statements.count {
             let next = try await run(statements[outcomes.count...])

@@ -8,10 +8,12 @@ internal import Storage
 import Synchronization
 
 /// A read of rows by their whole keys (`StorageProxy.read`).
-struct KeyRead: Sendable {
+final class KeyRead: Sendable {
     typealias Row = Result<[UInt8]?, ProxyError>
 
     private static let rowsPerTurn = 1024
+    /// Up to this many rows cost less to read than to wake their shards.
+    private static let briefCountMax: Int = 64
     /// How many rows' blocks are requested together when one row has to wait for the disk.
     static let prefetchCount = 32
     /// Rows of fewer bytes do not count towards `bytesMax`.
@@ -26,11 +28,38 @@ struct KeyRead: Sendable {
     let bytesMax: Int
 
     /// Set if this node answers as a replica: for each key, whether a digest of the row is enough.
-    var wantsDigest: [Bool]?
+    let wantsDigest: [Bool]?
+
+    init(
+        proxy: StorageProxy,
+        keys: [[UInt8]],
+        table: TableSchema,
+        level: Consistency,
+        isDurable: Bool,
+        bytesMax: Int,
+        wantsDigest: [Bool]? = nil
+    ) {
+        self.proxy = proxy
+        self.keys = keys
+        self.table = table
+        self.level = level
+        self.isDurable = isDurable
+        self.bytesMax = bytesMax
+        self.wantsDigest = wantsDigest
+    }
 
     /// Starts the read, on any thread.
     func start(_ batch: ShardedBatch<Row>) {
-        guard keys.count > 1, !level.isSerial, proxy.node.coordinator != nil, proxy.isEnabled(.keyLists) else {
+        if keys.count <= Self.briefCountMax, !isDurable, proxy.isAlone {
+            return batch.start(on: proxy.node, isBriefRead: true, keyAt: { keys[$0] }) { [self] indices, shard, batch in
+                if proxy.isAlone {
+                    readLocally(indices[...], on: shard, batch)
+                } else {
+                    shard.run { self.start(indices, on: $0, batch) }
+                }
+            }
+        }
+        guard keys.count > 1, !level.isSerial, !proxy.isAlone, proxy.isEnabled(.keyLists) else {
             return batch.start(on: proxy.node, keyAt: { keys[$0] }, start)
         }
         let owner: Shard = proxy.node.shards.first { $0.executor.isCurrent } ?? proxy.node.shards[0]
@@ -42,10 +71,10 @@ struct KeyRead: Sendable {
         guard let source = ReplicaSource(of: table.keyspace, at: level, proxy.node, on: shard, preference: proxy.preference) else {
             return readLocally(indices[...], on: shard, batch)
         }
-        batch.runConcurrently(indices[...], on: shard) { index, done in
+        batch.runConcurrently(indices[...], on: shard) { [self] index, done in
             guard !isCutOff(index, batch) else { return done(.failure(.largeRow(size: 0))) }
             guard proxy.expectsLargeRows(in: table, on: shard) else { return read(index, from: source, batch, done) }
-            proxy.localSize(of: RowKey(table, keys[index]), on: shard) { size in
+            proxy.localSize(of: RowKey(table, keys[index]), on: shard) { [self] size in
                 if let refusal = refusal(of: size, at: index, batch) { return done(.failure(refusal)) }
                 read(index, from: source, admitted: size, batch, done)
             }
@@ -60,7 +89,7 @@ struct KeyRead: Sendable {
         _ batch: ShardedBatch<Row>,
         _ done: @escaping @Sendable (Row) -> Void
     ) {
-        readReplicas(keys[index], from: source) { result in
+        readReplicas(keys[index], from: source) { [self] result in
             done(
                 result.flatMap { answers in
                     do throws(StorageError) {
@@ -108,15 +137,15 @@ struct KeyRead: Sendable {
 
     func readLocally(_ indices: ArraySlice<Int>, on shard: Shard, _ batch: ShardedBatch<Row>) {
         let measured = shard.store.beginRead(of: shard.store.table(storageID: table.storageID))
-        shard.store.read { () throws(StorageError) in
+        shard.store.read { [self] () throws(StorageError) in
             try readAvailable(indices.prefix(Self.rowsPerTurn), on: shard, batch)
-        } done: { result in
+        } done: { [self] result in
             shard.store.endRead(measured)
             switch result {
             case .failure(let error): batch.finish(indices) { _ in .failure(.storage(error)) }
             case .success(let rows):
                 let (read, rest) = (indices.prefix(rows.count), indices.dropFirst(rows.count))
-                if !rest.isEmpty { shard.executor.execute { readLocally(rest, on: shard, batch) } }
+                if !rest.isEmpty { shard.executor.execute { self.readLocally(rest, on: shard, batch) } }
                 guard isDurable else { return batch.finish(read) { rows[$0] } }
                 shard.store.whenDurable { error in
                     batch.finish(read) { offset in error.map { .failure(.storage($0)) } ?? rows[offset] }
@@ -135,6 +164,7 @@ struct KeyRead: Sendable {
     ) throws(StorageError) -> [Row] {
         let lookup: RowLookup = .shard(shard)
         var rows: [Row] = []
+        rows.reserveCapacity(indices.count)
         for index in indices {
             guard !isCutOff(index, batch) else {
                 rows.append(.failure(.largeRow(size: 0)))

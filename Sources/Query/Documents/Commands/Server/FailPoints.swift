@@ -100,7 +100,7 @@ package final class FailPoints: Sendable {
         guard let code = fault.code ?? Self.code(fault.concernError?["code"]) else { return [] }
         let isRetryable: Bool = retryable.contains(code)
         guard name == .failCommand else { return isRetryable || staleRoutes.contains(code) ? ["ResumableChangeStreamError"] : [] }
-        let isEnd: Bool = TransactionStep.endings.contains(command.first?.name ?? "")
+        let isEnd: Bool = TransactionStep.Role(command: command.first?.name ?? "") == .ending
         let isInTransaction: Bool = command["autocommit"] != nil
         if isRetryable, isEnd || !isInTransaction { return command["txnNumber"] == nil ? [] : ["RetryableWriteError"] }
         // A node itself never gives LockTimeout or PreparedTransactionInProgress.

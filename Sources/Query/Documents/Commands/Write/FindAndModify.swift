@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 internal import DocumentQuery
 internal import Synchronization
 
@@ -22,7 +23,7 @@ enum FindAndModify {
         let runner = StatementRunner(namespace: try invocation.namespace(), operation: invocation.operation)
         let statement = try await invocation.parse { () throws(DocumentError) in try Self.statement(invocation) }
         invocation.operation.memory.returnsDocuments.store(true, ordering: .relaxed)
-        let result = try await runner.run([.success(statement)])[0].get()
+        let result = try await runner.run(.success(statement)).get()
         var reply = DocumentBuilder(capacity: 128 + (result.image?.size ?? 0))
         let summary = reply.begin("lastErrorObject")
         reply.append("n", .integer(result.count))
@@ -59,7 +60,9 @@ enum FindAndModify {
             action = .update(update, isUpsert: isUpsert)
         }
         let fields = try arguments.document("fields")
-        guard !isNew || fields?.contains(where: { $0.name.hasSuffix(".$") }) != true else {
+        guard
+            !isNew || fields?.contains(where: { $0.nameBytes.buffer.last == UInt8(ascii: "$") && $0.name.hasSuffix(".$") }) != true
+        else {
             throw DocumentError(.badValue, "a positional projection needs the document that the filter matched; leave out new")
         }
         let projection = try query.projection(fields)

@@ -29,6 +29,12 @@ enum WriteCommands {
     private static func modify(_ invocation: Invocation) async throws(DocumentError) -> Document {
         var runner: StatementRunner = try runner(invocation)
         let documents: [Document] = try statementDocuments(invocation)
+        guard documents.count > 1 else {
+            let parsed = try await invocation.parse(size: documents[0].size) { () throws(DocumentError) in
+                try statements(documents[...], invocation)
+            }
+            return reply([try await runner.run(parsed[0])], to: invocation)
+        }
         var outcomes: [StatementRunner.Outcome] = []
         try await invocation.run(documents, parse: { (part) throws(DocumentError) in try statements(part, invocation) }) {
             (statements) throws(DocumentError) in

@@ -38,8 +38,8 @@ struct ClaimLookup {
     private func owner(_ scan: ScanContext) async throws(DocumentError) -> Document? {
         let operation: Operation = scan.operation
         if let transaction = operation.transaction {
-            guard let id = await transaction.owners(of: [claim], in: collection, operation)[0] else { return nil }
-            return try await transaction.snapshot.view(of: collection, operation).read(leading: [id], operation)[0].document
+            let view = try await transaction.snapshot.view(of: collection, operation)
+            return try await transaction.owner(of: claim, in: collection, view, operation)?.row.document
         }
         // The table of claims goes with its index, which may have been dropped since the planning.
         guard let row = try? await Claims(collection: collection, operation: operation).read([claim], at: .one).first,
