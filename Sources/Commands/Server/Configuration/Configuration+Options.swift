@@ -36,7 +36,9 @@ extension NodeOptions {
         }
         if let size = configuration.commitLogSegmentSize { commitLog.segmentSize = size }
         switch configuration.commitLogSync {
-        case .group: commitLog.sync = .group
+        case .group:
+            commitLog.sync = .group
+            commitLog.firstSegmentSyncsMax = 1024
         case .periodic:
             let period = configuration.commitLogSyncPeriod.components
             let milliseconds = period.seconds * 1000 + period.attoseconds / 1_000_000_000_000_000

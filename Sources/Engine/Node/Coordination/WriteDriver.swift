@@ -168,6 +168,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
             }
         }
         if let failure = coordinator.replica.staleness(of: terms) { return end(failure) }
+        owner.store.noteReplicatedWrite()
         owner.store.write(message.view.dropFirst(mutationStart)) { [self] error in end(error.map { RequestFailure($0) }) }
     }
 

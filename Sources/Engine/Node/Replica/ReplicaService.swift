@@ -173,6 +173,7 @@ final class ReplicaService: Sendable {
         guard mutation.count <= writeSizeMax, let owner = try? shard(ofAll: mutation), owner.executor.isCurrent,
             ReplicaService.refusal(of: mutation, on: owner) == nil
         else { return false }
+        owner.store.noteReplicatedWrite()
         owner.store.write(mutation, completion: done)
         return true
     }
@@ -208,6 +209,7 @@ final class ReplicaService: Sendable {
                     write(mutation, token: token, terms, isForeign: isForeign, done: done)
                 }
             }
+            if terms.kind == .write { shard.store.noteReplicatedWrite() }
             mutation.withView { view in
                 shard.store.write(view) { done($0.map { RequestFailure($0) }) }
             }

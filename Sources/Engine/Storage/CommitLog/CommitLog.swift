@@ -36,6 +36,8 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     private var waiting = CommitLogWaiters()
     /// Whether one of them reads before it writes, and so takes longer to come back (`CommitLogWindow`).
     var hasConditionalWriter = false
+    /// How many of them are plain writes of a cluster, and when the first of those came (`ReplicaWindow`).
+    private var replicated: (count: Int, since: UInt64)?
     /// Whether a background job has the files.
     private var isWriting: Bool { spare == nil }
     /// Whether a job that looks for work is queued on the executor.
@@ -154,6 +156,8 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     /// Where the current segment ends, but for a record that is larger.
     private var segmentEnd: Int { tail.segment?.startsRun == true ? options.firstSegmentSize : options.segmentSize }
 
+    private var isFirstSegmentBusy: Bool { tail.segment?.startsRun == true && tail.syncCount >= options.firstSegmentSyncsMax }
+
     /// The largest payload, in bytes.
     package var payloadMax: Int { options.segmentSize / 2 }
 
@@ -201,6 +205,11 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
         return position
     }
 
+    func noteReplicatedWrite() {
+        if replicated == nil { replicated = (0, environment.clock.monotonicNanoseconds()) }
+        replicated?.count += 1
+    }
+
     /// Has `watcher` told, on the executor, what becomes of the record that was appended last. Others wait for that; the log goes by
     /// their number.
     package func watch(_ watcher: @escaping @Sendable (CommitLogError?) -> Void) { waiting.append(watcher: .other(watcher)) }
@@ -234,7 +243,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
 
     private func appendPayload(_ payload: ByteView) -> CommitLogPosition {
         let size = RecordLogFormat.recordOverhead + payload.count
-        if tail.segment == nil || tail.offset + size > segmentEnd {
+        if tail.segment == nil || tail.offset + size > segmentEnd || isFirstSegmentBusy && prepared.isReady {
             let ended = tail.roll(salt: environment.random.next(), in: filling)
             if let ended { olderSegments.append(ended) }
         }
@@ -280,7 +289,8 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
             rounds.leave(shard)
             return write(inRound: false)
         }
-        switch rounds.turn(ofShard: shard, waiting: waiting.count) {
+        let count = waiting.count
+        switch rounds.turn(ofShard: shard, waiting: count, replicatedSince: replicated?.count == count ? replicated?.since : nil) {
         case .round: write(inRound: true)
         case .alone: write(inRound: false)
         case .held(let end): lookAgain(at: end)
@@ -290,7 +300,8 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
 
     /// Writes what writers wait for at the same time as other logs of the node.
     func joinRound() {
-        guard !isWriting, failure == nil, !waiting.isEmpty, rounds.join(shard, waiting: waiting.count) else { return }
+        guard !isWriting, failure == nil, !waiting.isEmpty else { return }
+        guard rounds.join(shard, waiting: waiting.count) else { return replicated == nil ? () : dispatch() }
         write(inRound: true)
     }
 
@@ -326,6 +337,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
         let discardedCount = removal.discardedCount
         let isConditional = hasConditionalWriter
         hasConditionalWriter = false
+        replicated = nil
         environment.background.execute { [self] in
             let result = Result { () throws(FileError) in try files.write(batch, sync: sync) }
             var unbegun: UInt64?
@@ -343,7 +355,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
 
     /// Sets space aside for the next segment when the current one is half full.
     private func prepareSpare() {
-        guard tail.offset > segmentEnd / 2, spareSegment < tail.nextSegment else { return }
+        guard tail.offset > segmentEnd / 2 || isFirstSegmentBusy, spareSegment < tail.nextSegment else { return }
         spareSegment = tail.nextSegment
         environment.background.execute { [prepared, spareSegment] in prepared.prepare(spareSegment) }
     }

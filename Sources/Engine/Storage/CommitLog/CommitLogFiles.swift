@@ -172,6 +172,8 @@ final class CommitLogSpare: @unchecked Sendable {  // State: `lock`.
         if isLate { drop(file) }
     }
 
+    var isReady: Bool { lock.withLock { prepared != nil } }
+
     /// The file of a segment, if it is ready; it still has its own name.
     func take(_ segment: UInt64) -> (any AppendableFile)? {
         let taken = lock.withLock {

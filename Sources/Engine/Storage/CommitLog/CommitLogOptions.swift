@@ -16,6 +16,8 @@ package struct CommitLogOptions: Sendable, Equatable {
     package var segmentSize: Int
     /// The same for the first segment of a run: no space was set aside for it, so that its syncs take longer.
     var firstSegmentSize: Int { min(segmentSize, 8 << 20) }
+    /// After so many of those syncs, it ends as soon as the next segment is preallocated.
+    package var firstSegmentSyncsMax: Int = .max
 
     package init(sync: Sync = .group, segmentSize: Int = 32 << 20) {
         self.sync = sync

@@ -45,6 +45,7 @@ package final class CommitLogRounds: @unchecked Sendable {  // State: `lock`.
     /// Whether a log looks again when the round is over.
     private var areCalled: [Bool]
     private var window = CommitLogWindow()
+    private var replicaWindow: ReplicaWindow = ReplicaWindow()
 
     /// When the current round began, how many of its batches are being written, and for how many writers.
     private var start: UInt64 = 0
@@ -75,9 +76,12 @@ package final class CommitLogRounds: @unchecked Sendable {  // State: `lock`.
 
     /// What the log of a shard does with its batch, for which so many writers wait. If it begins a round, the others are asked to
     /// join it.
-    func turn(ofShard shard: Int, waiting count: Int) -> Turn {
+    ///
+    /// - Parameter replicatedSince: when the batch got its first write, if all its writes are plain ones of a cluster.
+    func turn(ofShard shard: Int, waiting count: Int, replicatedSince: UInt64?) -> Turn {
         lock.lock()
-        let turn = turn(of: shard, count)
+        // The round that has counted a batch does not always get it, and the batch must not wait a second time.
+        let turn = turn(of: shard, count, replicatedSince: replicatedSince.flatMap { $0 > start ? $0 : nil })
         var asked: [(shard: Int, member: Member)] = []
         if turn == .round, servedCount + waitingCounts.reduce(0, +) >= CommitLogWindow.servedMin {
             for other in members.indices where waitingCounts[other] > 0 { asked.append((other, members[other])) }
@@ -90,10 +94,10 @@ package final class CommitLogRounds: @unchecked Sendable {  // State: `lock`.
         return turn
     }
 
-    private func turn(of shard: Int, _ count: Int) -> Turn {
+    private func turn(of shard: Int, _ count: Int, replicatedSince: UInt64?) -> Turn {
         waitingCounts[shard] = count
         if writingCount > 0 {
-            if !isLate, min(count, servedCount) >= CommitLogWindow.servedMin {
+            if !isLate, min(count, servedCount) >= CommitLogWindow.servedMin || replicatedSince != nil && replicaWindow.isActive {
                 areCalled[shard] = true
                 return .next
             }
@@ -101,7 +105,13 @@ package final class CommitLogRounds: @unchecked Sendable {  // State: `lock`.
             return .alone
         }
         let now = clock.monotonicNanoseconds()
-        if window.holds(waiting: waitingCounts.reduce(0, +), now: now) { return .held(until: window.end) }
+        let total = waitingCounts.reduce(0, +)
+        if let replicatedSince, replicaWindow.isActive {
+            if let end = replicaWindow.end(waiting: total, since: replicatedSince, now: now) { return .held(until: end) }
+        } else if window.holds(waiting: total, now: now) {
+            return .held(until: window.end)
+        }
+        if replicatedSince != nil { replicaWindow.noteSync(of: total, now: now) }
         waitingCounts[shard] = 0
         start = now
         writingCount = 1
@@ -143,6 +153,7 @@ package final class CommitLogRounds: @unchecked Sendable {  // State: `lock`.
                 let writerTime = hasConditionalWriter ? CommitLogWindow.conditionalWriterTime / UInt64(executors.count) : 0
                 let waiting = waitingCounts.reduce(0, +)
                 window.begin(served: servedCount, waiting: waiting, took: now - start, now: now, writerTime: writerTime)
+                replicaWindow.syncTime = now - start
             }
             return writingCount == 0 || isLate ? takeParts() : []
         }

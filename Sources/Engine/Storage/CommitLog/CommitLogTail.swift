@@ -11,6 +11,8 @@ struct CommitLogTail {
     /// An offset of the current segment before which all is durable once the filling batch is
     /// written: only batches that were synced come before it.
     private var durable = 0
+    /// Of the current segment.
+    private(set) var syncCount: Int = 0
 
     init(nextSegment: UInt64) { self.nextSegment = nextSegment }
 
@@ -46,6 +48,7 @@ struct CommitLogTail {
         batch.cuts.append(CommitLogBatch.Cut(offset: batch.bytes.count, header: header))
         segment = header
         nextSegment += 1
+        syncCount = 0
         offset = RecordLogFormat.headerSize
         durable = offset
         return ended
@@ -63,5 +66,8 @@ struct CommitLogTail {
     }
 
     /// What is in the log by now will be synced before any later record is written.
-    mutating func noteSync() { durable = offset }
+    mutating func noteSync() {
+        durable = offset
+        syncCount += 1
+    }
 }

@@ -21,7 +21,7 @@ struct CommitLogWindow {
     /// The same for a write that reads first, as those of documents do. The shards share this work.
     static let conditionalWriterTime: UInt64 = 140_000
     /// The longest wait, in nanoseconds, however slow the disk is and however many were served.
-    private static let waitMax: UInt64 = 2_000_000
+    static let waitMax: UInt64 = 2_000_000
 
     /// Notes a round that has served so many writers, after so many nanoseconds, while others wait for the next.
     ///

@@ -286,6 +286,9 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     /// Tells the commit log that the next write has read first, so that its client takes longer to send another.
     package func noteConditionalWrite() { log?.hasConditionalWriter = true }
 
+    /// Tells the commit log that the next write is a plain one of a cluster, which may wait for those of other coordinators.
+    package func noteReplicatedWrite() { log?.noteReplicatedWrite() }
+
     /// Throws if a mutation from another node can't be one of the tables here (`MutationReader.check`).
     package func check(_ mutation: ByteView) throws(MalformedBytes) {
         try MutationReader.check(mutation, scratch: &keyScratch) { table(storageID: $0)?.schema }
