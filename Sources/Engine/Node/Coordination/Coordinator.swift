@@ -452,7 +452,7 @@ package final class Coordinator: Sendable {
         }
     }
 
-    /// Does a write or a step of Paxos, or answers a read of one row, in the turn in which it comes, if that is the turn of
+    /// Does a write or a step of Paxos, or answers a read, in the turn in which it comes, if that is the turn of
     /// the shard that has it: no message is made of the bytes then.
     ///
     /// - Returns: false for any other message, and where it takes more.
@@ -471,7 +471,7 @@ package final class Coordinator: Sendable {
         if header.kind == .write {
             return replica.writesAtOnce(body, under: header.epoch) { [self] in finish(header, from: address, $0) }
         }
-        guard let request = RowRequest(decoding: body) else { return false }
+        guard let request = RowRequest(decoding: body) else { return startsRead(header, body, from: address) }
         var answer = ByteWriter(capacity: 512)
         InternodeMessage.Header(.readAnswer, request: header.request, epoch: UInt64(node.clock.raisedTime)).append(to: &answer)
         // One that is too long is refused the long way.
@@ -479,6 +479,27 @@ package final class Coordinator: Sendable {
             return false
         }
         network.send(answer.view, to: address)
+        return true
+    }
+
+    /// False unless the body is a `ReadRequest`.
+    private func startsRead(_ header: InternodeMessage.Header, _ body: ByteView, from address: NodeAddress) -> Bool {
+        var reader = ByteReader(body)
+        guard let read = try? ReadRequest(from: &reader), reader.isAtEnd else { return false }
+        let message = InternodeMessage(header, body: .empty)
+        replica.read(read, replica.terms(of: message, read.timeout), wasLookedUp: !read.isTrimmed) { [self] result in
+            switch result {
+            case .failure(let failure): answer(message, from: address, under: view.epoch, .failure, failure.bytes)
+            case .success(let reply):
+                var writer = ByteWriter(capacity: 256 + (reply.data?.mutation.count ?? 0))
+                InternodeMessage.Header(.readAnswer, request: header.request, epoch: UInt64(node.clock.raisedTime)).append(to: &writer)
+                reply.append(to: &writer)
+                guard writer.count > options.answerSizeMax else { return network.send(writer.view, to: address) }
+                // The refusal names the request's table.
+                let whole = InternodeMessage(.read, request: header.request, epoch: header.epoch, body: read.bytes)
+                answer(whole, from: address, under: header.epoch, .readAnswer, reply.bytes)
+            }
+        }
         return true
     }
 

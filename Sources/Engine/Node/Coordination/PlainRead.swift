@@ -70,6 +70,7 @@ final class PlainRead: @unchecked Sendable {  // Owner: the shard's executor.
 
     func start() {
         let delay = statistics.begin(table)
+        if request.wantsUsage { usages.reserveCapacity(required) }
         number = requests.add(
             timeout: request.timeout * 1000,
             slow: candidates.count > required ? delay : nil,
@@ -94,8 +95,10 @@ final class PlainRead: @unchecked Sendable {  // Owner: the shard's executor.
     private func readHere() {
         let epoch = route.view.epoch
         // Nearly always the row is in this shard's memory, and nobody has to be called back.
-        if let answer = coordinator.replica.readRow(request, token, under: epoch, on: owner) { return hear(.success(answer)) }
-        let terms = RequestTerms(epoch: epoch, deadline: startedAt + request.timeout * 1000)
+        if !request.omitsTombstones, let answer = coordinator.replica.readRow(request, token, under: epoch, on: owner) {
+            return hear(.success(answer))
+        }
+        let terms = RequestTerms(epoch: epoch, deadline: startedAt + request.timeout * 1000, isLocal: true)
         coordinator.replica.read(request, terms, wasLookedUp: true) { [self] result in
             guard owner.executor.isCurrent else { return owner.executor.execute { [self] in hear(result) } }
             hear(result)

@@ -16,6 +16,8 @@ final class ReadStatistics: @unchecked Sendable {  // Owner: the shard's executo
         /// What the rule comes to, looked at anew after some reads.
         var delay: UInt64?
         var readsLeft = 0
+        /// For so many more reads `calmDelay` does not apply, because one took longer.
+        var alertReadsLeft: Int = 0
 
         init(_ id: UUID, _ text: String) {
             self.id = id
@@ -26,6 +28,8 @@ final class ReadStatistics: @unchecked Sendable {  // Owner: the shard's executo
 
     /// Reads between two looks at a percentile.
     private static let pace = 64
+    /// The least delay for a percentile while no read takes as long. A timer for each few reads costs a tenth of their CPU time.
+    private static let calmDelay: UInt64 = 10_000_000
     private static let tablesMax = 1000
     /// So many speculations may come at once after a calm time.
     private static let tokensMax = 20.0
@@ -64,7 +68,8 @@ final class ReadStatistics: @unchecked Sendable {  // Owner: the shard's executo
         } else {
             table.readsLeft -= 1
         }
-        return table.delay
+        guard table.alertReadsLeft == 0, case .after(.percentile) = table.rule else { return table.delay }
+        return table.delay.map { max($0, Self.calmDelay) }
     }
 
     private func table(_ schema: TableSchema) -> Table {
@@ -86,7 +91,9 @@ final class ReadStatistics: @unchecked Sendable {  // Owner: the shard's executo
 
     /// A read of a table has ended well after so many nanoseconds.
     func end(_ schema: TableSchema, after nanoseconds: UInt64) {
-        table(schema).latencies.note(nanoseconds)
+        let table = table(schema)
+        table.latencies.note(nanoseconds)
+        table.alertReadsLeft = nanoseconds >= Self.calmDelay ? Self.pace : max(table.alertReadsLeft - 1, 0)
     }
 
     /// Whether another replica may be asked: of each hundred reads some at most, so that a cluster that is slow as a whole

@@ -17,6 +17,8 @@ struct RequestTerms: Sendable {
     var kind = MessageKind.read
     /// Whether a write waits at the `ClearingGate`. One that the clearing itself waits for must not.
     var waitsForClearing = true
+    /// Whether the answer stays on this node.
+    var isLocal: Bool = false
 
     /// What this node does of its own accord.
     static let own = RequestTerms(epoch: .max, waitsForClearing: false)
@@ -341,10 +343,15 @@ final class ReplicaService: Sendable {
             return done(.failure(RequestFailure(.overloaded, "the open writes cannot be read or stored yet")))
         }
         let measured = shard.store.beginRead(of: shard.store.table(storageID: request.storageID))
+        // Only a slice of one partition is likely to need no block from the disk.
+        if request.omitsTombstones, let answer = shard.store.readAtOnce({ try read(request, token, terms, on: shard) }) {
+            shard.store.endRead(measured)
+            return done(staleness(of: terms).map { .failure($0) } ?? .success(answer))
+        }
         shard.store.read { () throws(RequestFailure) -> ReadAnswer? in
             // It may have waited for one block of the disk after the other.
             guard !self.isExpired(terms) else { return nil }
-            return try self.read(request, token, on: shard)
+            return try self.read(request, token, terms, on: shard)
         } done: { [self] result in
             shard.store.endRead(measured)
             if let failure = staleness(of: terms) { return done(.failure(failure)) }
@@ -362,6 +369,7 @@ final class ReplicaService: Sendable {
     private func read(
         _ request: ReadRequest,
         _ token: Token,
+        _ terms: RequestTerms,
         on shard: Shard
     ) throws(RequestFailure) -> ReadAnswer {
         guard let table = shard.store.table(storageID: request.storageID) else {
@@ -387,6 +395,7 @@ final class ReplicaService: Sendable {
         if request.wantsUsage { answer.usage = result.usage }
         if run.omitsTombstones { answer.data?.work = result.usage.tombstones }
         answer.checkpoint = result.checkpoint
+        if terms.isLocal, result.mutation.count < 16 << 10 { return answer }
         return answer.omitting(request.omittedColumns)
     }
 
@@ -395,6 +404,7 @@ final class ReplicaService: Sendable {
         guard let own = shard.store.tokenRanges.first(where: { $0.contains(token) }), own.last != .max else {
             return nil
         }
+        if run.bounds.upper.count >= 8, run.bounds.upper.withView({ Key.token(of: $0) }) <= own.last { return nil }
         let end = KeyBounds(own).upper
         let isBeyond =
             run.bounds.upper.isEmpty

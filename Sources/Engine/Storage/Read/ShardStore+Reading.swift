@@ -23,6 +23,14 @@ extension ShardStore {
         }
     }
 
+    /// Runs `body` once, without the closures that `read` allocates. Nil if it fails, as for a block that is not in memory.
+    @inline(__always)
+    package func readAtOnce<R>(_ body: () throws -> R) -> R? {
+        blocks.begin(nil)
+        defer { _ = blocks.end() }
+        return try? body()
+    }
+
     /// Ends what reads in a turn; whether a block that it wants has yet to come.
     @usableFromInline
     func endsBlocked() -> Bool { blocks.end() }

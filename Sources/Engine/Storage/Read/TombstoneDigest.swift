@@ -147,6 +147,12 @@ struct TombstoneDigest: ~Copyable {
     }
 
     private mutating func encode(row value: ByteView) throws(MalformedBytes) {
+        if RowFragment.isPlainDeletion(value) {
+            var reader = ByteReader(value.dropFirst(1))
+            // It is in its canonical form already.
+            if kept(try Deletion(from: &reader)) != nil { canonical.append(value) }
+            return
+        }
         let fragment = try RowFragment(value)
         // The cells of a view's dead row hide nothing, and may have yet to expire.
         let row = fragment.isStrict ? value.prefix(value.count - fragment.cells.count) : value

@@ -283,11 +283,14 @@ final class InternodeReceiver: ChannelInboundHandler, @unchecked Sendable {  // 
 
     /// Who hasn't greeted may be anybody: little is taken from it, and not for long.
     private static let greetingMax = 4096
+    /// TCP_QUICKACK of tcp(7).
+    private static let quickAcknowledgement: ChannelOptions.Types.SocketOption = .init(level: .tcp, name: .init(rawValue: 12))
 
     private let network: InternodeNetwork
     private var decoder = InternodeDecoder(payloadMax: InternodeReceiver.greetingMax)
     private var peer: NodeAddress?
     private var isOver = false
+    private var readCount: UInt8 = 0
     private var timer: Scheduled<Void>?
 
     /// - Parameter peer: who has greeted already, on another loop, and waits for its welcome; nil for a new connection.
@@ -318,6 +321,7 @@ final class InternodeReceiver: ChannelInboundHandler, @unchecked Sendable {  // 
         guard !isOver else { return }
         let buffer = unwrapInboundIn(data)
         buffer.withUnsafeReadableBytes { decoder.append(ByteView($0)) }
+        if peer != nil { delayAcknowledgements(context) }
         let receiver = network.receiver
         do throws(MalformedBytes) {
             while !isOver, let frame = try decoder.next() { try take(frame, for: receiver, context) }
@@ -327,6 +331,14 @@ final class InternodeReceiver: ChannelInboundHandler, @unchecked Sendable {  // 
             isOver = true
             context.close(promise: nil)
         }
+    }
+
+    /// No data goes back on this connection, so Linux would acknowledge each packet with one of its own.
+    ///
+    /// The option lasts only until the connection is idle for a moment.
+    private func delayAcknowledgements(_ context: ChannelHandlerContext) {
+        readCount &+= 1
+        if readCount % 16 == 0 { try? context.channel.syncOptions?.setOption(Self.quickAcknowledgement, value: 0) }
     }
 
     private func take(

@@ -48,14 +48,14 @@ final class ReadMeter: Sendable {
     ///
     /// Pass `countsRows` if the coordinator does not count the rows of the answer itself.
     func add(_ answers: MergedAnswers, countsRows: Bool = false) {
-        let usages: [ReadUsage] = answers.usages.map(\.usage)
-        let filtered: Int = usages.map(\.rowsFiltered).max() ?? 0
+        let usages = answers.usages
+        let filtered = usages.reduce(0) { max($0, $1.usage.rowsFiltered) }
         state.withLock { state in
             if usages.isEmpty { state.isComplete = false }
             for answer in answers.usages { state.replicas[answer.replica, default: ReadUsage()].add(answer.usage) }
-            state.remote.rowsRead += countsRows ? usages.map(\.rowsRead).max() ?? 0 : filtered
+            state.remote.rowsRead += countsRows ? usages.reduce(0) { max($0, $1.usage.rowsRead) } : filtered
             state.remote.rowsFiltered += filtered
-            state.remote.tombstones += usages.map(\.tombstones).max() ?? 0
+            state.remote.tombstones += usages.reduce(0) { max($0, $1.usage.tombstones) }
         }
     }
 
