@@ -10,7 +10,8 @@ struct DeletedRunTests {
 
     /// A node with two rows in one partition, in an SSTable.
     private static func twoRows(_ limits: QueryLimits = QueryLimits()) throws -> TestProcessor {
-        let processor = try TestProcessor(shardCount: 1, limits: limits)
+        // With a cache, only the first read would meet the deletions.
+        let processor = try TestProcessor(shardCount: 1, limits: limits) { $0.store.blockCacheSize = 0 }
         let statements = [
             "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
             "CREATE TABLE k.t (p int, c int, v int, PRIMARY KEY (p, c)) WITH compaction ="

@@ -50,6 +50,24 @@ import Testing
         return run
     }
 
+    /// Reads as a lone node does.
+    private func firstKey(_ run: ReplicaRead.Run, of store: TableStore) throws -> (key: [UInt8]?, work: Int) {
+        let cursor = try store.cursor(lower: run.bounds.lower, upper: run.bounds.upper, isReversed: run.isReversed, now: run.now)
+        cursor.workMax = run.workMax
+        return (try cursor.next() ? cursor.key.array : nil, cursor.cost.work)
+    }
+
+    @Test func theCacheKeepsToItsLimit() throws {
+        let store = TableStore.test(table)
+        for number: UInt32 in 0..<1000 { try write(row(number, deletion: Deletion(timestamp: 1, localTime: 1)), to: store) }
+        for limit in [1000, 10_000] {
+            store.blocks.tombstoneRunLimit.bytesMax = limit
+            _ = try ReplicaRead.read(run(0..<1000, now: 1), of: store)
+            #expect(store.blocks.tombstoneRunLimit.byteCount <= limit)
+        }
+        #expect(store.blocks.tombstoneRunLimit.byteCount > 1000)
+    }
+
     private func change(at step: Int64, _ random: inout SeededNumbers) -> TestEntry {
         let number = UInt32.random(in: 0..<600, using: &random)
         let deletion = Deletion(timestamp: step, localTime: step)
@@ -69,7 +87,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 1...UInt64(Effort.seeds(3)))
+    @Test(arguments: 1...UInt64(Effort.seeds(6)))
     func cachedRunsFollowWritesFlushesAndTime(seed: UInt64) throws {
         var random = SeededNumbers(seed: seed)
         let warm = TableStore.test(table)
@@ -95,6 +113,12 @@ import Testing
             let found = try ReplicaRead.read(run, of: warm)
             let isSame = found.digest == expected.digest && found.rowCount == expected.rowCount && found.horizon == expected.horizon
             try #require(isSame, "step \(step)")
+            _ = try firstKey(short, of: warm)
+            let first = try firstKey(run, of: cold)
+            for _ in 0..<2 {
+                try #require(ReplicaRead.read(run, of: warm).digest == expected.digest, "step \(step)")
+                try #require(firstKey(run, of: warm).key == first.key, "step \(step)")
+            }
         }
     }
 
@@ -107,6 +131,8 @@ import Testing
             if number % 400 == 0 { try flush(store) }
             let found = try ReplicaRead.read(head, of: store)
             try #require(found.horizon == TestEntries.row(partition, number) && found.cost.work < 32)
+            let first = try firstKey(head, of: store)
+            try #require(first.key == found.horizon && first.work < 2 * DeadRange.workMin)
             try write(row(number, deletion: Deletion(timestamp: 2, localTime: 1)), to: store)
         }
     }

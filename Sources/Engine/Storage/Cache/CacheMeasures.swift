@@ -15,8 +15,8 @@ package struct CacheMeasures: Sendable {
     package init() {}
 
     package init(_ blocks: ShardBlocks) {
-        usedCount = blocks.cache.usedCount
-        capacity = blocks.cache.capacity
+        usedCount = blocks.cache.usedCount + blocks.tombstoneRunLimit.byteCount
+        capacity = blocks.cache.capacity + blocks.tombstoneRunLimit.bytesMax
         blockCount = blocks.cache.blockCount
         hitCount = blocks.foundCount
         missCount = blocks.readAtOnceCount + blocks.readElsewhereCount

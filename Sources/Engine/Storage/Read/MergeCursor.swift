@@ -52,6 +52,8 @@ package final class MergeCursor {
     var laterFiles: LaterFiles?
     /// Only for a cursor over one row. Set it before the first `next`.
     var elementFilter: ElementFilter?
+    /// The table that caches the `DeadRange` before the first row. Set it before the first `next`.
+    var deadRangeOwner: TableStore?
     /// The least word of the files that aren't open yet.
     private(set) var unopenedWord = UInt64.max
     /// Behind the last source that is open.
@@ -189,7 +191,14 @@ package final class MergeCursor {
 
     @inline(never)
     private func nextEntry() throws(StorageError) -> Bool {
-        if !hasStarted { try start() }
+        if !hasStarted {
+            try start()
+            if let table = deadRangeOwner.take() {
+                let hasRow = try nextEntry()
+                noteDeadRange(in: table, hasRow: hasRow)
+                return hasRow
+            }
+        }
         try advancePending()
         while try gather() {
             let key = heads[pending[0]].key

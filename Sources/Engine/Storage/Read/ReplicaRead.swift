@@ -60,6 +60,11 @@ package struct ReplicaRead: ~Copyable {
             self.workMax = workMax
             self.now = now
         }
+
+        /// What is left from a bound on, in the direction of the read.
+        func bounds(from bound: [UInt8]) -> KeyBounds {
+            isReversed ? KeyBounds(lower: bounds.lower, upper: bound) : KeyBounds(lower: bound, upper: bounds.upper)
+        }
     }
 
     /// What came of it.
@@ -246,8 +251,8 @@ package struct ReplicaRead: ~Copyable {
         var tombstones = TombstoneDigest(run, of: table, purge: purge)
         var cost = ReadCost()
         var last: [UInt8]?
-        var rest: KeyBounds? = run.bounds
-        var isAtStart = true
+        var rest: KeyBounds? = tombstones.boundsBehindPrefix ?? run.bounds
+        var isAtStart = tombstones.boundsBehindPrefix == nil
         while let bounds = rest.take(), bounds.lower != bounds.upper {
             let cursor = try table.cursor(lower: bounds.lower, upper: bounds.upper, isReversed: run.isReversed, emitsDeletions: true)
             cursor.cost = cost
@@ -257,7 +262,7 @@ package struct ReplicaRead: ~Copyable {
             isAtStart = false
             while hasEntry {
                 if let bound = tombstones.jump(at: cursor.key, work: cursor.cost.work) {
-                    rest = run.isReversed ? KeyBounds(lower: bounds.lower, upper: bound) : KeyBounds(lower: bound, upper: bounds.upper)
+                    rest = run.bounds(from: bound)
                     break
                 }
                 do throws(MalformedBytes) {
@@ -278,8 +283,7 @@ package struct ReplicaRead: ~Copyable {
             cost = cursor.cost
         }
         tombstones.endRun(work: cost.work)
-        for segment in tombstones.found { table.tombstoneRuns.insert(segment) }
-        if !tombstones.found.isEmpty { table.blocks.tombstoneRunLimit.noteGrowth(of: table) }
+        tombstones.save(in: table)
         var result = result(horizon: last, cost: cost)
         result.digest.0 &+= tombstones.sum.x
         result.digest.1 &+= tombstones.sum.y

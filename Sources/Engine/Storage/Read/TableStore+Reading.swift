@@ -350,6 +350,15 @@ extension TableStore {
         // A read within one partition is spared the files whose filter doesn't have it.
         let partitionLength = TableStore.commonPartitionLength(lower, upper)
         if let partitionLength { lower.withView { sampleRead($0.prefix(partitionLength)) } }
+        var lower = lower
+        var upper = upper
+        var skipsDeadRange = false
+        if let now, let partitionLength, !emitsDeletions, conditions.isEmpty, unreadable.isEmpty,
+            lower.count > partitionLength, lower[partitionLength] == Key.clustered
+        {
+            skipsDeadRange = true
+            tombstoneRuns.deadRange(near: lower)?.skip(&lower, &upper, isReversed: isReversed, now: now)
+        }
         var sources: [SourceCursor] = []
         // Most reads within a partition need no more.
         sources.reserveCapacity(partitionLength == nil ? 1 + flushing.count + sstables.count : 4)
@@ -409,6 +418,7 @@ extension TableStore {
             blocks: blocks
         )
         merge.laterFiles = later
+        if skipsDeadRange { merge.deadRangeOwner = self }
         return merge
     }
 

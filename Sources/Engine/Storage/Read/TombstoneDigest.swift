@@ -10,7 +10,13 @@ struct TombstoneDigest: ~Copyable {
     private(set) var sum: SIMD2<UInt64> = .zero
     /// A key shortly before the end of the first long run.
     private(set) var checkpoint: [UInt8]?
-    private(set) var found: [TombstoneSegment] = []
+    /// What is left to read behind a cached `TombstonePrefix`.
+    private(set) var boundsBehindPrefix: KeyBounds?
+    private var found: [TombstoneSegment] = []
+    private var foundPrefix: TombstonePrefix?
+    /// The sum of all closed segments; nil after a live row, or if a tombstone covers the start.
+    private var leading: TombstoneSegment? = TombstoneSegment()
+    private let readStart: [UInt8]
 
     private let isReversed: Bool
     private let purge: RowPurge
@@ -29,10 +35,31 @@ struct TombstoneDigest: ~Copyable {
 
     /// - Parameter purge: has the time of the read and the partition's purge horizon.
     init(_ run: ReplicaRead.Run, of table: TableStore, purge: RowPurge) {
-        let known = table.tombstoneRuns.segments(in: run.bounds, now: run.now, horizon: purge.graceHorizon)
+        let prefix = table.tombstoneRuns.prefix(of: run, horizon: purge.graceHorizon)
+        let rest = prefix.map { run.bounds(from: run.isReversed ? $0.segment.lower : $0.segment.upper) }
+        let known = table.tombstoneRuns.segments(in: rest ?? run.bounds, now: run.now, horizon: purge.graceHorizon)
+        readStart = run.isReversed ? run.bounds.upper : run.bounds.lower
         isReversed = run.isReversed
         self.purge = purge
         ahead = run.isReversed ? known : known.reversed()
+        boundsBehindPrefix = rest
+        if let prefix { resume(behind: prefix) }
+    }
+
+    private mutating func resume(behind prefix: TombstonePrefix) {
+        leading = prefix.segment
+        sum = prefix.segment.digest
+        runWork = prefix.segment.work
+        checkpoint = prefix.checkpoint
+        begin(at: isReversed ? prefix.segment.lower : prefix.segment.upper, work: 0)
+    }
+
+    /// Caches what the read has found.
+    func save(in table: TableStore) {
+        guard !found.isEmpty || foundPrefix != nil else { return }
+        for segment in found { table.tombstoneRuns.insert(segment) }
+        if let foundPrefix { table.tombstoneRuns.insert(foundPrefix) }
+        table.blocks.tombstoneRunLimit.noteGrowth(of: table)
     }
 
     // MARK: Runs
@@ -51,10 +78,16 @@ struct TombstoneDigest: ~Copyable {
             ahead.removeLast()
             if runWork >= TombstoneSegment.workMax { lastStart = bound }
             sum &+= next.digest
+            leading?.append(next)
             runWork += next.work
             bound = isReversed ? next.lower : next.upper
         }
         if let lastStart { noteCheckpoint(at: lastStart) }
+        if var segment = leading {
+            segment.lower = isReversed ? bound : readStart
+            segment.upper = isReversed ? readStart : bound
+            foundPrefix = TombstonePrefix(segment: segment, isReversed: isReversed, checkpoint: checkpoint)
+        }
         begin(at: bound, work: work)
         return bound
     }
@@ -68,6 +101,7 @@ struct TombstoneDigest: ~Copyable {
 
     /// Call it at each live row, and at the end of the read.
     mutating func endRun(work: Int) {
+        leading = nil
         guard open != nil else { return }
         close(work: work)
         runWork = 0
@@ -88,6 +122,7 @@ struct TombstoneDigest: ~Copyable {
         sum &+= segment.digest
         segment.work = work - workAtStart
         runWork += segment.work
+        leading?.append(segment)
         guard segment.work >= workMin, !start.view.equals(end.view) else { return }
         segment.lower = isReversed ? end.array : start.array
         segment.upper = isReversed ? start.array : end.array
@@ -122,6 +157,8 @@ struct TombstoneDigest: ~Copyable {
 
     /// Adds the tombstones that cover the start of the read.
     mutating func addAtStart(partition: Deletion?, range: Deletion?) {
+        guard partition != nil || range != nil else { return }
+        leading = nil
         canonical.removeAll()
         encode(RangeMarker(before: partition, after: range))
         sum &+= hash(.empty)

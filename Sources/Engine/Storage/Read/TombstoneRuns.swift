@@ -43,7 +43,13 @@ struct TombstoneSegment {
         now >= latestExpiry && horizon <= earliestKept && (latestPurged == .min || horizon > latestPurged)
     }
 
-    fileprivate mutating func append(_ next: TombstoneSegment) {
+    fileprivate var byteCount: Int { 192 + lower.count + upper.count }
+
+    fileprivate func overlaps(_ first: ByteView, through last: ByteView) -> Bool {
+        upper.withView { first.compare($0) < 0 } && lower.withView { last.compare($0) >= 0 }
+    }
+
+    mutating func append(_ next: TombstoneSegment) {
         upper = next.upper
         work += next.work
         digest &+= next.digest
@@ -53,6 +59,13 @@ struct TombstoneSegment {
     }
 }
 
+/// All that a read has hashed up to its last jump before a live row. Another read with the same start begins there.
+struct TombstonePrefix {
+    let segment: TombstoneSegment
+    let isReversed: Bool
+    let checkpoint: [UInt8]?
+}
+
 /// Caches the digests of long runs of tombstones of one table on one shard, such as those before the head of a queue.
 ///
 /// A segment describes the merge of all sources, so it outlasts flushes and compactions. A write into it removes it.
@@ -60,8 +73,22 @@ struct TombstoneRuns {
     private struct Partition {
         /// Disjoint, and in key order.
         var segments: [TombstoneSegment] = []
+        var prefix: TombstonePrefix?
+        var deadRange: DeadRange?
         var lastUse: Int = 0
         var byteCount: Int = 0
+
+        mutating func invalidate(_ key: ByteView, _ value: ByteView) {
+            guard value[0] & EntryHeader.partitionDeletion == 0 else {
+                prefix = nil
+                return segments.removeAll()
+            }
+            let isRow = value[0] & EntryHeader.marker == 0
+            let last = isRow ? key : (try? RangeDeletion(start: key, value: value).end) ?? key
+            segments.removeAll { $0.overlaps(key, through: last) }
+            if prefix?.segment.overlaps(key, through: last) == true { prefix = nil }
+            if isRow, !SSTableCursor.isDeletedRow(value, at: nil) { deadRange?.exclude(key) }
+        }
     }
 
     private static let segmentsMax: Int = 24
@@ -75,27 +102,64 @@ struct TombstoneRuns {
 
     /// The valid segments that lie wholly within some bounds of one partition, in key order.
     mutating func segments(in bounds: KeyBounds, now: Int64, horizon: Int64) -> [TombstoneSegment] {
-        guard let index = partitions.index(forKey: bounds.lower.withView { $0.leadingWord() }) else { return [] }
-        useCount += 1
-        partitions.values[index].lastUse = useCount
+        guard let index = use(bounds.lower) else { return [] }
         let all = partitions.values[index].segments
         let start = all.prefixCount { $0.lower.sortsBefore(bounds.lower) }
         let end = all.prefixCount { !bounds.upper.sortsBefore($0.upper) }
         return all[start..<max(start, end)].filter { $0.isValid(now: now, horizon: horizon) }
     }
 
+    /// The valid prefix that begins where a read does, and ends within it.
+    mutating func prefix(of run: ReplicaRead.Run, horizon: Int64) -> TombstonePrefix? {
+        guard let index = use(run.bounds.lower), let prefix = partitions.values[index].prefix, prefix.isReversed == run.isReversed,
+            prefix.segment.isValid(now: run.now, horizon: horizon),
+            run.isReversed ? prefix.segment.upper == run.bounds.upper : prefix.segment.lower == run.bounds.lower,
+            !prefix.segment.lower.sortsBefore(run.bounds.lower), !run.bounds.upper.sortsBefore(prefix.segment.upper)
+        else { return nil }
+        return prefix
+    }
+
+    /// That of the key's token.
+    mutating func deadRange(near key: [UInt8]) -> DeadRange? {
+        guard let index = use(key) else { return nil }
+        return partitions.values[index].deadRange
+    }
+
+    private mutating func use(_ key: [UInt8]) -> [UInt64: Partition].Index? {
+        guard byteCount > 0, let index = partitions.index(forKey: key.withView { $0.leadingWord() }) else { return nil }
+        useCount += 1
+        partitions.values[index].lastUse = useCount
+        return index
+    }
+
     /// Adds a segment in place of those that it overlaps.
     mutating func insert(_ segment: TombstoneSegment) {
-        let token = segment.lower.withView { $0.leadingWord() }
+        change(at: segment.lower) { partition in
+            let start = partition.segments.prefixCount { !segment.lower.sortsBefore($0.upper) }
+            let end = partition.segments.prefixCount { $0.lower.sortsBefore(segment.upper) }
+            partition.segments.replaceSubrange(start..<end, with: [segment])
+            if partition.segments.count > Self.segmentsMax { Self.shorten(&partition.segments) }
+        }
+    }
+
+    mutating func insert(_ prefix: TombstonePrefix) { change(at: prefix.segment.lower) { $0.prefix = prefix } }
+
+    mutating func insert(_ range: DeadRange) {
+        change(at: range.lower) { partition in
+            if let old = exchange(&partition.deadRange, with: range) { partition.deadRange?.join(old) }
+        }
+    }
+
+    private mutating func change(at key: [UInt8], _ body: (inout Partition) -> Void) {
+        let token = key.withView { $0.leadingWord() }
         var partition = partitions.removeValue(forKey: token) ?? Partition()
-        let start = partition.segments.prefixCount { !segment.lower.sortsBefore($0.upper) }
-        let end = partition.segments.prefixCount { $0.lower.sortsBefore(segment.upper) }
-        partition.segments.replaceSubrange(start..<end, with: [segment])
-        if partition.segments.count > Self.segmentsMax { Self.shorten(&partition.segments) }
+        body(&partition)
         useCount += 1
         partition.lastUse = useCount
         byteCount -= partition.byteCount
-        partition.byteCount = partition.segments.reduce(128) { $0 + 192 + $1.lower.count + $1.upper.count }
+        partition.byteCount = partition.segments.reduce(384) { $0 + $1.byteCount }
+        if let prefix = partition.prefix { partition.byteCount += prefix.segment.byteCount + (prefix.checkpoint?.count ?? 0) }
+        if let range = partition.deadRange { partition.byteCount += 96 + range.lower.count + range.upper.count }
         byteCount += partition.byteCount
         partitions[token] = partition
     }
@@ -108,11 +172,7 @@ struct TombstoneRuns {
 
     private mutating func invalidate(_ key: ByteView, _ value: ByteView) {
         guard !value.isEmpty, let index = partitions.index(forKey: key.leadingWord()) else { return }
-        guard value[0] & EntryHeader.partitionDeletion == 0 else { return partitions.values[index].segments.removeAll() }
-        let last = value[0] & EntryHeader.marker == 0 ? key : (try? RangeDeletion(start: key, value: value).end) ?? key
-        partitions.values[index].segments.removeAll { segment in
-            segment.upper.withView { key.compare($0) < 0 } && segment.lower.withView { last.compare($0) >= 0 }
-        }
+        partitions.values[index].invalidate(key, value)
     }
 
     /// Joins the shortest two neighbours, or else removes the shortest segment. Those at the ends change most, and stay short.
@@ -143,14 +203,16 @@ struct TombstoneRunLimit {
         var byteCount: Int { table?.tombstoneRuns.byteCount ?? 0 }
     }
 
-    private static let bytesMax: Int = 4 << 20
+    var bytesMax: Int = 4 << 20
     private var members: [Member] = []
+
+    var byteCount: Int { members.reduce(0) { $0 + $1.byteCount } }
 
     /// Shrinks the largest caches, after a table's has grown.
     mutating func noteGrowth(of table: TableStore) {
         members.removeAll { $0.table === table || $0.byteCount == 0 }
         members.append(Member(table: table))
-        while members.reduce(0, { $0 + $1.byteCount }) > Self.bytesMax {
+        while byteCount > bytesMax {
             let largest = members.max { $0.byteCount < $1.byteCount }
             largest?.table?.tombstoneRuns.evictOlderHalf()
         }
@@ -158,5 +220,5 @@ struct TombstoneRunLimit {
 }
 
 extension [UInt8] {
-    fileprivate func sortsBefore(_ other: [UInt8]) -> Bool { withView { key in other.withView { key.compare($0) < 0 } } }
+    func sortsBefore(_ other: [UInt8]) -> Bool { withView { key in other.withView { key.compare($0) < 0 } } }
 }

@@ -111,9 +111,10 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         firstTermSlots = FirstTerms.Slots(size: options.blockCacheSize / 16)
         countedBlocks = CountedBlocks.Pool(size: options.blockCacheSize / 32)
         self.blocks = ShardBlocks(
-            cache: BlockCache(capacity: options.blockCacheSize),
+            cache: BlockCache(capacity: options.blockCacheSize - options.tombstoneCacheSize),
             defersLargeBlocks: options.largeBlockSlots != nil
         )
+        blocks.tombstoneRunLimit.bytesMax = options.tombstoneCacheSize
         postingBacklog.onDemand = { [unowned self] in wakePostingBacklog() }
         let reading = environment.reading
         blocks.cache.onFilledPage = { page in reading.execute { LargePage.gather(page) } }

@@ -46,6 +46,9 @@ package struct StoreOptions: Sendable {
 
     package init() {}
 
+    /// The part of `blockCacheSize` that is for `TombstoneRuns`.
+    var tombstoneCacheSize: Int { min(blockCacheSize / 32, 4 << 20) }
+
     /// With a longer commit log the memtables are flushed that keep its oldest part, whatever their size.
     var logSpace: Int { 4 * memtableSpace }
 
