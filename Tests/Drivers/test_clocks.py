@@ -265,13 +265,14 @@ def test_writes_to_a_transactional_table_win_over_future_rows_and_tombstones(lab
 
 
 def test_at_a_held_level_a_coordinator_without_the_partition_finds_its_future_rows(held_pair):
-    table = held_pair.table("remote")
     future = int(time.time() + DAY) * 1_000_000
-    for row, host in enumerate(held_pair.session.cluster.metadata.all_hosts(), 1):
-        held_pair.run(f"UPDATE {table} USING TIMESTAMP {future} SET v = 1 WHERE p = 0 AND c = {row}")
-        update = f"UPDATE {table} SET v = 2 WHERE p = 0 AND c ="
-        held_pair.session.execute(f"BEGIN BATCH {update} {-row} IF v = null; {update} {row}; APPLY BATCH", host=host)
-    assert held_pair.run(f"SELECT v FROM {table}") == [(2,)] * 4
+    for key in range(6):
+        # In a table of its own, only the partition's replica has a timestamp from the future.
+        table = held_pair.table(f"remote_{key}")
+        held_pair.run(f"UPDATE {table} USING TIMESTAMP {future} SET v = 1 WHERE p = {key} AND c = 1")
+        update = f"UPDATE {table} SET v = 2 WHERE p = {key} AND c ="
+        held_pair.run(f"BEGIN BATCH {update} 0 IF v = null; {update} 1; APPLY BATCH")
+        assert held_pair.run(f"SELECT v FROM {table}") == [(2,), (2,)]
 
 
 def test_the_highest_timestamp_does_not_spread_through_a_transaction(lone):

@@ -108,6 +108,12 @@ package struct Overwritten {
             if case .answer(let entries) = answer.entries, entries.isEmpty { return }
             // Below `ClusterFeature.trimmedReads`, replicas send the entries instead.
             let memtable = try answer.memtable
+            // The cursor does not show the deletions that begin before its bounds.
+            bounds.lower.withView { key in
+                let partition = Key.partition(of: key)
+                guard bounds.isOneRow, partition.count < key.count else { return }
+                add(memtable.shadow(of: key, in: partition, isStatic: key[partition.count] == Key.staticRow)?.timestamp)
+            }
             let sources: [SourceCursor] = [.memtable(MemtableCursor(memtable), memtable)]
             let cursor = MergeCursor(sources: sources, lower: bounds.lower, upper: bounds.upper, emitsDeletions: true)
             while try cursor.next() { add(try? EntryHeader.latestTimestamp(key: cursor.key, value: cursor.value)) }
