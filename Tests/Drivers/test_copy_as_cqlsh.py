@@ -31,6 +31,17 @@ VALUES = {
     "map<text, int>": ["{'a': 1, 'b': 2}"],
     "tuple<int, text>": ["(1, 'a')"],
 }
+# Values that cqlsh writes whole with any separators and ESCAPE, although it does not read them back.
+FORMATTED = {
+    "text": [r"'C:\temp\new'", "'a\tb\n^\"~\x01'"],
+    "list<text>": [r"['\\n', '1,5']"],
+    "double": ["1234", "-0.125"],
+    "list<double>": ["[1.5, 2.25]", "[1234, -1234567.125, 3]"],
+    "set<bigint>": ["{1, 1000, 3000000000}"],
+    "map<double, decimal>": ["{1000.5: 1234.25}", "{1: 2, 2.5: 1000}"],
+    "tuple<float, int, list<double>>": ["(1.5, 1000, [0.5, 1000])", "(0.5, null, null)"],
+    "frozen<size>": ["{width: 1234.5, parts: 12345}"],
+}
 
 
 @pytest.fixture
@@ -68,11 +79,29 @@ def test_both_shells_load_each_others_files(node, session, shell, tmp_path, seed
     loading = f"{options} AND SKIPROWS = {first} AND MAXROWS = {end}"
     shell(f"COPY t TO 'ours.csv' {options}")
     script = f"COPY t TO 'theirs.csv' {options} AND MAXREQUESTS = 100; COPY theirs FROM 'ours.csv' {loading} AND ESCAPE = '\"'"
+    formats = draw_formatted(session, chance)
+    script += f"; COPY f TO 'formatted.csv' {options} {formats} AND MAXREQUESTS = 100"
     cqlsh = [CQLSH, "127.0.0.1", str(node.port), "-k", session.keyspace, "-e", script]
     subprocess.run(cqlsh, cwd=tmp_path, env={"HOME": str(tmp_path), "LC_ALL": "C.UTF-8"}, timeout=120, check=True)
     shell(f"COPY ours FROM 'theirs.csv' {loading}")
     assert rows(session, "ours") == rows(session, "theirs") == rows(session, "t")[first:end]
+    shell(f"COPY g FROM 'formatted.csv' {options} {formats}")
+    assert rows(session, "g") == rows(session, "f")
     check_describe(session, shell)
+
+
+def draw_formatted(session, chance):
+    """Fills the table f, creates g like it, and returns options that change how cqlsh writes values."""
+    names = [f"v{index}" for index in range(len(FORMATTED))]
+    columns = ", ".join(f"{name} {kind}" for name, kind in zip(names, FORMATTED, strict=True))
+    session.execute("CREATE TYPE size (width double, parts int)")
+    for table in "fg":
+        session.execute(f"CREATE TABLE {table} (p int PRIMARY KEY, {columns})")
+    for number in range(12):
+        cells = ", ".join(chance.choice(values) for values in FORMATTED.values())
+        session.execute(f"INSERT INTO f (p, {', '.join(names)}) VALUES ({number}, {cells})")
+    decimal, thousands = chance.choice([(",", ""), (",", "."), (",", " "), (".", ",")])
+    return f"AND DECIMALSEP = '{decimal}' AND THOUSANDSSEP = '{thousands}' AND ESCAPE = '{chance.choice('^~')}'"
 
 
 def check_describe(session, shell):
@@ -135,16 +164,41 @@ def test_values_do_not_change_without_a_warning(session, command, tmp_path):
     def load(statement):
         return subprocess.run([BINARY, *command, "-e", statement], cwd=tmp_path, capture_output=True, text=True, check=True).stderr
 
-    session.execute("CREATE TABLE t (id int PRIMARY KEY, v text, l list<double>)")
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, v text)")
     (tmp_path / "plain.csv").write_text('1,5" disk in C:\\temp\\new\n')
     (tmp_path / "escaped.csv").write_text('2,5\\" disk\n')
-    (tmp_path / "list.csv").write_text('3,"[1,5, 2,25]"\n')
     assert "Warning" not in load("COPY t (id, v) FROM 'plain.csv'; COPY t (id, v) FROM 'escaped.csv'")
     assert sorted(session.execute("SELECT id, v FROM t")) == [(1, '5" disk in C:\\temp\\new'), (2, '5" disk')]
     with pytest.raises(subprocess.CalledProcessError) as refusal:
         load("COPY t (id, v) FROM 'escaped.csv, plain.csv'")
     assert "separate commands" in refusal.value.stderr
-    assert "separates elements" in load("COPY t (id, l) FROM 'list.csv' WITH DECIMALSEP = ','")
+
+
+def test_a_number_with_two_readings_is_rejected(node, session, shell, tmp_path):
+    def lists():
+        return dict(list(session.execute("SELECT id, l FROM t")))
+
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, d double, l list<double>)")
+    (tmp_path / "a.csv").write_text('1,,"[1,5, 2]"\n2,,"[1.125,2.5]"\n3,,"[1,2,3]"\n4,,"[1,5]"\n5,1.234,\n')
+    shell("COPY t FROM 'a.csv' WITH DECIMALSEP = ',' AND ERRFILE = 'rejects'", code=1)
+    assert lists() == {1: [1.5, 2], 2: [1.125, 2.5], 3: [1, 2, 3]}
+    assert all(text in (tmp_path / "rejects").read_text() for text in ("one number or several", "give THOUSANDSSEP"))
+    assert "are both '.'" in shell("COPY t FROM 'a.csv' WITH THOUSANDSSEP = '.'", code=1)
+    (tmp_path / "b.ndjson").write_text('{"id": 6, "l": [1,5]}\n')
+    flags = ["--host", f"127.0.0.1:{node.port}", "--dialect", "cqlsh", "--decimal", ","]
+    tholos("import", *flags, f"{session.keyspace}.t", "a.csv", "b.ndjson", cwd=tmp_path)
+    assert (lists()[4], lists()[6]) == ([1.5], [1, 5])
+
+
+def test_another_escape_keeps_the_backslashes_that_cqlsh_cannot_have_written(session, shell, tmp_path):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, v text)")
+    files = {"a": b"1,\\\\nas\\temp\n", "b": b"2,\\\\nas\\docs\r\n", "c": b"3,a\\\\b\r\n", "d": b"4,C:\\temp\r\n"}
+    for name, data in files.items():
+        (tmp_path / name).write_bytes(data)
+    shell("COPY t FROM 'a, b' WITH ESCAPE = '^'; COPY t FROM 'c' WITH ESCAPE = '^'")
+    for names in ("d", "a, c"):
+        assert "may be data or cqlsh's escapes" in shell(f"COPY t FROM '{names}' WITH ESCAPE = '^'", code=1)
+    assert sorted(session.execute("SELECT * FROM t")) == [(1, r"\\nas\temp"), (2, r"\\nas\docs"), (3, r"a\b")]
 
 
 def test_a_script_prints_only_rows_and_can_turn_paging_off(node, session, shell):

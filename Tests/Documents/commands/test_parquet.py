@@ -107,8 +107,12 @@ def test_decimals_of_any_scale_keep_their_values(run, tmp_path):
     values.append(Decimal("0E+3"))
     (tmp_path / "in.csv").write_text("id,n\n" + "".join(f"{index},{value}\n" for index, value in enumerate(values)))
     run("import --create --key id --type n=decimal @.t in.csv")
-    run("export @.t out.parquet")
+    assert "the decimals in n all get the largest scale" in run("export @.t out.parquet")
     assert [row["n"] for row in rows(tmp_path / "out.parquet")] == values
+    run("import --create --key id @.u out.parquet")
+    run("export --no-header @.u back.csv")
+    back = [line.split(",") for line in (tmp_path / "back.csv").read_text().splitlines()]
+    assert {int(index): Decimal(value) for index, value in back} == dict(enumerate(values))
 
 
 def test_a_collection_comes_back(run, db, tmp_path):

@@ -7,6 +7,7 @@ import json
 import os
 import random
 import subprocess
+from decimal import Decimal
 
 import bson
 import pytest
@@ -62,7 +63,7 @@ def embedded(table_tools):
     return Place(table_tools, ["--embedded", "data"])
 
 
-def move(chance, form, source, target, *names):
+def move(chance, form, source, target, *names, mode=None):
     """Exports the first name and imports it as the last, by a random route."""
     flags = ["--format", form, *names[1:-1]]
     if form in ("csv", "tsv"):
@@ -70,12 +71,13 @@ def move(chance, form, source, target, *names):
             [[], ["--delimiter", ";"]]
         )
     packing = chance.choice([[], ["--compression", "gzip"], ["--compression", "zstd"]])
-    print(flags, packing)
+    loading = [*flags, "--mode", mode] if mode else flags
+    print(loading, packing)
     if chance.random() < 0.5:
-        target("import", *flags, names[-1], "-", data=source("export", *flags, *packing, names[0]))
+        target("import", *loading, names[-1], "-", data=source("export", *flags, *packing, names[0]))
     else:
         source("export", *flags, *packing, names[0], "file")
-        target("import", *flags, names[-1], "file")
+        target("import", *loading, names[-1], "file")
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -101,9 +103,11 @@ def test_a_collection_is_equal_after_any_route(db, remote, embedded, seed):
     # CSV keeps no types, as docs/export.md says, so it gets fields of one type each.
     forms, values = (["csv", "tsv"], [*TEXTS, None]) if seed % 2 else (["json", "ndjson"], VALUES + OPERATORS)
     inner = [None, {}, *({"x": value} for value in values)]
-    db.c.insert_many({"_id": n, "v": chance.choice(values), "in": chance.choice(inner)} for n in range(60))
-    move(chance, chance.choice(forms), remote, embedded, "@.c", "--documents", "@.c")
-    move(chance, chance.choice(forms), embedded, remote, "@.c", "--documents", "@.d")
+    # Versions such as 1.1 and 1.10 are different keys of an upsert.
+    ids, mode = ([f"1.{n}" for n in range(60)], chance.choice(["upsert", "merge"])) if seed % 4 in (1, 2) else (range(60), "insert")
+    db.c.insert_many({"_id": n, "in": chance.choice(inner), "v": chance.choice(values)} for n in ids)
+    move(chance, chance.choice(forms), remote, embedded, "@.c", "--documents", "@.c", mode=mode)
+    move(chance, chance.choice(forms), embedded, remote, "@.c", "--documents", "@.d", mode=mode)
     assert [repr(each) for each in db.d.find().sort("_id")] == [repr(each) for each in db.c.find().sort("_id")]
 
 
@@ -237,6 +241,32 @@ def test_two_spellings_of_a_key_stay_apart_across_batches(db, remote, tmp_path, 
     remote(*command, "in.csv", code=1)
     remote(*command, "-", data=b"_id,v\n1.10,e\n")
     assert {each["_id"]: each["v"] for each in db.c.find()} == {1.1: "a", "x": "b", "1.10": "e", 2.5: "d"}
+
+
+def test_keys_that_are_one_number_do_not_overwrite_each_other(db, remote, tmp_path):
+    command = ["import", "--documents", "--mode", "upsert", "--batch-rows", "1", "--rejects", "rejects"]
+    remote(*command, "@.c", "-", data=b"_id,v\n1.10,a\n1.1,b\n")
+    remote(*command, "@.c", "-", data=b"_id,v\n1.10,c\n")
+    assert {each["_id"]: each["v"] for each in db.c.find()} == {"1.10": "c", "1.1": "b"}
+    (tmp_path / "a.csv").write_text("_id,v\n1.10,a\n1000,b\n1.10,c\nbad,row,here\n")
+    (tmp_path / "b.csv").write_text("_id,v\n1.1,d\n1E3,e\n")
+    remote(*command, "--max-rejects", "0", "@.d", "a.csv", "b.csv", code=3)
+    remote(*command, "@.d", "a.csv", "b.csv", code=1)
+    assert {each["_id"]: each["v"] for each in db.d.find()} == {1.1: "c", 1000: "b"}
+    assert (tmp_path / "rejects").read_text().count("another spelling") == 2
+
+
+def test_a_number_is_a_double_only_if_that_has_its_digits(db, remote):
+    chance = random.Random(1)
+    texts = [
+        format(Decimal(chance.randrange(10 ** chance.randint(14, 20))).scaleb(-chance.randint(1, 21)), "f") for _ in range(2000)
+    ]
+    remote("import", "--documents", "@.c", "-", data="\n".join(["v", *texts]).encode())
+    for text, stored in zip(texts, db.c.find().sort("_id"), strict=True):
+        number = float(text)
+        digits = len(text.replace(".", "").strip("0"))
+        is_double = Decimal(text) in (Decimal(repr(number)), Decimal(f"{number:.{digits}g}"))
+        assert stored["v"] == (number if is_double else bson.Decimal128(text))
 
 
 def test_a_resumed_run_keeps_the_rejects_of_a_file_with_a_similar_name(remote, tmp_path):

@@ -20,14 +20,18 @@ struct CompositeReader {
     private let view: ByteView
     private var at: Int = 0
     private var result: Conversion = .exact
+    /// Before this position, numbers are written as in CQL, whatever separators the user has named.
+    private var plainEnd: Int = 0
 
     private init(_ view: ByteView) { self.view = view }
 
     /// Appends the value of a whole text.
     ///
     /// If that is invalid, it may leave bytes behind.
-    static func convert(_ field: ByteView, _ converter: ValueConverter, into data: inout ByteWriter) -> Conversion {
+    static func convert(_ field: ByteView, kind: FieldKind, _ converter: ValueConverter, into data: inout ByteWriter) -> Conversion
+    {
         var reader = CompositeReader(field)
+        if kind == .composite { reader.plainEnd = field.count }
         return (try? reader.readWhole(converter, into: &data)) == nil ? .invalid(.form) : reader.result
     }
 
@@ -226,6 +230,8 @@ struct CompositeReader {
             guard let json = try? scanner.value() else { throw Invalid() }
             at += scanner.offset
             try convert(json, kind: .composite, converter, into: &data)
+        } else if let number = try readNumberWithSeparators(converter, in: position) {
+            try convert(number, kind: .text, converter, into: &data)
         } else {
             let hasColons = converter.type == .time || converter.type == .inet || converter.type == .timestamp
             let text = readBare(endsAt: position != .key ? .punctuation : hasColons ? .colonAndSpace : .colon)
@@ -239,17 +245,53 @@ struct CompositeReader {
                 // Such as Python's b'x': the quotes would become part of the text.
                 guard text[text.count - 1] != 0x27, text[text.count - 1] != 0x22 else { throw Invalid() }
                 try convert(text, kind: .literal, converter, into: &data)
-                if isAtDecimalComma(converter) { result = .caution(.splitAtComma) }
             }
         }
         data.putBigEndian(Int32(truncatingIfNeeded: data.count - start - 4), at: start)
     }
 
-    /// With a decimal comma, cqlsh writes 1.5 as `[1,5]`, and reads that as two elements.
-    private func isAtDecimalComma(_ converter: ValueConverter) -> Bool {
-        guard converter.format.hasDecimalComma, at + 1 < view.count, view[at] == UInt8(ascii: ",") else { return false }
-        let hasFraction = converter.type == .float || converter.type == .double || converter.type == .decimal
-        return hasFraction && view[at + 1] &- UInt8(ascii: "0") <= 9
+    /// Takes a number such as `1.234,5`; nil if the next value is to be read as in CQL.
+    ///
+    /// cqlsh uses its separators within brackets too, and writes a space after each comma between elements.
+    private mutating func readNumberWithSeparators(_ converter: ValueConverter, in position: Position) throws(Invalid) -> ByteView?
+    {
+        let format = converter.format
+        guard let decimal = format.options.decimal, at >= plainEnd, converter.hasFraction || converter.isInteger else { return nil }
+        let thousands = format.options.thousands
+        let takesCommas = format.hasDecimalComma ? converter.hasFraction : thousands ?? "," == ","
+        var ahead = self
+        var commaCount = 0
+        _ = ahead.readBare(endsAt: position == .key ? .colon : .punctuation)
+        while takesCommas, ahead.isBetweenDigits, ahead.take(",") {
+            commaCount += 1
+            _ = ahead.readBare(endsAt: position == .key ? .colon : .punctuation)
+        }
+        let text = view[at..<ahead.at].trimmed
+        plainEnd = ahead.at
+        guard DecimalText.isNumber(text, decimal: Unicode.Scalar(decimal)) else { return nil }
+        // COPY also loads other programs' files, while --dialect says who wrote this one.
+        let isFromCqlsh = format.isCqlsh && thousands == nil
+        if commaCount == 0 {
+            guard isFromCqlsh || thousands == "." || !FieldParser.isNumber(text) else { return nil }
+        } else if !isFromCqlsh {
+            let isSpaced = position == .key || hasSpacedSeparator(at: at - 2) || hasSpacedSeparator(at: ahead.at)
+            // `[100,200]` is JSON unless the user has given the comma a meaning.
+            guard isSpaced || thousands != nil || format.hasDecimalComma else { return nil }
+            guard isSpaced, thousands != nil else {
+                throw Invalid(
+                    reason: "\(text.quoted) may be one number or several; put a space after a comma between elements, "
+                        + "or load a file of cqlsh with `tholos import --dialect cqlsh`"
+                )
+            }
+        }
+        at = ahead.at
+        return text
+    }
+
+    private var isBetweenDigits: Bool { at + 1 < view.count && view[at - 1] &- 0x30 <= 9 && view[at + 1] &- 0x30 <= 9 }
+
+    private func hasSpacedSeparator(at index: Int) -> Bool {
+        index >= 0 && index + 1 < view.count && ",:".utf8.contains(view[index]) && view[index + 1] == 0x20
     }
 
     /// cqlsh writes a null field as its NULL option, which is empty by default, or as Python's `None`.

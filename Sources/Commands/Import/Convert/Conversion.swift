@@ -12,7 +12,7 @@ enum Conversion: Equatable {
     /// How a stored value may differ from what the file meant.
     enum Caution: UInt8 {
         case leadingZeros, exponent, rounded, subMillisecond, timeDropped, repeatedLocalTime, twoDigitYear
-        case guessedMilliseconds, storedDay, repeatedKey, splitAtComma
+        case guessedMilliseconds, storedDay, repeatedKey
 
         var explanation: String {
             switch self {
@@ -26,14 +26,13 @@ enum Conversion: Equatable {
             case .guessedMilliseconds: "it is read as milliseconds since 1970; --time-unit or --date-format settles it"
             case .storedDay: "it is read as a day number; --time-unit or --date-format settles it"
             case .repeatedKey: "of entries with the same key, the last is kept"
-            case .splitAtComma: "within brackets a comma separates elements; export the file with a decimal point"
             }
         }
     }
 
     /// Why a text is not a value.
     enum Problem {
-        case form, separator, digits, unit, skippedLocalTime, timeInDate, hexOrBase64
+        case form, separator, point, digits, unit, skippedLocalTime, timeInDate, hexOrBase64
 
         /// The expected form, and the option that settles the matter.
         func explanation(_ type: CQLType, _ format: ValueFormat) -> String {
@@ -42,6 +41,7 @@ enum Conversion: Equatable {
             case .separator where format.decimal != nil:
                 "expected \(format.hasDecimalComma ? "1.234,5 or 1234,5" : "1,234.5 or 1234.5"), as --decimal says"
             case .separator: "its separator may mark decimals or thousands; name the decimal one with --decimal . or --decimal ,"
+            case .point: "its point may mark decimals or thousands; for thousands, give THOUSANDSSEP = '.'"
             case .digits:
                 "expected \(Self.form(of: type, nil)); for digits pass --time-unit s, ms, us, ns, days or excel, or a pattern "
                     + "such as --date-format \(type == .time ? "%H%M%S" : type == .date ? "%Y%m%d" : "%Y%m%d%H%M%S")"

@@ -95,20 +95,34 @@ enum FieldParser {
     ///
     /// One with an exponent counts as 0: it was a double already, which NumPy writes with 19 digits.
     static func significantDigits(_ field: ByteView) -> Int {
-        var count = 0
-        var zeros = 0
-        for index in 0..<field.count {
-            if field[index] | 0x20 == UInt8(ascii: "e") { return 0 }
-            let digit = field[index] &- 0x30
-            guard digit <= 9 else { continue }
-            if digit > 0 {
-                count += zeros + 1
-                zeros = 0
-            } else if count > 0 {
-                zeros += 1
-            }
+        guard !hasExponent(field) else { return 0 }
+        var start = 0
+        var end = field.count
+        while start < end, field[start] <= 0x30 { start += 1 }
+        while start < end, field[end - 1] <= 0x30 { end -= 1 }
+        return end - start - (field[start..<end].firstIndex(of: UInt8(ascii: ".")) == nil ? 0 : 1)
+    }
+
+    static func hasExponent(_ number: ByteView) -> Bool {
+        number.firstIndex(of: UInt8(ascii: "e")) != nil || number.firstIndex(of: UInt8(ascii: "E")) != nil
+    }
+
+    /// Whether a number is a double rounded to the places that it is written with. It does not have to format the double.
+    ///
+    /// False also if that is not known: for a tie, an exponent, or more digits than the integers here hold.
+    static func isRounded(_ number: ByteView, from value: Double) -> Bool {
+        guard value.isNormal, let point = number.firstIndex(of: UInt8(ascii: ".")) else { return false }
+        let places = number.count - point - 1
+        let shift = 52 - Int(value.exponent)
+        guard places <= 19, (1...116).contains(shift), value.magnitude * powersOfTen[places] < 1e19 else { return false }
+        var written: UInt64 = 0
+        for byte in number.buffer where byte >= 0x30 {
+            guard byte <= 0x39 else { return false }
+            written = written &* 10 &+ UInt64(byte &- 0x30)
         }
-        return count
+        let significand = value.significandBitPattern | 1 << 52
+        let scaled = UInt128(significand) &* UInt128(UInt64(powersOfTen[places])) &+ (UInt128(1) &<< UInt128(shift - 1))
+        return scaled &>> UInt128(shift) == UInt128(written) && scaled.trailingZeroBitCount < shift
     }
 
     /// As `double`, and rounded only once; nil also for what is too large.

@@ -62,6 +62,8 @@ final class ValueConverter: Sendable {
         hasDecimalComma = format.hasDecimalComma
     }
 
+    var hasFraction: Bool { path == .double || path == .float || type == .decimal }
+    var isInteger: Bool { path == .int || path == .bigint || path == .smallint || path == .tinyint || type == .varint }
     var hasTimes: Bool { path == .timestamp || path == .date || path == .time || parts.contains(where: \.hasTimes) }
 
     /// Appends the value. If the field is invalid, it may leave bytes behind.
@@ -104,7 +106,7 @@ final class ValueConverter: Sendable {
 
     @inline(never)
     private func convertOtherForms(_ field: ByteView, kind: FieldKind, into data: inout ByteWriter) -> Conversion {
-        if path == .composite { return CompositeReader.convert(field, self, into: &data) }
+        if path == .composite { return CompositeReader.convert(field, kind: kind, self, into: &data) }
         if field.count > 0, field[0] == UInt8(ascii: "{") {
             return ExtendedValue(field).map { convert($0, into: &data) } ?? .invalid(.form)
         }
@@ -169,11 +171,14 @@ final class ValueConverter: Sendable {
     private func number(_ field: ByteView, kind: FieldKind, into data: inout ByteWriter) -> Conversion {
         if kind == .literal { return plainNumber(field, into: &data) }
         if let decimal = format.decimal {
+            // Without THOUSANDSSEP, cqlsh reads 1.234 as a fraction.
+            if hasDecimalComma, DecimalText.mayHaveThousandsPoint(field), hasFraction, format.options.thousands ?? "." != "." {
+                return .invalid(.point)
+            }
             let text = DecimalText.normalized(field, decimal: decimal)
             return text?.withView { plainNumber($0, into: &data) } ?? .invalid(.separator)
         }
-        let isWhole = path != .double && path != .float && type != .decimal
-        if isWhole, DecimalText.mayHaveThousandsPoint(field) { return .invalid(.separator) }
+        if !hasFraction, DecimalText.mayHaveThousandsPoint(field) { return .invalid(.separator) }
         let result = plainNumber(field, into: &data)
         guard !result.isValid, field.firstIndex(of: UInt8(ascii: ",")) != nil || !FieldParser.isNumber(field) else { return result }
         return DecimalText.isNumber(field, decimal: ",") || DecimalText.isNumber(field, decimal: ".") ? .invalid(.separator) : result

@@ -39,6 +39,8 @@ package struct ValueOptions: Equatable, Sendable {
     ///
     /// With one, thousands separators are accepted.
     package var decimal: UInt8?
+    /// COPY's THOUSANDSSEP, which is empty by default; nil outside of COPY.
+    package var thousands: String?
     /// The arguments of `--type` in an import into a table, as given.
     package var types: [String] = []
     /// The column for a field (`--map`); `-` leaves the field out.

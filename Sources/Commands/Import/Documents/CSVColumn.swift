@@ -29,6 +29,8 @@ struct CSVColumn {
     /// The dotted path in the documents; nil if the column is left out.
     let path: String?
     let isUnnamed: Bool
+    /// Whether an upsert or merge finds documents by it.
+    let isKey: Bool
     /// The type that an earlier import gave the column: that of a reject file, or of the strings in the collection.
     var inherited: FieldType?
     let chosen: FieldType?
@@ -48,6 +50,9 @@ struct CSVColumn {
     private var hasCapitals: Bool = false
     /// The first line behind the sample whose value did not fit, and was stored as a string.
     private var misfitLine: Int?
+    /// The fewest decimal places among the sampled keys, and the most among those that end with 0.
+    private var placesMin: Int = .max
+    private var paddedPlacesMax: Int = 0
 
     init(_ text: String, index: Int, options: ImportOptions, format: ValueFormat) throws(ImportError) {
         let typed = TypedName(text)
@@ -55,6 +60,8 @@ struct CSVColumn {
         let target = options.values.fieldColumns[name]
         self.name = name
         path = target == "-" || (name == "-" && options.columns != nil) ? nil : target ?? name
+        isKey =
+            path.map { path in options.mode != .insert && options.upsertFields.contains { "\(path).".hasPrefix($0 + ".") } } == true
         chosen = options.fieldTypes.last { options.field(named: $0.name) == name }?.type ?? typed?.type
         (isUnnamed, isTyped) = (text.isEmpty, typed?.type != nil)
         guard let patterns = typed?.dateFormats, !patterns.isEmpty else {
@@ -72,7 +79,13 @@ struct CSVColumn {
     /// A column of nothing but `NA` may be Namibia's.
     ///
     /// One without values may still get numbers.
-    var type: FieldType { chosen ?? inherited ?? (exception != nil ? .string : candidate ?? (hasDefaultNull ? .string : .number)) }
+    var type: FieldType {
+        chosen ?? inherited
+            ?? (exception != nil || hasSignificantZeros ? .string : candidate ?? (hasDefaultNull ? .string : .number))
+    }
+    /// Whether it has keys such as 1.9 and 1.10. A program that pads numbers pads them all, so these are versions or codes.
+    private var hasSignificantZeros: Bool { placesMin < paddedPlacesMax }
+    var isNumberKey: Bool { isKey && chosen == nil && type == .number }
     var hasValues: Bool { candidate != nil || exception != nil }
     var hasDefaultNulls: Bool { hasDefaultNull && type != .string }
 
@@ -90,10 +103,20 @@ struct CSVColumn {
             hasDefaultNull = !nulls.areChosen
         } else if let found = inferredType(of: field), found == candidate ?? found {
             candidate = found
+            if isKey, found == .number { countPlaces(of: field) }
             if found == .bool, field.buffer.contains(where: { $0 < UInt8(ascii: "a") }) { hasCapitals = true }
         } else if exception == nil {
             exception = (line, ExtendedJSON.excerpt(.string(String(decoding: field.buffer, as: UTF8.self))))
         }
+    }
+
+    private mutating func countPlaces(of number: ByteView) {
+        guard let point = number.firstIndex(of: format.decimal ?? UInt8(ascii: ".")), !FieldParser.hasExponent(number) else {
+            return
+        }
+        let places = number.count - point - 1
+        placesMin = min(placesMin, places)
+        if number.buffer.last == UInt8(ascii: "0") { paddedPlacesMax = max(paddedPlacesMax, places) }
     }
 
     /// - Throws: if the field is not of the type that the user chose.
@@ -134,6 +157,9 @@ struct CSVColumn {
     /// Why a column that has numbers is stored as strings.
     var mixtureNote: String? {
         guard inherited == nil else { return nil }
+        if chosen == nil, exception == nil, hasSignificantZeros {
+            return "\(quotedName) is not of type number, so that keys such as 1.1 and 1.10 stay apart; see --type"
+        }
         if chosen == nil, let (line, text) = numberWithComma, line == exception?.line {
             return "\(quotedName) has \(text) in line \(line); for numbers, name the decimal separator: --decimal , or --decimal ."
         }

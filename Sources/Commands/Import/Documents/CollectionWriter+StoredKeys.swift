@@ -10,9 +10,8 @@ extension CollectionWriter {
     ///
     /// Each file has its own types, so an earlier import may have stored 1000 where this one reads "1000".
     func adoptStoredKeys(_ records: inout [DocumentRecord], fields: [String], spellings: KeySpellings) async throws(ImportError) {
+        guard try await mayHoldOtherKeys(of: records, fields: fields) else { return }
         let readings = records.map { Self.keys(of: $0, fields: fields) }
-        let others = readings.flatMap { $0.dropFirst() }
-        guard try await !stored(among: others, fields: fields).isEmpty else { return }
         let stored = try await stored(among: Array(readings.joined()), fields: fields)
         // Within a batch, "1.1" claims the number before "1.10" does.
         for (index, keys) in readings.enumerated().sorted(by: { ($0.element.first?.size ?? 0) < ($1.element.first?.size ?? 0) }) {
@@ -35,6 +34,32 @@ extension CollectionWriter {
             }
             records[index].content = records[index].content.map { Self.copying(fields, from: keys[found], to: $0) }
         }
+    }
+
+    /// Whether any record's key may be stored in another reading than its own.
+    private func mayHoldOtherKeys(of records: [DocumentRecord], fields: [String]) async throws(ImportError) -> Bool {
+        let others = records.flatMap(\.otherKeys)
+        guard !others.isEmpty else { return false }
+        guard fields.count == 1, others.allSatisfy({ $0.path == fields[0] }) else {
+            return try await !stored(among: records.flatMap { Self.keys(of: $0, fields: fields).dropFirst() }, fields: fields)
+                .isEmpty
+        }
+        return try await contains(Document([(fields[0], ["$in": .array(others.map(\.value))] as Value)]), milliseconds: 0)
+    }
+
+    /// Whether a field may be stored with a type that another CSV file could have given it; true if a search takes too long.
+    func mayHoldOtherType(than type: FieldType, at path: String, milliseconds: Int) async -> Bool {
+        // A comparison matches one type only, and an index answers it without a scan.
+        let least: [(type: FieldType, value: Value)] = [
+            (.string, .string("")), (.number, .double(-.infinity)), (.bool, .bool(false)),
+            (.objectID, .objectID(ObjectID(seconds: 0, rest: 0))), (.date, .date(.min)),
+        ]
+        for other in least where other.type != type {
+            if (try? await contains(Document([(path, ["$gte": other.value] as Value)]), milliseconds: milliseconds)) != false {
+                return true
+            }
+        }
+        return false
     }
 
     /// The readings of a record's key; none if it has only one. Bit `i` of a reading's index selects `otherKeys[i]`.

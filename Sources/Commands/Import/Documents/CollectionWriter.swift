@@ -67,7 +67,8 @@ struct CollectionWriter: Sendable {
     }
 
     static func value(at path: String, in document: Document) -> Value? {
-        path.split(separator: ".").reduce(Optional(Value.document(document))) { $0?.asDocument?[String($1)] }
+        guard path.utf8.contains(UInt8(ascii: ".")) else { return document[path] }
+        return path.split(separator: ".").reduce(Optional(Value.document(document))) { $0?.asDocument?[String($1)] }
     }
 
     /// The filter for the stored document with the same values of `fields`; nil if the document has none of them.

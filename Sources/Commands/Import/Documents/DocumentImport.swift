@@ -35,6 +35,7 @@ final class DocumentImport {
     private var mayBeStored: Bool
     private let rules: FieldRules
     private let spellings: KeySpellings = KeySpellings()
+    private let numberSpellings: KeySpellings = KeySpellings()
     private var hasMadeIDs: Bool = false
     private var hasMissedKey: Bool = false
     private var missedKeyParts: Set<String> = []
@@ -171,9 +172,8 @@ final class DocumentImport {
         }
         // One search spares a lookup for each record, so its time limit grows with the file.
         let limit = min(20 + (file.identity?.size ?? 0) / 20_000, 60_000)
-        await csv.readOtherKeys(of: job.options.upsertFields) { path, type in
-            let condition: Value = ["$not": ["$type": .string(type.rawValue)]]
-            return (try? await writer.contains(Document([(path, condition)]), milliseconds: limit)) != false
+        await csv.readOtherKeys { path, type in
+            await writer.mayHoldOtherType(than: type, at: path, milliseconds: path == "_id" ? 60_000 : limit)
         }
     }
 
@@ -183,9 +183,10 @@ final class DocumentImport {
         for index in 0...done.file where files[index].header != nil {
             guard let csv = try Self.reader(of: files[index], job, at: ImportPosition()) as? CSVDocumentReader else { continue }
             csv.useTypes(types)
+            csv.numberSpellings = numberSpellings
             await readOtherKeys(csv, of: files[index])
             let end = index == done.file ? done.offset : .max
-            while csv.hasKeySpellings {
+            while csv.hasKeySpellings || csv.hasNumberKey {
                 if job.interruption.isRequested { throw .interrupted("stopped") }
                 var records: [DocumentRecord] = []
                 let batchEnd = min(end, csv.offset + Self.batchSizeMax)
@@ -193,6 +194,7 @@ final class DocumentImport {
                     records.append(record)
                 }
                 if records.isEmpty { break }
+                guard csv.hasKeySpellings else { continue }
                 try await writer.adoptStoredKeys(&records, fields: job.options.upsertFields, spellings: spellings)
             }
         }
@@ -212,6 +214,7 @@ final class DocumentImport {
             if position.offset > 0 { ledger.beginRates(consumed: reader.consumed) }
             let csv = reader as? CSVDocumentReader
             csv?.useTypes(types)
+            csv?.numberSpellings = numberSpellings
             if pipes[index] != nil { csv?.advanceRowNumber(by: position.read) }
             if !isNew { await csv?.keepStrings { await holdsStrings(at: $0, isResumed: position.offset > 0) } }
             if let csv, !isNew { await readOtherKeys(csv, of: files[index]) }

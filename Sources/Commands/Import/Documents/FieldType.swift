@@ -28,10 +28,10 @@ package enum FieldType: String, CaseIterable, Sendable {
         if let decimal, isNumeric {
             return DecimalText.normalized(field, decimal: decimal)?.withView { value(of: $0, isChosen: isChosen, decimal: nil) }
         }
-        let text = String(decoding: field.buffer, as: UTF8.self)
+        var text: String { String(decoding: field.buffer, as: UTF8.self) }
         switch self {
         case .string: return .string(text)
-        case .number: return Self.number(text) ?? (isChosen ? FieldParser.nonFinite(field).map(Value.double) : nil)
+        case .number: return Self.number(field) ?? (isChosen ? FieldParser.nonFinite(field).map(Value.double) : nil)
         case .int, .long, .double, .date: return nil
         case .decimal: return Decimal128(text).map(Value.decimal)
         case .bool: return FieldParser.boolean(field).map(Value.bool)
@@ -42,6 +42,7 @@ package enum FieldType: String, CaseIterable, Sendable {
             }
         case .objectID:
             // As mongoexport writes it.
+            let text = text
             let isWrapped = text.hasPrefix("ObjectId(") && text.hasSuffix(")")
             guard isWrapped || isChosen else { return nil }
             return ObjectID(hex: isWrapped ? String(text.dropFirst(9).dropLast()) : text).map(Value.objectID)
@@ -49,22 +50,24 @@ package enum FieldType: String, CaseIterable, Sendable {
     }
 
     /// Takes JSON's form of a number alone, so that 01234 and +4930 stay text.
-    private static func number(_ text: String) -> Value? {
-        let unsigned = text.utf8.dropFirst(text.utf8.first == UInt8(ascii: "-") ? 1 : 0)
-        let whole = unsigned.prefix(while: isDigit)
-        let wholeCount = whole.count
-        guard wholeCount == 1 || (wholeCount > 1 && whole.first != UInt8(ascii: "0")) else { return nil }
-        if wholeCount == unsigned.count { return text == "-0" ? .double(-0.0) : Int(text).map(Value.integer) }
-        guard let last = unsigned.last, isDigit(last), unsigned.allSatisfy({ isDigit($0) || ".eE+-".utf8.contains($0) }),
-            let number = Double(text)
-        else { return nil }
+    private static func number(_ field: ByteView) -> Value? {
+        let unsigned = field.dropFirst(field.buffer.first == UInt8(ascii: "-") ? 1 : 0).buffer
+        let wholeCount = unsigned.prefix(while: isDigit).count
+        guard wholeCount == 1 || (wholeCount > 1 && unsigned.first != UInt8(ascii: "0")) else { return nil }
+        if wholeCount == unsigned.count {
+            return field.isText("-0") ? .double(-0.0) : FieldParser.integer(field).map { .integer(Int($0)) }
+        }
+        guard let last = unsigned.last, isDigit(last), FieldParser.isNumber(field) else { return nil }
+        let number = FieldParser.double(field) ?? .infinity
+        if FieldParser.isRounded(field, from: number) { return .double(number) }
+        let text = String(decoding: field.buffer, as: UTF8.self)
         let digits = significantDigits(text)
         if number.isFinite, digits == significantDigits(number.description) { return .double(number) }
         // Programs also write doubles with more digits than it takes to tell them apart.
         if number.isNormal, digits.count <= 20, digits == significantDigits(number.text(digits: digits.count)) {
             return .double(number)
         }
-        return text.utf8.contains { $0 | 0x20 == UInt8(ascii: "e") } ? nil : Decimal128(text).map(Value.decimal)
+        return FieldParser.hasExponent(field) ? nil : Decimal128(text).map(Value.decimal)
     }
 
     private static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }

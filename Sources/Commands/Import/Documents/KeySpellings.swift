@@ -14,9 +14,11 @@ final class KeySpellings: Sendable {
 
     /// Gives a stored key to the first spelling that asks for it.
     func claim(_ key: [UInt8], for spelling: [UInt8]) -> Claim {
-        let keyHash = key.withView { Checksum.xxh3($0) }
-        let spellingHash = spelling.withView { Checksum.xxh3($0) }
-        return hashes.withLock { hashes in
+        claim(key.withView { Checksum.xxh3($0) }, for: spelling.withView { Checksum.xxh3($0) })
+    }
+
+    func claim(_ keyHash: UInt64, for spellingHash: UInt64) -> Claim {
+        hashes.withLock { hashes in
             if let owner = hashes[keyHash] { return owner == spellingHash ? .granted : .taken }
             guard hashes.count < Self.countMax else { return .notRecorded }
             hashes[keyHash] = spellingHash

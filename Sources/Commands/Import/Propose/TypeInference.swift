@@ -186,11 +186,11 @@ struct TypeInference {
         guard FieldParser.isNumber(field) else { return nil }
         if isCode(field) { return Look(form: .code) }
         let point = field.firstIndex(of: UInt8(ascii: "."))
-        let hasExponent = field.buffer.contains { $0 | 0x20 == UInt8(ascii: "e") }
+        let hasExponent = FieldParser.hasExponent(field)
         // Doubles differ within 17 digits: of more, as an amount with 18 places has, the last would be lost.
-        guard let value = FieldParser.double(field), point != nil || hasExponent, FieldParser.significantDigits(field) <= 17 else {
-            return Look(form: .longNumber)
-        }
+        guard let value = FieldParser.double(field), point != nil || hasExponent,
+            field.count <= 18 || FieldParser.significantDigits(field) <= 17
+        else { return Look(form: .longNumber) }
         if findsDecimals, needsDecimal(field, nearest: value) { return Look(form: .decimal) }
         let isPadded = field[field.count - 1] == 0x30 && point != field.count - 2
         let key = Int64(exactly: value) ?? Int64(bitPattern: value.bitPattern)
@@ -199,10 +199,7 @@ struct TypeInference {
 
     /// Whether a number has digits that no program writes for the nearest double, as 99999999999999.99 has.
     static func needsDecimal(_ field: ByteView, nearest: Double) -> Bool {
-        guard field.count > 16, FieldParser.significantDigits(field) > 15 else { return false }
-        // Most programs write the shortest digits, which are cheap to recognize.
-        var shortest = nearest.description
-        if shortest.withUTF8({ $0.elementsEqual(field.buffer) }) { return false }
+        guard field.count > 16, !FieldParser.isRounded(field, from: nearest), FieldParser.significantDigits(field) > 15 else { return false }
         return FieldType.number.value(of: field, isChosen: false, decimal: nil)?.type == .decimal
     }
 

@@ -34,6 +34,8 @@ final class CSVTokenizer {
     private let quote: UInt8
     private let escape: UInt8
     private let writer: ImportDialect?
+    /// cqlsh escapes texts with backslashes, whatever the escape character of its CSV is.
+    private let unescapesTexts: Bool
     private let trims: Bool
     private var state = State.betweenRecords
     /// Where the current field begins in the bytes of `fields`.
@@ -50,6 +52,7 @@ final class CSVTokenizer {
         // A quote that escapes itself is a doubled quote.
         escape = dialect.escape == dialect.quote ? 0 : dialect.escape ?? 0
         writer = dialect.writer
+        unescapesTexts = dialect.writer == .cqlsh && dialect.escape != 0
         trims = dialect.trims
     }
 
@@ -91,7 +94,7 @@ final class CSVTokenizer {
                 at = next
                 if hasLineEnd, line[start..<at].buffer.contains(where: { $0 == 0x0D || $0 == 0x0A }) { return .strayLineEnd }
             }
-            if hasEscape, writer == .cqlsh { unescapeText() }
+            if unescapesTexts, hasEscape || escape != 0x5C { unescapeText() }
             fields.pointee.endField(from: fieldStart, isQuoted: state == .quoted)
             if at >= end { return .record }
             if fields.pointee.count == Self.fieldCountMax { return .tooManyFields }

@@ -79,6 +79,10 @@ struct CopyOptions {
         let decimal = try character("DECIMALSEP", ".")
         guard ".,".utf8.contains(decimal) else { throw InputError("DECIMALSEP: expected '.' or ','") }
         if decimal == UInt8(ascii: ",") || values["THOUSANDSSEP"]?.isEmpty == false { options.values.decimal = decimal }
+        options.values.thousands = values["THOUSANDSSEP"] ?? ""
+        guard values["THOUSANDSSEP"]?.utf8.first != decimal else {
+            throw InputError("THOUSANDSSEP and DECIMALSEP are both '\(Unicode.Scalar(decimal))'; give DECIMALSEP another value")
+        }
         options.writes.deletesNulls = true
         options.writes.rate = try limit("INGESTRATE").flatMap { $0 > 0 ? $0 : nil }
         if let seconds = try limit("TTL") {

@@ -120,10 +120,13 @@ final class CopyRunner {
         let background = ThreadPoolExecutor(threads: 1)
         defer { background.stop() }
         let environment = Environment(fileSystem: files, clock: shell.clock, random: SystemRandom(), background: background)
-        if !copyOptions.hasEscape {
+        let hasOtherEscape = options.escape != 0 && options.escape != UInt8(ascii: "\\")
+        if !copyOptions.hasEscape || hasOtherEscape {
             paths = try paths.map { try spoolPipe($0, interruption) ?? $0 }
             options.files = paths
-            if try isPlain(options, environment, interruption) {
+            if hasOtherEscape {
+                if try hasEscapedTexts(options, environment, interruption) { options.values.dialect = .cqlsh }
+            } else if try isPlain(options, environment, interruption) {
                 options.escape = 0
                 options.values.dialect = nil
             }
@@ -186,6 +189,33 @@ final class CopyRunner {
         }
         if scan.hasLiteralBackslash { shell.note("The data is not escaped as cqlsh escapes it, so its backslashes are kept.") }
         return scan.isPlain
+    }
+
+    /// Whether files with another ESCAPE than the backslash have the backslashes that cqlsh adds to texts.
+    private func hasEscapedTexts(_ options: ImportOptions, _ environment: Environment, _ interruption: Interruption) throws -> Bool
+    {
+        let scans = options.files.map { path in
+            var chosen = options
+            chosen.files = [path]
+            var scan = TextEscapeScan(mayBeFromCqlsh: !exportedPaths.contains(path))
+            // Errors are left for the import to report.
+            try? InputText.read(chosen, environment, interruption) { bytes in
+                scan.add(bytes)
+                return true
+            }
+            return scan
+        }
+        guard let index = scans.firstIndex(where: { $0.hasBackslash && $0.mayBeFromCqlsh }) else { return false }
+        // Without a doubled backslash, `C:\temp\new` may as well have a tab and a line end.
+        guard scans.contains(where: \.hasDoubledBackslash), scans.allSatisfy({ $0.mayBeFromCqlsh || !$0.hasBackslash }) else {
+            let path = options.files[index]
+            throw InputError(
+                "the backslashes in '\(spooled[path] ?? path)' may be data or cqlsh's escapes; load it with "
+                    + "`tholos import --escape '\(Unicode.Scalar(options.escape ?? 0))'`, and add `--dialect cqlsh` if cqlsh wrote it"
+            )
+        }
+        shell.note("The data is escaped as cqlsh escapes it, so its backslashes and control characters are restored.")
+        return true
     }
 
     /// The files of a comma-separated list of paths and patterns.

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Looks for the escapes that cqlsh writes into texts whatever its ESCAPE is: `\\`, `\n`, `\r`, `\t` and `\xNN`.
+struct TextEscapeScan {
+    /// False after any other backslash, or a line that does not end with CRLF.
+    private(set) var mayBeFromCqlsh: Bool
+    private(set) var hasBackslash: Bool = false
+    private(set) var hasDoubledBackslash: Bool = false
+    private var isAfterBackslash: Bool = false
+    private var isAfterReturn: Bool = false
+    private var hexDigitsLeft: Int = 0
+
+    init(mayBeFromCqlsh: Bool) { self.mayBeFromCqlsh = mayBeFromCqlsh }
+
+    mutating func add(_ bytes: some Sequence<UInt8>) {
+        for byte in bytes {
+            if hexDigitsLeft > 0 {
+                hexDigitsLeft -= 1
+                if !"0123456789abcdef".utf8.contains(byte) { mayBeFromCqlsh = false }
+            } else if isAfterBackslash {
+                if byte == 0x5C { hasDoubledBackslash = true }
+                if byte == UInt8(ascii: "x") { hexDigitsLeft = 2 }
+                if !#"\nrtx"#.utf8.contains(byte) { mayBeFromCqlsh = false }
+            }
+            if isAfterReturn != (byte == 0x0A) { mayBeFromCqlsh = false }
+            isAfterReturn = byte == 0x0D
+            isAfterBackslash = byte == 0x5C && !isAfterBackslash
+            if isAfterBackslash { hasBackslash = true }
+        }
+    }
+}
