@@ -271,8 +271,9 @@ extension Node {
             if error != nil || isComplete { return done(error) }
             close(isDrain ? 0 : time, in: keyspace, deadline: deadline, done: done)
         }
+        let wakesShards = isDrain || !proxy.isAlone
         for shard in shards {
-            shard.executor.execute { [self] in
+            let close = { @Sendable [self] in
                 shard.openWrites.close(time, in: keyspace, isDrain: isDrain, deadline: deadline, shard, self) { [self] isClosed in
                     guard isClosed else { return gate.finish(.closeTimeout) }
                     // Paxos syncs before it confirms. A lone node's plain write has no open write, and is visible earlier.
@@ -282,6 +283,7 @@ extension Node {
                     shard.store.whenDurable { gate.finish($0.map { .storage($0) }) }
                 }
             }
+            if wakesShards || !shard.executor.runIfIdle(close) { shard.executor.execute(close) }
         }
     }
 

@@ -8,7 +8,7 @@ package import Model
 struct SharedRecords {
     /// Those of its own log that a restart may replay, oldest first.
     var segments: [SharedSegment] = []
-    /// Whether it has applied any since the start.
+    /// Whether it has logged or applied any since the start.
     var isInUse: Bool = false
     /// How many segments other logs have begun since its own log began one.
     var lag: Int = 0
@@ -54,6 +54,7 @@ extension ShardStore {
         }
         let segment = shared.segments[shared.segments.count - 1]
         segment.pin()
+        shared.isInUse = true
         let ended = measuring(beginWrite(to: table(storageID: timed.storageID)), synced)
         if syncsInGroups {
             noteConditionalWrite()

@@ -35,6 +35,8 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
     }
 
     private static let bytesPerTurn: Int = 256 << 10
+    /// Up to so many writes cost less than waking their shards, so the current shard takes the turns of those that sleep.
+    private static let smallCountMax: Int = 64
     /// A shard checks for memtable space after so many nanoseconds, and at most so often.
     private static let roomInterval: UInt64 = 5_000_000
     private static let roomChecksMax: Int = 6000
@@ -112,7 +114,11 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
     private func beginStep(_ body: @escaping @Sendable (LocalCommit, Share) -> Void) {
         pendingCount.store(shares.count, ordering: .releasing)
         let own = shares.first { $0.shard.executor.isCurrent }
-        for share in shares where share !== own { share.shard.executor.execute { body(self, share) } }
+        let isSmall = source.count <= Self.smallCountMax && record.count <= Self.bytesPerTurn
+        for share in shares where share !== own {
+            if isSmall, share.shard.executor.runIfIdle({ body(self, share) }) { continue }
+            share.shard.executor.execute { body(self, share) }
+        }
         if let own { body(self, own) }
     }
 
@@ -201,7 +207,8 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         guard findings.size <= min(StoreOptions.documentMutationSizeMax, node.memory.size / 2) else { return abort(.declined) }
         if isSynced { record.reserveCapacity(findings.size) }
         let index = loggerIndex.load(ordering: .relaxed)
-        pickTime(above: min(findings.latest, .max - 2 - Int64(writtenCount)), logger: index < 0 ? last.shard : node.shards[index])
+        let logger = index >= 0 ? node.shards[index] : node.shards.first { $0.executor.isCurrent } ?? last.shard
+        pickTime(above: min(findings.latest, .max - 2 - Int64(writtenCount)), logger: logger)
     }
 
     // MARK: Logging
