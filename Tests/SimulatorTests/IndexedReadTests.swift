@@ -21,7 +21,8 @@ final class SmallCluster {
     /// The node that the others don't hear, nor it them.
     private(set) var isolated: Int?
     private let pageWorkMax: Int?
-    private let shardCount: Int
+    /// Of the nodes that start from now on.
+    var shardCount: Int
     private let featureLevel: Int?
 
     init(

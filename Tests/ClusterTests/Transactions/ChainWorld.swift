@@ -106,12 +106,13 @@ struct ChainWorld: ExplorableWorld {
     private var seen: [UInt8: UInt8] = [:]
     private(set) var violation: String?
 
-    init(isBatch: Bool, isRemote: Bool = false, isRivalLater: Bool, widens: Bool = false, bug: Bug? = nil) {
+    init(isBatch: Bool, isRemote: Bool = false, isRivalLater: Bool, widens: Bool = false, looks: Bool = true, bug: Bug? = nil) {
         (self.bug, self.widens, rival) = (bug, widens, Proposer(wall: isRivalLater ? 30 : 10))
         self.isRemote = isRemote
         startRival()
         if isBatch {
             batch = BatchProposer(count: 1, isRemote: isRemote)
+            if !looks { batch?.skipLook() }
             sendBatch()
         } else {
             var proposer = Proposer(wall: 20)

@@ -82,8 +82,15 @@ import Testing
         #expect(Explorer(world, faults: 2).counterexample != nil)
     }
 
-    @Test func aMajoritySettlesAFencedWrite() {
-        let explorer = Explorer(SurveyWorld(reads: 1 + extraFaults), faults: 0)
+    @Test(arguments: [false, true])
+    func aBatchWithoutTheFirstLookLosesNoWrite(isRivalLater: Bool) {
+        let explorer = Explorer(ChainWorld(isBatch: true, isRivalLater: isRivalLater, looks: false), faults: 1 + extraFaults)
+        #expect(explorer.counterexample == nil)
+        #expect(explorer.stateCount > 50)
+    }
+
+    @Test(arguments: [false, true]) func aMajoritySettlesAFencedWrite(confirms: Bool) {
+        let explorer = Explorer(SurveyWorld(reads: 1 + extraFaults, confirms: confirms), faults: 0)
         #expect(explorer.counterexample == nil)
         #expect(explorer.stateCount > 100)
     }

@@ -16,12 +16,15 @@ struct SurveyWorld: ExplorableWorld {
         case skipCommits
         /// The round ends like a serial read when nothing is unfinished.
         case settleBySerialRead
+        /// A write is confirmed when one replica has applied it.
+        case confirmEarly
     }
 
     enum Step {
         case write(PaxosRequest, at: Int)
         /// A reader prepares at two replicas, and takes up what they have accepted.
         case read([Int])
+        case confirm(Int)
         case fence(Int)
         case report(Int)
         case settle([Int])
@@ -39,6 +42,8 @@ struct SurveyWorld: ExplorableWorld {
     private static let value = PaxosValue(origin: ballot, bytes: [1])
 
     private let bug: Bug?
+    /// Whether the write is confirmed, and replicas report their unconfirmed promises.
+    private let confirms: Bool
     private var replicas = Array(repeating: Replica(), count: 3)
     /// Any of them may reach any replica at any time, or never.
     private var requests: [PaxosRequest] = [.prepare(ballot, isRead: false)]
@@ -48,7 +53,8 @@ struct SurveyWorld: ExplorableWorld {
     /// Set when the write is settled.
     private var wasAtMajority: Bool?
 
-    init(reads: Int, bug: Bug? = nil) {
+    init(reads: Int, confirms: Bool = false, bug: Bug? = nil) {
+        self.confirms = confirms || bug == .confirmEarly
         self.bug = bug
         readsLeft = reads
     }
@@ -65,6 +71,9 @@ struct SurveyWorld: ExplorableWorld {
         for index in replicas.indices where findings[Self.nodes[index]] == nil {
             steps.append(replicas[index].isFenced ? .report(index) : .fence(index))
         }
+        if confirms, replicas.count(where: \.hasRow) >= (bug == .confirmEarly ? 1 : 2) {
+            steps += replicas.indices.map(Step.confirm)
+        }
         if findings.count >= 2 { steps += Self.quorums.map(Step.settle) }
         return steps.map { ($0, false) }
     }
@@ -73,14 +82,16 @@ struct SurveyWorld: ExplorableWorld {
         switch step {
         case .write(let request, let index): deliver(request, to: index)
         case .read(let quorum): read(at: quorum)
+        case .confirm(let index): replicas[index].state.promisedWrite = nil
         case .fence(let index): replicas[index].isFenced = true
         case .report(let index):
             let state = replicas[index].state
-            let isOpen = bug == .reportAcceptedOnly ? state.hasUnfinished : state.openPromise != nil
+            let isOpen =
+                bug == .reportAcceptedOnly ? state.hasUnfinished : confirms ? state.hasUnconfirmedPromise : state.openPromise != nil
             let partition = TablePartition(UUID(high: 0, low: 0), [])
             findings[Self.nodes[index]] = .init(partition, isOpen: isOpen, commit: state.committed?.ballot)
         case .settle(let quorum):
-            let comparesCommits = findings.count < 3 && bug != .skipCommits
+            let comparesCommits = findings.count < 3 && bug != .skipCommits && !confirms
             if comparesCommits ? PaxosSurvey.isUnsettled(findings, groups: [Self.nodes]) : findings.values.contains(where: \.isOpen)
             {
                 settle(at: quorum)
