@@ -39,7 +39,7 @@ FORMATTED = {
     "list<double>": ["[1.5, 2.25]", "[1234, -1234567.125, 3]"],
     "set<bigint>": ["{1, 1000, 3000000000}"],
     "map<double, decimal>": ["{1000.5: 1234.25}", "{1: 2, 2.5: 1000}"],
-    "tuple<float, int, list<double>>": ["(1.5, 1000, [0.5, 1000])", "(0.5, null, null)"],
+    "tuple<float, int, list<double>>": ["(1.5, 1000, [0.5, 1000])", "(0.5, 7, [])"],
     "frozen<size>": ["{width: 1234.5, parts: 12345}"],
 }
 
@@ -185,7 +185,7 @@ def test_a_number_with_two_readings_is_rejected(node, session, shell, tmp_path):
     assert all(text in (tmp_path / "rejects").read_text() for text in ("one number or several", "give THOUSANDSSEP"))
     assert "are both '.'" in shell("COPY t FROM 'a.csv' WITH THOUSANDSSEP = '.'", code=1)
     (tmp_path / "b.ndjson").write_text('{"id": 6, "l": [1,5]}\n')
-    flags = ["--host", f"127.0.0.1:{node.port}", "--dialect", "cqlsh", "--decimal", ","]
+    flags = ["--host", "127.0.0.1", "--port", str(node.port), "--dialect", "cqlsh", "--decimal", ","]
     tholos("import", *flags, f"{session.keyspace}.t", "a.csv", "b.ndjson", cwd=tmp_path)
     assert (lists()[4], lists()[6]) == ([1.5], [1, 5])
 

@@ -7,7 +7,7 @@ struct TextEscapeScan {
     private(set) var hasBackslash: Bool = false
     private(set) var hasDoubledBackslash: Bool = false
     private var isAfterBackslash: Bool = false
-    private var isAfterReturn: Bool = false
+    private var previous: UInt8 = 0x0A
     private var hexDigitsLeft: Int = 0
 
     init(mayBeFromCqlsh: Bool) { self.mayBeFromCqlsh = mayBeFromCqlsh }
@@ -22,8 +22,9 @@ struct TextEscapeScan {
                 if byte == UInt8(ascii: "x") { hexDigitsLeft = 2 }
                 if !#"\nrtx"#.utf8.contains(byte) { mayBeFromCqlsh = false }
             }
-            if isAfterReturn != (byte == 0x0A) { mayBeFromCqlsh = false }
-            isAfterReturn = byte == 0x0D
+            // `InputText` adds an LF behind the last line.
+            if previous != 0x0A, (previous == 0x0D) != (byte == 0x0A) { mayBeFromCqlsh = false }
+            previous = byte
             isAfterBackslash = byte == 0x5C && !isAfterBackslash
             if isAfterBackslash { hasBackslash = true }
         }
