@@ -4,6 +4,7 @@
 import contextlib
 import itertools
 
+import bson
 import pytest
 
 RARE = list(range(39, 1200, 40))
@@ -47,6 +48,18 @@ def test_later_batches_have_current_versions(jobs, read):
             assert job["_id"] in rest and job.get("version") == version
             rest.remove(job["_id"])
     assert sorted(job["_id"] for job in cursor) == sorted(rest)
+
+
+@pytest.mark.parametrize("stages", [None, [{"$set": {"seen": True}}]])
+def test_batches_of_the_default_size_have_current_versions(db, stages):
+    db.c.insert_many({"_id": key, "text": "x" * 700} for key in range(2000))
+    batches = db.c.aggregate_raw_batches(stages) if stages else db.c.find_raw_batches()
+    following = 0
+    for batch in map(bson.decode_all, batches):
+        assert batch[0]["_id"] == following
+        db.c.delete_one({"_id": batch[-1]["_id"] + 1})
+        following = batch[-1]["_id"] + 2
+    assert following > 2000
 
 
 def test_the_ids_of_consecutive_writes_ascend_across_nodes(cluster):

@@ -34,6 +34,9 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     private var isDrained: Bool = false
     /// Whether a batch has reached `defaultBatch`, so that the next one probably will.
     private var hasLongBatches: Bool = false
+    /// Whether a default batch may end within `buffer`. A scan gives no more than is wanted, and its documents must not wait
+    /// here while the client writes.
+    private var isDivisible: Bool = false
     private var stream: (any DocumentStream)?
     private var buffer: ArraySlice<Document> = []
     /// How many more documents a limit allows.
@@ -82,7 +85,8 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     func prepare(count: Int, sizeMax: Int) async throws(DocumentError) -> Int {
         if buffer.isEmpty, count > 0, remaining > 0 { try await read(count: count, room: sizeMax) }
         if count == .max, hasLongBatches || buffer.count >= Self.defaultBatch.countMin {
-            return min(Self.defaultBatch.size, sizeMax)
+            // The last page may be a little larger than expected.
+            return min(Self.defaultBatch.size + (16 << 10), sizeMax)
         }
         // A large document must not be copied again for the few bytes behind it.
         return min(buffer.prefix(count).reduce(0) { $0 + $1.size + 8 }, max(1 << 20, (buffer.first?.size ?? 0) + 256))
@@ -94,7 +98,14 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
         operation.memory.batchRoom.store(room / 2, ordering: .relaxed)
         (buffer, bufferSize) = ([], nil)
         if let batch = try await stream?.next(wanted: min(count, remaining)) { buffer = batch[...] } else { stream = nil }
+        isDivisible = buffer.count > count || changes != nil
         isDrained = buffer.isEmpty && tail?.isCaughtUp == true
+    }
+
+    /// How many more documents like those that it has would fill a default batch; 0 if they are not worth a read.
+    private static func restOfDefaultBatch(count: Int, size: Int) -> Int {
+        let fitting = (defaultBatch.size - size) * count / size
+        return max(defaultBatch.countMin - count, fitting > count / 64 ? fitting : 0)
     }
 
     /// Appends up to `count` documents, and up to `sizeMax` bytes but at least one, as the elements of an array.
@@ -103,6 +114,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     @inline(__always)
     func fill(_ reply: inout DocumentBuilder, count: Int, sizeMax: Int, mayShrink: Bool) async throws(DocumentError) {
         var (added, reserved, lastSize): (Int, Int, Int) = (0, Operation.freeReplySize, 0)
+        let isDefault: Bool = count == .max && mayShrink && operation.service.quiesce.phase == .serving
         while added < count, remaining > 0 {
             guard let document = buffer.first else {
                 // What is read and does not fit would wait in memory for a `getMore` that may never come.
@@ -110,7 +122,9 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
                 let isFrugal: Bool = mayShrink && added > 0 && sizeMax < Document.sizeMax
                 guard stream != nil, changes == nil, !isFrugal || room >= max(sizeMax / 4, 4 * lastSize) else { return }
                 if isDrained { guard added == 0, try await tail?.awaitMore() == true else { return } }
-                try await read(count: count - added, room: room)
+                let wanted: Int = isDefault && added > 0 ? Self.restOfDefaultBatch(count: added, size: reply.size) : count - added
+                guard wanted > 0 else { return hasLongBatches = tail == nil }
+                try await read(count: wanted, room: room)
                 continue
             }
             // As in MongoDB, a computed result may be 16 KiB larger than a stored document.
@@ -122,12 +136,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
             }
             let size: Int = reply.size + document.size
             guard added == 0 || size <= sizeMax else { return }
-            if size > Self.defaultBatch.size, added >= Self.defaultBatch.countMin, count == .max, mayShrink,
-                operation.service.quiesce.phase == .serving
-            {
-                hasLongBatches = changes == nil && tail == nil
-                return
-            }
+            if isDefault, isDivisible, size > Self.defaultBatch.size, added >= Self.defaultBatch.countMin { return }
             if size > reserved {
                 reserved = max(size, min(2 * reserved, sizeMax))
                 if added == 0 || !mayShrink {

@@ -33,7 +33,7 @@ final class IDOrderScan: DocumentStream {
     private static let sortMemoryMax: Int = 32 << 20
     /// So many documents are read through the index before it is judged.
     private static let probeCount: Int = 256
-    /// No more are given at once, as from the index, since those that a cursor's batch leaves over are not read again.
+    /// No more are given at once, as from the index, since a cursor's batch takes a whole page.
     private static let pageCountMax: Int = 1024
     /// A larger cached document costs more to sort than to read by key.
     private static let cachedSizeMax: Int = 2048
