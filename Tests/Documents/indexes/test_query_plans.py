@@ -4,7 +4,10 @@
 THOLOS_THOROUGH=1 runs more seeds on more documents. THOLOS_TEST_SEEDS=100-199 chooses the seeds.
 """
 
+import itertools
 import os
+import random
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
 import pytest
@@ -62,6 +65,67 @@ def test_queries_return_the_same_with_and_without_indexes(db, node, seed):
                 seen.update(stages(checker.plan(query)))
     # Another seed may draw no index for some plan.
     assert seen >= (PLANS if seed < 2 else {"IXSCAN"})
+
+
+@pytest.mark.parametrize("seed", SEEDS[::5])
+def test_queries_return_the_same_on_many_shards_that_sleep_or_write(new_node, seed):
+    make = Generator(seed)
+    node = new_node(num_shards=8, block_cache_size="1MiB").start()
+    with node.connect() as client, ThreadPoolExecutor(1) as pool:
+        db = client.app
+        db.indexed.create_indexes(make.index_models())
+        write([db.plain, db.indexed], make.writes(80))
+        node.admin("flush")
+        write([db.plain, db.indexed], make.writes(40))
+        checker = Checker(db.plain, db.indexed)
+        queries = pool.submit(lambda: [checker.check(make.query()) for _ in range(200 if IS_THOROUGH else 30)])
+        db.other.create_index("n")
+        for n in itertools.takewhile(lambda _: not queries.done(), itertools.count()):
+            db.other.insert_one({"n": n})
+            assert [each["n"] for each in db.other.find().sort("n", -1).limit(3)] == list(range(n, -1, -1)[:3])
+        queries.result()
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_postings_that_arrive_nearly_in_order_are_all_found(db, node, seed):
+    chance = random.Random(seed)
+    orders = [[("k", 1), ("n", 1)], [("k", 1), ("n", -1)], [("n", 1)]]
+    for order in orders:
+        db.c.create_index(order)
+    db.c.insert_many({"_id": n, "k": chance.randrange(5), "n": n + chance.choice([0, 0, 0, -9, 40])} for n in range(900))
+    # The first check reads the memtable's postings, and the second the file that has taken them over.
+    for _ in range(2):
+        for order in orders:
+            for query in [{}, *({"k": k, "n": {"$gte": chance.randrange(900)}} for k in range(2))]:
+                assert ids(db.c.find(query, sort=order, hint=order)) == ids(db.c.find(query, sort=order, hint=NATURAL))
+        node.admin("flush")
+
+
+@pytest.mark.parametrize("seed", SEEDS[::5])
+@pytest.mark.parametrize(
+    ("cache", "memory"), [("64MiB", "400KiB"), ("0MiB", "1MiB"), ("0MiB", "128KiB")], ids=["cached", "uncached", "spilled"]
+)
+def test_a_collection_in_file_order_equals_its_index(new_node, seed, cache, memory):
+    chance = random.Random(seed)
+    kinds = [int, lambda n: -n - 0.5, lambda n: 2**60 + n, lambda n: {"n": n}, lambda n: ObjectId(n.to_bytes(12, "big"))]
+    kinds += [lambda n: f"{n:b}".replace("0", "\0"), lambda n: f"{n:40}", lambda n: n.to_bytes(3, "little")]
+    node = new_node(block_cache_size=cache, document_stage_memory=memory).start()
+    with node.connect() as client:
+        items = client.app.items
+        items.insert_many({"_id": chance.choice(kinds)(n), "n": n, "text": "x" * chance.randrange(60)} for n in range(7000))
+        node.admin("flush")
+        items.delete_many({"n": {"$mod": [97, 0]}})
+        # A limit keeps the query on the index.
+        expected = list(items.find(limit=10_000))
+        assert items.find(hint="_id_").explain()["executionStats"]["totalKeysExamined"] < len(expected) / 2
+        assert (node.data / "spill").exists() or memory != "128KiB"
+        assert list(items.find({"n": {"$mod": [2, 0]}})) == [each for each in expected if each["n"] % 2 == 0]
+        cursor = items.find(batch_size=500)
+        first = list(itertools.islice(cursor, 4000))
+        items.delete_one({"_id": expected.pop(4000)["_id"]})
+        items.replace_one({"_id": expected[4001]["_id"]}, {})
+        expected[4001] = {"_id": expected[4001]["_id"]}
+        assert first + list(cursor) == expected
 
 
 @pytest.mark.parametrize("seed", SEEDS[:: 5 if IS_THOROUGH else len(SEEDS)])

@@ -2,6 +2,8 @@
 """Reads of many shards, of more data than is cached, and of parts of it give the same answers for less work."""
 
 import random
+import re
+from pathlib import Path
 
 import pytest
 
@@ -41,6 +43,28 @@ def test_batches_of_many_documents_end_near_a_megabyte_unless_the_client_sets_th
     sizes = [len(batch) for batch in events.find_raw_batches()]
     assert 1_000_000 < max(sizes) < 1 << 20
     assert [len(batch) for batch in events.find_raw_batches(batch_size=COUNT + 1)] == [sum(sizes)]
+
+
+def test_a_short_index_read_does_not_wake_the_other_shard(db, node):
+    db.c.create_index("n")
+    db.c.insert_many({"n": n} for n in range(20))
+    threads = Path(f"/proc/{node.started.pid}/task").iterdir()
+    named = {(thread / "comm").read_text(): thread for thread in threads}
+    # Only the shards' group of event loops has a second thread.
+    (second,) = (name for name in named if re.fullmatch(r"NIO-ELT-\d+-#2\n", name))
+    shards = [named[second.replace("#2", "#1")], named[second]]
+
+    def sleeps():
+        return [int(re.search(r"\nvoluntary_ctxt_switches:\s+(\d+)", (each / "status").read_text())[1]) for each in shards]
+
+    def leaves_a_shard_asleep():
+        before = sleeps()
+        for _ in range(3):
+            assert len(list(db.c.find({"n": {"$gte": 0}}).sort("n"))) == 20
+        return any(old == new for old, new in zip(before, sleeps(), strict=True))
+
+    # Timers wake shards too.
+    assert any(leaves_a_shard_asleep() for _ in range(200))
 
 
 @pytest.mark.parametrize("direction", [1, -1])
