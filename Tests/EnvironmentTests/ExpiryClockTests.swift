@@ -66,6 +66,8 @@ private final class Machine: BootClock {
         first.resume(from: record)
         #expect(Int(first.finalSeconds) == atFirst)
         machine.time.advance(nanoseconds: 3_600_000_000_000)
+        // A node reads the time just before it stores the record.
+        #expect(Int(first.finalSeconds) == anHourLater)
         let second = ExpiryClock(machine)
         second.resume(from: first.record)
         #expect(Int(second.finalSeconds) == anHourLater)
