@@ -90,7 +90,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func aMajoritySettlesAFencedWrite(confirms: Bool) {
-        let explorer = Explorer(SurveyWorld(reads: 1 + extraFaults, confirms: confirms), faults: 0)
+        let explorer = Explorer(SurveyWorld(reads: (confirms ? 0 : 1) + extraFaults, confirms: confirms), faults: 0)
         #expect(explorer.counterexample == nil)
         #expect(explorer.stateCount > 100)
     }

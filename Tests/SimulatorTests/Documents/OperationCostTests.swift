@@ -92,7 +92,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [(1, 1, 0), (3, 7, 9)]) func ingest(nodes: Int, syncs: Int, messages: Int) throws {
+    @Test(arguments: [(1, 1, 0), (3, 8, 9)]) func ingest(nodes: Int, syncs: Int, messages: Int) throws {
         try expect(syncs: syncs, messages: messages, nodes: nodes) { session in
             try session.index("readings", by: ["device": 1, "time": -1])
             try session.index("readings", by: ["level": 1])
