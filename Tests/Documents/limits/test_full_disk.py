@@ -232,7 +232,7 @@ def test_a_node_that_is_cut_off_reports_its_full_journal_and_refuses_writes(full
     assert refusal() is None
 
 
-def test_locks_are_resolved_on_a_full_disk(new_node):
+def test_interrupted_commits_are_whole_on_a_full_disk(new_node):
     node = new_node(num_shards=1).start()
     with node.connect(retryWrites=False, serverSelectionTimeoutMS=500) as client:
         client.shop.a.insert_one({"_id": 0})

@@ -14,7 +14,7 @@ import Testing
 struct CommitFixture {
     static let table: TableSchema = collection("c", number: 1)
 
-    let memory: MemoryFileSystem = MemoryFileSystem()
+    let memory: MemoryFileSystem
     let disk: FaultInjectingFileSystem
     let test: TestNode
     private let commitCount: Box<UInt8> = Box(0)
@@ -29,6 +29,7 @@ struct CommitFixture {
     }
 
     init(seed: UInt64 = 1, isPeriodic: Bool = false, memtableSpace: Int = 64 << 20, planted: PlantedBugs = []) throws {
+        memory = MemoryFileSystem()
         disk = FaultInjectingFileSystem(wrapping: memory)
         let system = TestTables.systemSchema(OpenWriteStore.table)
         test = try TestNode(disk, seed: seed, shardCount: 2, systemSchema: system, planted: planted) { options in
@@ -37,6 +38,18 @@ struct CommitFixture {
         }
         let tables = [Self.table, Self.collection("$locks", number: 2), Self.collection("$history", number: 3)]
         try test.change([TestTables.keyspace] + tables.map { .putTable($0) })
+    }
+
+    /// Starts on a crashed disk, a minute later.
+    init(after crash: MemoryFileSystem, isFull: Bool) throws {
+        memory = crash
+        memory.capacity = 1 << 30
+        disk = FaultInjectingFileSystem(wrapping: crash)
+        test = try TestNode(disk, shardCount: 2, systemSchema: TestTables.systemSchema(OpenWriteStore.table)) { options in
+            if isFull { options.store.diskReserve = 1 << 40 }
+        }
+        commitCount.value = 100
+        test.advance(seconds: 60)
     }
 
     var node: Node { test.node }

@@ -46,6 +46,7 @@ import Testing
             let key = fixture.keys()[shard]
             try fixture.commit(1)
             fixture.startWrite(nil, at: key)
+            fixture.test.drain()
             fixture.test.advance(seconds: 5)
             fixture.onShard(shard) { $0.renewLog { #expect($0 == nil) } }
             try fixture.test.compact(CommitFixture.table)
@@ -122,6 +123,35 @@ import Testing
         for crash in try fixture.crashes(during: fixture.test.close) {
             #expect(try fixture.numbers(at: fixture.keys(), after: crash) == [2, 2])
         }
+    }
+
+    /// Earlier releases leave such locks, and so does a group that writes a table with views.
+    @Test(arguments: [false, true]) func locksFromBeforeACrashAreObeyedAndResolved(isFull: Bool) throws {
+        let old = try CommitFixture()
+        try old.commit(1)
+        old.node.commits.stop {}
+        var outcomes: Set<Bool?> = []
+        for crash in try old.crashes(during: { try old.commit(2) }) {
+            let fixture = try CommitFixture(after: crash, isFull: isFull)
+            let keys = fixture.keys()
+            let seen = try fixture.numbers(at: keys)
+            let next = fixture.startCommit(fixture.parts(writing: 3, at: keys))
+            for _ in 0..<10 { fixture.test.advance(milliseconds: 5) }
+            fixture.node.recoverOpenWrites {}
+            for _ in 0..<10 { fixture.test.advance(seconds: 1) }
+            let found = try fixture.numbers(at: keys)
+            let asked = fixture.start { await $0.outcome(of: [2], home: "k") }
+            fixture.test.drain()
+            let isCommitted = asked.value?.isCommitted == true
+            outcomes.insert(asked.value?.isCommitted)
+            if next.value?.isCommitted == true {
+                #expect(found == [3, 3] && seen == (isCommitted ? [2, 2] : [1, 1]))
+            } else {
+                #expect(found == (isCommitted ? [2, 2] : [1, 1]))
+            }
+            #expect(fixture.node.shards.allSatisfy { $0.openWrites.count == 0 })
+        }
+        #expect(outcomes == [false, true])
     }
 
     @Test func aCommitThatWasReportedAsAbortedStaysAborted() throws {

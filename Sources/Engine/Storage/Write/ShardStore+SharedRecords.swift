@@ -47,6 +47,8 @@ extension ShardStore {
         synced: @escaping @Sendable (WriteError?) -> Void
     ) -> SharedSegment? {
         guard !refusesWrites, let log else { return nil }
+        // A log that owes a large record refuses all others, also the deletions that would make room.
+        guard mutation.count < 1 << 20 || mutation.count < disk.free - options.diskReserve else { return nil }
         var waiter: CommitLogWaiter?
         guard let position = try? log.append(mutation, for: &waiter, isOversize: true) else { return nil }
         if shared.segments.last?.number != position.segment {

@@ -81,7 +81,9 @@ final class BulkInsert: InsertBatch.Source {
         let outcome = await rows.run(count: try await countIndexable(), from: self, stopsAtExisting: isOrdered, options: options)
         if outcome.mayHaveWritten { operation.noteWrite(to: collection) }
         if let error = outcome.unconfirmed { operation.note(unconfirmed: error) }
-        for failure in outcome.failures { try failure.checkRepeatable(failures: 1, hasAttempt: retry != nil) }
+        // A batch that is in doubt as a whole keeps its latches, so a repetition could only wait for them.
+        let failures: Int = outcome.isInserted.isEmpty ? .max : 1
+        for failure in outcome.failures { try failure.checkRepeatable(failures: failures, hasAttempt: retry != nil) }
         return outcome.mayHaveWritten ? outcome.isInserted : []
     }
 
