@@ -144,7 +144,7 @@ import Testing
 
         func publish(_: OutputResult) {}
 
-        func findNearest(_: VectorSearchStage, in _: String) -> [(document: Document, score: Double)] { [] }
+        func findNearest(_: VectorSearchStage, in _: String) -> any DocumentStream { ArrayStream([]) }
 
         func indexStatistics(of collection: String) -> [Document] { [] }
 

@@ -148,7 +148,7 @@ extension PipelineTrial: CollectionAccess {
     func publish(_: OutputResult) {}
     func indexStatistics(of collection: String) -> [Document] { [] }
 
-    func findNearest(_ stage: VectorSearchStage, in collection: String) -> [(document: Document, score: Double)] {
-        documents.map { ($0, 1) }
+    func findNearest(_ stage: VectorSearchStage, in collection: String) -> any DocumentStream {
+        ArrayStream(documents.map { VectorSearchStage.result($0, score: 1) })
     }
 }

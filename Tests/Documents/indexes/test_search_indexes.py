@@ -94,3 +94,33 @@ def test_searches_in_a_cluster(cluster):
         fill(first.searches.c)
         check(second.searches.c)
         first.drop_database("searches")
+
+
+def text(search):
+    return {"$text": {"$search": search}}
+
+
+def test_a_document_that_loses_a_word_is_not_found_again(db):
+    db.c.create_index([("note", "text")])
+    db.c.insert_many({"_id": id, "note": "cat fish"} for id in range(30))
+    cursor = db.c.find(text("cat fish"), batch_size=2)
+    first = next(cursor)["_id"]
+    db.c.update_many({}, {"$set": {"note": "fish"}})
+    assert sorted([first, *ids(cursor)]) == list(range(30))
+
+
+def test_a_score_belongs_to_the_match(db):
+    db.c.create_index([("note", "text")])
+    db.c.insert_many([{"_id": 1, "note": "cat"}, {"_id": 2, "note": "cat dog"}])
+
+    def scores(search, *stages):
+        found = list(db.c.aggregate([{"$match": search}, *stages, {"$set": {"score": SCORE}}, {"$sort": {"_id": 1}}]))
+        assert all(document.keys() <= {"_id", "note", "score"} for document in found)
+        return [document.get("score") for document in found]
+
+    assert scores({"$or": [text("cat -dog"), {"_id": 2}]}) == [1.1, None]
+    assert scores(text("cat"), {"$match": {"$jsonSchema": {"maxProperties": 2}}}) == [1.1, 0.75]
+    for other, score in (text("dog"), 0.75), ({"_id": 2}, None):
+        assert scores(text("cat -dog"), {"$unionWith": {"coll": "c", "pipeline": [{"$match": other}]}}) == [1.1, score]
+    updated = db.c.find_one_and_update(text("dog"), {"$set": {"note": "bird"}}, {"score": SCORE}, return_document=True)
+    assert updated == {"_id": 2, "note": "bird", "score": 0.75}

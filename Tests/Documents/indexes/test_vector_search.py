@@ -316,3 +316,28 @@ def test_vector_search_of_documents_in_a_cluster(cluster):
         assert ids(search(collection)) == [0, 1, 2]
         assert ids(search(collection, filter={"n": 9})) == [9, 19, 29]
         client.drop_database("near_documents")
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_a_large_result_is_read_page_by_page(request, is_cluster):
+    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
+    with node.connect() as client:
+        collection = client.large_result.c
+        for i in range(8):
+            collection.insert_one({"_id": i, "s": "x" * 1_100_000 * (i % 4 > 0), "v": [1, i]})
+        collection.create_search_index(vector_index(similarity="euclidean"))
+        found = search(collection, {"$project": {"score": {"$meta": "vectorSearchScore"}}}, limit=7)
+        assert found == [{"_id": i, "score": 1 / (1 + i * i)} for i in range(7)]
+        client.drop_database("large_result")
+
+
+def test_rows_beyond_the_memory_budget_are_refused(new_node):
+    with connected(new_node(memory="256MiB", num_shards=1).start(), "large") as session:
+        session.execute("CREATE TABLE t (p int, c int, s blob STATIC, v vector<float, 2>, PRIMARY KEY (p, c))")
+        session.execute(f"CREATE INDEX ON t (v) {EUCLIDEAN}")
+        insert(session, "INSERT INTO t (p, s) VALUES (0, ?)", [(bytes(1 << 20),)])
+        insert(session, "INSERT INTO t (p, c, v) VALUES (0, ?, ?)", [(c, [c, 0]) for c in range(100)])
+        query = "SELECT c, writetime(s) FROM t ORDER BY v ANN OF [0, 0] LIMIT "
+        with pytest.raises(InvalidRequest, match="raise the setting memory"):
+            session.execute(query + "100")
+        assert column(session, query + "5") == list(range(5))

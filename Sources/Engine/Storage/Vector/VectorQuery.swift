@@ -34,8 +34,8 @@ package struct VectorQuery: Sendable {
     /// Called once for each shard.
     package var makePredicate: (@Sendable () -> Predicate)?
     package var wantsStatics: Bool = false
-    /// False if keys and distances are enough.
-    package var wantsRows: Bool = true
+    /// The most bytes of rows that a shard keeps. Further matches have only their keys and distances.
+    package var rowBytesMax: Int = .max
 
     package init(index: UInt32, vector: [UInt8], limit: Int, now: Int64) {
         self.index = index
@@ -78,7 +78,7 @@ package struct VectorMatch: Sendable {
     /// See `VectorMetric.similarity`.
     package let distance: Double
     package let key: [UInt8]
-    /// The merged row; empty unless rows are wanted.
+    /// The merged row; empty beyond `VectorQuery.rowBytesMax`.
     package let fragment: [UInt8]
     package let statics: [UInt8]?
 
@@ -99,6 +99,8 @@ package struct VectorMatch: Sendable {
         }
     }
 
+    package var byteCount: Int { fragment.count + (statics?.count ?? 0) }
+
     /// By distance, then by key.
     package func precedes(_ other: VectorMatch) -> Bool {
         distance == other.distance ? key.lexicographicallyPrecedes(other.key) : distance < other.distance
@@ -109,14 +111,23 @@ package struct VectorMatch: Sendable {
 package struct NearestMatches: Sendable {
     package let limit: Int
     package private(set) var matches: [VectorMatch] = []
+    /// The bytes of their rows.
+    package private(set) var byteCount: Int = 0
+    private let rowBytesMax: Int
 
-    package init(limit: Int) { self.limit = limit }
+    package init(of query: VectorQuery) {
+        limit = query.limit
+        rowBytesMax = query.rowBytesMax
+    }
 
     /// The distance beyond which a row is not among them.
     package var bound: Double { matches.count < limit ? .infinity : matches[limit - 1].distance }
 
     package mutating func add(_ match: VectorMatch) {
-        matches.insert(match, at: matches.prefixCount { $0.precedes(match) })
-        if matches.count > limit { matches.removeLast() }
+        let fits = match.byteCount <= rowBytesMax - byteCount
+        let kept = fits ? match : VectorMatch(distance: match.distance, key: match.key, fragment: [], statics: nil)
+        byteCount += kept.byteCount
+        matches.insert(kept, at: matches.prefixCount { $0.precedes(match) })
+        if matches.count > limit { byteCount -= matches.removeLast().byteCount }
     }
 }

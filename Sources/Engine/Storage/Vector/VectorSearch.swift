@@ -69,7 +69,7 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
             conditions.isEmpty
             ? nil : ConditionTest(conditions.map(\.condition), conditions.map(\.index), table.schema, now: query.now)
         predicate = query.makePredicate?()
-        nearest = NearestMatches(limit: query.limit)
+        nearest = NearestMatches(of: query)
         // Named partitions are mostly small.
         isScanTurn = !query.bounds.isEmpty
         var segments: [VectorSegment] = []
@@ -114,7 +114,7 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
     package func settleCostlyRow(passes: Bool) {
         guard let row = costlyRow.take() else { return }
         guard passes else { return filteredCount += 1 }
-        keep(VectorMatch(distance: row.distance, key: row.key, fragment: query.wantsRows ? row.fragment : [], statics: row.statics))
+        keep(row)
     }
 
     /// Works for one turn, and returns whether all candidates up to an estimate of `bound` have been read.
@@ -159,11 +159,12 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
     /// Whether it has come to the bound.
     private func readCandidates(_ table: TableStore, upTo bound: Double) throws(StorageError) -> Bool {
         let end: Int = readCount + Self.readsPerTurn
+        let bytesMax = nearest.byteCount + Self.bytesPerTurn
         while !candidates.hasGivenUp {
             guard let (source, estimate) = candidates.nearest, estimate <= min(bound, nearest.bound), !hasEnoughTies else {
                 return true
             }
-            guard readCount < end else { return false }
+            guard readCount < end, nearest.byteCount < bytesMax else { return false }
             guard let key = candidates.key(of: source) else {
                 candidates.widen(source)
                 return false
@@ -201,7 +202,7 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
                     return costlyRow = VectorMatch(distance: distance, key: key, fragment: row.array, statics: statics)
                 }
                 guard passes else { return filteredCount += 1 }
-                keep(VectorMatch(distance: distance, key: key, fragment: query.wantsRows ? row.array : [], statics: statics))
+                keep(VectorMatch(distance: distance, key: key, fragment: query.rowBytesMax > 0 ? row.array : [], statics: statics))
             } catch {
                 throw table.corrupt(error)
             }

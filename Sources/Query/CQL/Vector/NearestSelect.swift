@@ -174,6 +174,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
         switch failure {
         case .staleSchema, .tableDropped:
             .invalid("The index \(ordering.index.name) or its table was dropped or truncated during the query; run it again")
+        case .caller(let shortage as MemoryShortage): CQLError(shortage)
         default: CQLError(failure, level, node.proxy)
         }
     }

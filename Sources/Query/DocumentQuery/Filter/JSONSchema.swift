@@ -16,7 +16,9 @@ struct JSONSchema: Sendable {
         try parser.require(.jsonSchema, for: operand)
         let schema = try JSONSchema(operand)
         return .document(
-            DocumentTest(source: operand) { document throws(DocumentError) in try schema.accepts(.document(document)) }
+            DocumentTest(source: operand) { [isCarried = parser.context.metadata.isCarried] document throws(DocumentError) in
+                try schema.accepts(.document(isCarried ? MetadataFlow.stripped(document) : document))
+            }
         )
     }
 

@@ -23,6 +23,8 @@ struct Metadata: Sendable {
     var isCarried: Bool = false
     /// Whether a pipeline that is parsed in this context reads the same documents, as those of `$facet` do.
     var isInherited: Bool = false
+    /// Whether a pipeline that is parsed in this context leaves the hidden field in its result, for the stages after `$unionWith`.
+    var isReturned: Bool = false
 
     var isEmpty: Bool { sources.isEmpty && !isCarried && !isInherited }
 
@@ -62,8 +64,12 @@ extension Metadata {
     init(_ filter: Filter) {
         switch filter.search {
         case .text(let text):
+            // A document that only another branch of an `$or` matches has no score.
+            let branch = filter.root.searchBranch.map { Filter($0, source: Document(), collator: filter.collator) }
             self.init(sources: [
-                .textScore: { document throws(DocumentError) in try text.query().score(of: document).map(Value.double) }
+                .textScore: { document throws(DocumentError) in
+                    try branch?.matches(document) == false ? nil : text.query().score(of: document).map(Value.double)
+                }
             ])
         case .near(let near): self.init(near, multiplier: 1)
         case nil: self.init()

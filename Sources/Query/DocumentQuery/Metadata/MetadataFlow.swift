@@ -14,26 +14,30 @@ enum MetadataFlow {
     static func stages(_ fields: some Collection<Field>, _ outer: QueryContext, carried: Metadata.Kind? = nil) throws -> [any Stage]
     {
         var (context, rest, stages) = (outer, Array(fields)[...], [any Stage]())
+        let isReturned = outer.metadata.isReturned
         if let carried {
             context.metadata = Metadata(sources: [carried: { value(carried, in: $0) }], isCarried: true)
-            if !rest.contains(where: mentionsMetadata) { stages = finish(&context) }
+            if !isReturned, !rest.contains(where: mentionsMetadata) { stages = finish(&context) }
         } else if !context.metadata.isInherited {
             if !context.metadata.isEmpty { context.metadata = Metadata() }
-            stages = try search(&rest, &context)
+            stages = try search(&rest, &context, isReturned: isReturned)
         }
-        for field in rest {
+        let lastUse = isReturned ? .max : context.metadata.isCarried ? rest.lastIndex(where: mentionsMetadata) ?? 0 : 0
+        for (index, field) in zip(rest.indices, rest) {
             let name = field.name
             guard name != "$geoNear" else { throw DocumentError(40603, "$geoNear must be the first stage") }
             guard name != "$match" || !hasText(field) else {
                 throw DocumentError(17313, "$match with $text must be the first stage")
             }
-            if name == "$out" || name == "$merge" || name == "$unionWith" { stages += finish(&context) }
+            if name == "$out" || name == "$merge" || name == "$unionWith" && index >= lastUse { stages += finish(&context) }
             // Each change copies the context.
             if context.metadata.isInherited != (name == "$facet") { context.metadata.isInherited.toggle() }
+            let wantsMetadata = name == "$unionWith" && context.metadata.isCarried
+            if context.metadata.isReturned != wantsMetadata { context.metadata.isReturned.toggle() }
             let parsed = try StageTable.parse(field, context)
             stages += context.metadata.isCarried ? parsed.map(keepingMetadata) : parsed
         }
-        return stages + finish(&context)
+        return isReturned ? stages : stages + finish(&context)
     }
 
     /// The document with a hidden field of values by `Metadata.Kind`.
@@ -51,7 +55,11 @@ enum MetadataFlow {
     }
 
     /// Takes the first stage if it is a search.
-    private static func search(_ fields: inout ArraySlice<Field>, _ context: inout QueryContext) throws -> [any Stage] {
+    private static func search(
+        _ fields: inout ArraySlice<Field>,
+        _ context: inout QueryContext,
+        isReturned: Bool
+    ) throws -> [any Stage] {
         let start = fields.drop { $0.name == "$match" && $0.subdocument?.isEmpty == true }
         guard let first = start.first else { return [] }
         let (filter, metadata, annotation): (Filter, Metadata, TransformStage?)
@@ -66,7 +74,7 @@ enum MetadataFlow {
         }
         fields = start.dropFirst()
         let match = MatchStage(filter: filter, context: context)
-        guard fields.contains(where: mentionsMetadata) else { return [match] + (annotation.map { [$0] } ?? []) }
+        guard isReturned || fields.contains(where: mentionsMetadata) else { return [match] + (annotation.map { [$0] } ?? []) }
         let attach = TransformStage(context: context) { document in
             let values = try Metadata.Kind.allCases.compactMap { kind in
                 try metadata.sources[kind]?(document).map { (kind.rawValue, $0) }

@@ -92,7 +92,7 @@ package struct Pipeline: Sendable {
             let advice = collection == nil ? "name a collection" : "$documents needs {aggregate: 1}"
             throw DocumentError(.invalidNamespace, "the pipeline cannot run on this target; \(advice)")
         }
-        return source.map { source in DeferredStream { ArrayStream(try await source.documents(collection ?? "", access)) } }
+        return source.map { source in DeferredStream { try await source.stream(collection ?? "", access) } }
     }
 
     /// Runs the whole pipeline on a collection.

@@ -139,5 +139,15 @@ struct SearchPlanner {
 }
 
 extension FilterNode {
+    /// The innermost branch of an `$or` that has the search; nil if the search is in no `$or`.
+    var searchBranch: FilterNode? {
+        for case .or(let branches) in conjuncts {
+            if let branch = branches.first(where: { (try? IndexSearch.find(in: $0)) != nil }) {
+                return branch.searchBranch ?? branch
+            }
+        }
+        return nil
+    }
+
     fileprivate var isSearch: Bool { if case .document(let test) = self { test.search != nil } else { false } }
 }

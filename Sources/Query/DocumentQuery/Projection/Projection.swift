@@ -7,10 +7,20 @@ package struct Projection: Sendable {
     private let root: ProjectionNode
     private let mode: ProjectionNode.Mode
     private let selections: [ArraySelection]
+    /// After a search, makes the same projection with the metadata of a given document.
+    private var withMetadata: (@Sendable (Document) throws(DocumentError) -> Projection)?
 
     /// - Parameter filter: decides which element the positional operator `$` selects.
     package init(find specification: Document, filter: Filter, context: QueryContext) throws(DocumentError) {
         self = try withDocumentError { try Projection(specification, ProjectionParser(context, filter: filter)) }
+        guard filter.needsIndex, computes else { return }
+        withMetadata = { match throws(DocumentError) in
+            var fixed = context
+            for (kind, source) in context.metadata.sources {
+                fixed.metadata.sources[kind] = { _ throws(DocumentError) in try source(match) }
+            }
+            return try Projection(find: specification, filter: filter, context: fixed)
+        }
     }
 
     init(project specification: Document, context: QueryContext) throws {
@@ -31,6 +41,12 @@ package struct Projection: Sendable {
     var isInclusion: Bool { mode == .inclusion }
 
     var computes: Bool { root.computes }
+
+    /// Projects an updated document. Its score and distance are those of `match`, the version that the search found.
+    package func apply(to document: Document, foundAs match: Document) throws(DocumentError) -> Document {
+        guard let withMetadata else { return try apply(to: document) }
+        return try withMetadata(match).apply(to: document)
+    }
 
     package func apply(to document: Document) throws(DocumentError) -> Document {
         try withDocumentError {

@@ -64,11 +64,13 @@ package struct VectorSearchStage: Sendable {
 
     static func parse(_ operand: Value, _: QueryContext) throws -> SourceStage {
         let stage: VectorSearchStage = try VectorSearchStage(operand)
-        return SourceStage(needsCollection: true, carries: .vectorSearchScore) { collection, access in
-            try await access.findNearest(stage, in: collection).map { document, score in
-                MetadataFlow.attaching([(Metadata.Kind.vectorSearchScore.rawValue, .double(score))], to: document)
-            }
+        return SourceStage(carrying: .vectorSearchScore) { collection, access in try await access.findNearest(stage, in: collection)
         }
+    }
+
+    /// A found document with its score.
+    package static func result(_ document: Document, score: Double) -> Document {
+        MetadataFlow.attaching([(Metadata.Kind.vectorSearchScore.rawValue, .double(score))], to: document)
     }
 
     /// `$listSearchIndexes`: the result of the command of that name.

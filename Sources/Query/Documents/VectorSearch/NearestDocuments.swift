@@ -14,7 +14,6 @@ struct NearestDocuments {
     private let stage: VectorSearchStage
     private let table: TableSchema
     private let index: IndexSchema
-    private let settings: VectorIndexSettings
 
     /// Checks the stage against its index.
     init(_ stage: VectorSearchStage, in collection: Collection) throws(DocumentError) {
@@ -40,11 +39,13 @@ struct NearestDocuments {
         guard stage.vector.withView({ settings.distance($0, $0) }) != nil else {
             throw DocumentError(.badValue, "queryVector must have finite 32-bit elements, and for the cosine not only zeros")
         }
-        (self.stage, table, self.index, self.settings) = (stage, collection.table, index, settings)
+        self.stage = stage
+        table = collection.table
+        self.index = index
     }
 
     /// The nearest documents, best first.
-    func find(_ operation: Operation) async throws(DocumentError) -> [(document: Document, score: Double)] {
+    func find(_ operation: Operation) async throws(DocumentError) -> any DocumentStream {
         var request: NearestRequest =
             NearestRequest(
                 storageID: table.storageID,
@@ -62,6 +63,7 @@ struct NearestDocuments {
             of: table,
             at: operation.readLevel.isSerial ? .quorum : operation.readLevel
         )
+        search.rowBytesMax = NearestSearch.unreservedBytes
         search.isCancelled = { (try? operation.checkDeadline()) == nil }
         if let filter = stage.filter {
             search.makePredicate = {
@@ -76,13 +78,60 @@ struct NearestDocuments {
             if case .staleSchema = error { throw DocumentError(.queryPlanKilled, "the search index was dropped during the query") }
             throw DocumentError(error)
         }
-        var found: [(document: Document, score: Double)] = []
-        for match in matches {
-            guard let document = try DocumentRow(match.fragment).document,
-                try await operation.run({ () throws(DocumentError) in try stage.filter?.matches(document) ?? true })
+        guard let reader = VectorReader(index, of: table, extractors: { VectorExtractor($0) }) else { throw IndexRefusal.error }
+        return MatchStream(matches, of: search, stage, reader, operation)
+    }
+}
+
+/// Gives the documents of a search page by page, and reads those for which the search had no room.
+private final class MatchStream: DocumentStream {
+    private var matches: ArraySlice<VectorMatch>
+    private let search: NearestSearch
+    private let stage: VectorSearchStage
+    private let reader: VectorReader
+    private let operation: Operation
+    /// Follows the size of the documents, since rows beyond a page's bytes are read in vain.
+    private var pageCount: Int = 64
+
+    init(
+        _ matches: [VectorMatch],
+        of search: NearestSearch,
+        _ stage: VectorSearchStage,
+        _ reader: VectorReader,
+        _ operation: Operation
+    ) {
+        self.matches = matches[...]
+        self.search = search
+        self.stage = stage
+        self.reader = reader
+        self.operation = operation
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        guard !matches.isEmpty else { return nil }
+        let page = matches.prefix(pageCount)
+        let keys = page.filter(\.fragment.isEmpty).map(\.key)
+        var rows: ArraySlice<[UInt8]?> = []
+        if !keys.isEmpty { rows = try await operation.read(leading: keys, of: search.table, at: search.level)[...] }
+        var documents: [Document] = []
+        for match in page {
+            if match.fragment.isEmpty, rows.isEmpty { break }
+            matches.removeFirst()
+            let row = match.fragment.isEmpty ? unmoved(rows.removeFirst(), from: match) : match.fragment
+            guard let document = try DocumentRow(row).document,
+                try await operation.run({ [stage] () throws(DocumentError) in try stage.filter?.matches(document) ?? true })
             else { continue }
-            found.append((document, settings.metric.similarity(ofDistance: match.distance)))
+            documents.append(
+                VectorSearchStage.result(document, score: reader.settings.metric.similarity(ofDistance: match.distance))
+            )
         }
-        return found
+        pageCount = min(2 * documents.count + 1, 256)
+        return documents
+    }
+
+    /// Nil if the vector has changed since the search, so that the document would be out of order.
+    private func unmoved(_ row: [UInt8]?, from match: VectorMatch) -> [UInt8]? {
+        let distance = row?.withView { try? reader.distance(of: $0, from: stage.vector, now: search.request.now) }
+        return distance == match.distance ? row : nil
     }
 }

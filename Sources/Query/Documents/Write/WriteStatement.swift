@@ -72,7 +72,9 @@ final class WriteStatement: Sendable {
             return (.delete, WriteResult(count: 1, image: image == nil ? nil : try project(current)))
         }
         let (new, isModified) = try update.apply(to: current, matchedBy: query.filter)
-        let shown = try image.map { (image) throws(DocumentError) in try project(image == .before ? current : new) }
+        let shown = try image.map { (image) throws(DocumentError) in
+            try image == .before ? project(current) : projection?.apply(to: new, foundAs: current) ?? new
+        }
         // Whatever counts as a modification is written, so that it has its event.
         return (isModified ? .put(new) : .keep, WriteResult(count: 1, modified: isModified ? 1 : 0, image: shown))
     }

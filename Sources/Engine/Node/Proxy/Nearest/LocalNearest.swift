@@ -12,12 +12,17 @@ final class LocalNearest: @unchecked Sendable {  // Each shard uses its own part
     private final class Part: @unchecked Sendable {  // Owner: the shard's executor.
         let shard: Shard
         let tokens: [TokenRange]
+        let memory: MemoryReservation
         var search: VectorSearch?
         var estimates: [Double] = []
         var horizon: Double = -.infinity
         var usage: ReadUsage = ReadUsage()
 
-        init(_ shard: Shard, _ tokens: [TokenRange]) { (self.shard, self.tokens) = (shard, tokens) }
+        init(_ shard: Shard, _ tokens: [TokenRange], _ budget: MemoryBudget) {
+            self.shard = shard
+            self.tokens = tokens
+            memory = MemoryReservation(budget, .stages)
+        }
     }
 
     private let query: VectorQuery
@@ -39,10 +44,11 @@ final class LocalNearest: @unchecked Sendable {  // Each shard uses its own part
         self.node = node
         self.isCancelled = isCancelled
         self.completion = completion
+        let budget = node.memory.forRequest()
         parts = node.shards.compactMap { shard in
             var own: VectorQuery = query
             own.tokens = query.tokens.common(with: shard.store.tokenRanges)
-            return own.tokens.isEmpty || !query.bounds.isEmpty && own.keyRanges.isEmpty ? nil : Part(shard, own.tokens)
+            return own.tokens.isEmpty || !query.bounds.isEmpty && own.keyRanges.isEmpty ? nil : Part(shard, own.tokens, budget)
         }
     }
 
@@ -79,6 +85,7 @@ final class LocalNearest: @unchecked Sendable {  // Each shard uses its own part
                 part.search = VectorSearch(own, in: table)
             }
             guard let search = part.search else { throw .staleSchema }
+            try part.memory.cover(search.nearest)
             do throws(StorageError) {
                 guard try search.step(table, upTo: bound) else { return false }
             } catch {

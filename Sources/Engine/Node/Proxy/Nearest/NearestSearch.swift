@@ -8,6 +8,9 @@ package import Storage
 
 /// A vector search as a query language asks for it.
 package struct NearestSearch: Sendable {
+    /// So many bytes of rows need no reservation on a shard.
+    package static let unreservedBytes: Int = 1 << 20
+
     package let table: TableSchema
     /// Must not be serial.
     package let level: Consistency
@@ -20,6 +23,8 @@ package struct NearestSearch: Sendable {
     /// Called once for each thread that tests rows.
     package var makePredicate: (@Sendable () -> VectorQuery.Predicate)?
     package var wantsStatics: Bool = false
+    /// See `VectorQuery.rowBytesMax`.
+    package var rowBytesMax: Int = .max
     /// How long it may take, in nanoseconds; at least a cluster's timeout of range reads.
     package var timeout: UInt64 = 0
     /// Asked between steps, on any thread.
@@ -38,6 +43,7 @@ package struct NearestSearch: Sendable {
         var query: VectorQuery = VectorQuery(request, table)
         query.makePredicate = makePredicate
         query.wantsStatics = wantsStatics
+        query.rowBytesMax = rowBytesMax
         return query
     }
 }
@@ -54,6 +60,14 @@ package struct NearestResult: Sendable {
     package var usage: ReadUsage?
 
     package init() {}
+}
+
+extension MemoryReservation {
+    /// Reserves the rows that a search has found so far.
+    func cover(_ nearest: NearestMatches) throws(ProxyError) {
+        let needed = nearest.byteCount - NearestSearch.unreservedBytes
+        guard needed <= size || resize(to: needed) else { throw .caller(shortage(of: needed)) }
+    }
 }
 
 extension VectorQuery {
@@ -102,7 +116,7 @@ extension ReplicaService {
                 return done(.failure(.unknownTable(request.storageID)))
             }
             var query: VectorQuery = VectorQuery(request, table)
-            query.wantsRows = false
+            query.rowBytesMax = 0
             let clock: any Clock = node.environment.clock
             let isLate: @Sendable () -> Bool = { clock.monotonicNanoseconds() >= terms.deadline }
             LocalNearest(query, of: request.storageID, on: node, isLate) { [self] outcome in

@@ -13,7 +13,8 @@ internal import Storage
 final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the shard's executor.
     static let messages: (request: MessageKind, answer: MessageKind) = (.nearest, .nearestAnswer)
     static let patience: UInt64 = 2_000_000_000
-    private static let keysPerRead: Int = 256
+    private static let keysPerReadMax: Int = 256
+    private static let bytesPerRead: Int = 4 << 20
 
     private let search: NearestSearch
     private let query: VectorQuery
@@ -24,7 +25,10 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
     private let predicate: VectorQuery.Predicate?
     /// How many keys each node is asked for.
     private var wanted: Int
+    /// Starts small and follows the size of the rows.
+    private var keysPerRead: Int = 16
     private var nearest: NearestMatches
+    private let memory: MemoryReservation
     private var result: NearestResult = NearestResult()
     private var seen: Set<[UInt8]> = []
     /// Rows that were read and are near enough, and have yet to be filtered; nearest last.
@@ -55,7 +59,8 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
         }
         predicate = search.makePredicate?()
         wanted = search.request.limit
-        nearest = NearestMatches(limit: search.request.limit)
+        nearest = NearestMatches(of: query)
+        memory = MemoryReservation(coordinator.node.memory.forRequest(), .stages)
     }
 
     func start() { fanOut.start(self) }
@@ -115,7 +120,7 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
         if let failure = interruption { return completion(.failure(failure)) }
         var rest = hits
         var keys: [[UInt8]] = []
-        while keys.count < min(wanted, Self.keysPerRead), let hit = rest.popFirst(), hit.distance < nearest.bound {
+        while keys.count < min(wanted, keysPerRead), let hit = rest.popFirst(), hit.distance < nearest.bound {
             if seen.insert(hit.key).inserted { keys.append(hit.key) }
         }
         guard !keys.isEmpty else {
@@ -129,6 +134,8 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
             fanOut.owner.executor.execute { [self] in
                 do throws(ProxyError) {
                     let rows: [[UInt8]?] = try outcome.get()
+                    let size = rows.reduce(1) { $0 + ($1?.count ?? 0) }
+                    keysPerRead = min(keys.count * Self.bytesPerRead / size + 1, Self.keysPerReadMax)
                     for (number, key) in keys.enumerated() {
                         if let row = rows[number] { try offer(key, row, places.isEmpty ? nil : rows[keys.count + number]) }
                     }
@@ -167,6 +174,7 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
 
     private func offer(_ key: [UInt8], _ row: [UInt8], _ statics: [UInt8]?) throws(ProxyError) {
         guard let reader else { throw .staleSchema }
+        try memory.cover(nearest)
         result.readCount += 1
         do throws(MalformedBytes) {
             let distance: Double? = try row.withView { (view) throws(MalformedBytes) in

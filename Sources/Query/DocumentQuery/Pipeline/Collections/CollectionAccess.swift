@@ -54,11 +54,11 @@ package protocol CollectionAccess: Sendable {
     /// The `latencyStats` of `$collStats`.
     func latencyStatistics(of collection: String) async throws(DocumentError) -> Document
 
-    /// The result of `$vectorSearch`, best first.
+    /// The result of `$vectorSearch`, best first, as `VectorSearchStage.result` makes it.
     func findNearest(
         _ stage: VectorSearchStage,
         in collection: String
-    ) async throws(DocumentError) -> [(document: Document, score: Double)]
+    ) async throws(DocumentError) -> any DocumentStream
 }
 
 extension CollectionAccess {

@@ -5,6 +5,7 @@ internal import BSON
 /// A first stage that makes its own documents instead of reading the collection.
 struct SourceStage: Sendable {
     typealias Parse = @Sendable (_ operand: Value, QueryContext) throws -> SourceStage
+    typealias Read<Output> = @Sendable (_ collection: String, any CollectionAccess) async throws -> Output
 
     static let parsers: [String: Parse] = [
         "$documents": documents, "$collStats": collectionStatistics, "$indexStats": indexStatistics,
@@ -14,8 +15,20 @@ struct SourceStage: Sendable {
 
     let needsCollection: Bool
     /// What its documents have in the hidden field of `MetadataFlow`.
-    var carries: Metadata.Kind?
-    let documents: @Sendable (_ collection: String, any CollectionAccess) async throws -> [Document]
+    let carries: Metadata.Kind?
+    let stream: Read<any DocumentStream>
+
+    init(needsCollection: Bool, documents: @escaping Read<[Document]>) {
+        self.needsCollection = needsCollection
+        carries = nil
+        stream = { ArrayStream(try await documents($0, $1)) }
+    }
+
+    init(carrying kind: Metadata.Kind, stream: @escaping Read<any DocumentStream>) {
+        needsCollection = true
+        carries = kind
+        self.stream = stream
+    }
 
     private static func documents(_ operand: Value, _ context: QueryContext) throws -> SourceStage {
         let node = try ExpressionParser(context).parse(operand)

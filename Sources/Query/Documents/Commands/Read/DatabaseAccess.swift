@@ -107,16 +107,19 @@ struct DatabaseAccess: CollectionAccess {
     func findNearest(
         _ stage: VectorSearchStage,
         in name: String
-    ) async throws(DocumentError) -> [(document: Document, score: Double)] {
+    ) async throws(DocumentError) -> any DocumentStream {
         try invocation.permissions?.require(.read, on: name, in: database)
         guard invocation.operation.snapshot == nil else {
             throw DocumentError(.notSupportedInTransaction, "$vectorSearch cannot run in a transaction or read a snapshot")
         }
         switch try source(name) {
-        case .collection(let collection): return try await NearestDocuments(stage, in: collection).find(invocation.operation)
+        case .collection(let collection):
+            invocation.operation.noteRead(of: .collection(collection), omitting: [])
+            await invocation.operation.awaitCommits(to: collection)
+            return try await NearestDocuments(stage, in: collection).find(invocation.operation)
         case .view, .table:
             throw DocumentError(.commandNotSupported, "$vectorSearch needs a collection; \(name) is a view or a CQL table")
-        case nil: return []
+        case nil: return ArrayStream([])
         }
     }
 

@@ -60,6 +60,12 @@ struct PlanOpener {
             whole.grouped = nil
             return GroupScan(request, groups, scan, whole: QueryStream(whole, on: .collection(collection), operation))
         }
+        if access.ranges.count > 1, fold == nil, operation.snapshot == nil, access.index.isText {
+            // A document that loses one word meanwhile would come again for another.
+            let words = union(of: [IndexStream(request, scan, keys: access.keyFilter)], isReversed: false, for: plan, scan)
+            words.appliesFilter = false
+            return words
+        }
         return stream(of: request, access, for: plan, scan)
     }
 
