@@ -195,6 +195,55 @@ def test_schema_changes_have_events(cql, db, client):
         ]
 
 
+def test_a_new_column_that_renames_a_field_ends_the_stream(cql, db):
+    cql('CREATE TABLE t (k int PRIMARY KEY, "_id" int) WITH cdc = true')
+    with db.t.watch() as stream:
+        cql('ALTER TABLE t ADD "_id_" int')
+        assert summary(take(stream, 2)) == [("modify", {"columns": ["_id"]}), ("invalidate", None)]
+
+
+def test_a_stream_resumes_up_to_the_end_of_cdc(cql, db):
+    cql("CREATE TABLE t (k int PRIMARY KEY) WITH cdc = true")
+    with db.t.watch() as stream:
+        token = stream.resume_token
+    cql("INSERT INTO t (k) VALUES (1)", "ALTER TABLE t WITH cdc = false")
+    with db.t.watch(resume_after=token, batch_size=1) as stream:
+        events = take(stream, 3)
+    assert summary(events) == [("insert", 1), ("modify", {"cdc": False}), ("invalidate", None)]
+    with pytest.raises(OperationFailure, match="WITH cdc = true"):
+        take(db.t.watch(start_after=events[2]["_id"]), 1)
+
+
+@pytest.mark.parametrize("way", ["drop", "disable"])
+def test_no_stream_skips_a_deleted_history(cql, db, client, node, way):
+    tokens = []
+    for source in (client, db, db.c):
+        with source.watch() as stream:
+            tokens.append((source, stream.resume_token))
+    db.c.insert_one({"_id": 1})
+    if way == "drop":
+        cql(f"DROP KEYSPACE {db.name}")
+    else:
+        db.c.drop()
+        node.admin("disablehistory", db.name)
+    with client.watch() as later:
+        db.c.insert_one({"_id": 2})
+        assert summary(take(later, 1)) == [("insert", 2)]
+    for source, token in tokens:
+        with pytest.raises(OperationFailure, match="cannot resume"):
+            take(source.watch(resume_after=token), 1)
+
+
+def test_no_stream_starts_before_a_drop_without_history(db, client, node):
+    db.c.insert_one({})
+    node.admin("disablehistory", db.name)
+    node.admin("enablehistory", "admin")
+    start = db.command("insert", "c", documents=[{}])["operationTime"]
+    db.c.drop()
+    with pytest.raises(OperationFailure, match="cannot resume"):
+        client.watch(start_at_operation_time=start)
+
+
 def test_what_cannot_be_followed_is_refused(cql, db, session):
     with db.plain.watch() as early:
         cql("CREATE TABLE plain (k int PRIMARY KEY)")

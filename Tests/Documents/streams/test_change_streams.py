@@ -358,6 +358,17 @@ def test_expanded_events_show_definitions(db):
     assert not any("collectionUUID" in event for event in others)
 
 
+def test_removed_options_have_events_and_system_collections_have_none(db):
+    db.create_collection("c", validator={"a": 1}, changeStreamPreAndPostImages={"enabled": True})
+    removals = {"validator": {}, "changeStreamPreAndPostImages": {"enabled": False}}
+    with db.watch(show_expanded_events=True) as stream:
+        db["system.js"].insert_one({})
+        db["system.js"].drop()
+        db.command("collMod", "c", **removals)
+        description = take(stream, 1)[0]["operationDescription"]
+    assert {name: description.get(name) for name in removals} == removals
+
+
 def test_no_write_crosses_the_event_of_a_drop(db):
     def write():
         for key in itertools.takewhile(lambda _: not is_done, itertools.count()):

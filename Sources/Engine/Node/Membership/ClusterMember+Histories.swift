@@ -31,7 +31,10 @@ extension ClusterMember {
     }
 
     private func lossEdits(_ keyspaces: [String], ofReceipts: Bool = true, in schema: Schema) -> [SchemaEdit] {
-        schema.restartingHistories(of: keyspaces) + (ofReceipts ? node.refusingRetries(in: keyspaces, of: schema) : [])
+        var edits = schema.restartingHistories(of: keyspaces)
+        // A database without collections would take the horizon of `admin`, which is that of the whole cluster.
+        if !edits.isEmpty, !keyspaces.contains("admin") { edits += schema.restartingHistories(of: ["admin"]) }
+        return edits + (ofReceipts ? node.refusingRetries(in: keyspaces, of: schema) : [])
     }
 
     /// Restarts the histories of some keyspaces; `done` is called on the control executor with nil, or with what has failed.

@@ -67,8 +67,12 @@ struct CatalogEvents: Sendable {
             if case .dropKeyspace(let database) = edit { databases.insert(database) }
         }
         for database in databases.sorted() {
-            guard let locks = TrackedKeyspace(database, in: schema)?.locks else { continue }
             let isDropped: Bool = edits.contains { if case .dropKeyspace(database) = $0 { true } else { false } }
+            guard let locks = TrackedKeyspace(database, in: schema)?.locks else {
+                let dropsTable = edits.contains { if case .dropTable(database, _) = $0 { true } else { false } }
+                if isDropped || dropsTable { edits += ChangeLog.losingEvents(of: database, in: schema) }
+                continue
+            }
             if isDropped { edits = emptying(database, in: schema) }
             // A restore drops the CQL tables that it replaces.
             let drops = edits.filter { if case .dropTable = $0 { true } else { false } }

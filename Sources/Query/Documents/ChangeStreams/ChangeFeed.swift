@@ -126,9 +126,10 @@ final class ChangeFeed: Sendable {
     /// Tells it of a time that a new stream has closed.
     func note(closed time: Int64) {
         state.withLock { state in
+            // The loss of an earlier history must not fail the new stream.
+            state.failure = nil
             guard !state.isRunning, state.waiters.isEmpty, time > state.closed else { return }
             state.closed = time
-            state.failure = nil
             state.forgetRecords()
             memory.force(to: 0)
         }

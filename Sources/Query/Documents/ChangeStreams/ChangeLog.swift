@@ -26,8 +26,12 @@ struct ChangeLog: Sendable {
         /// Whether a stream on a collection, or on all if that is nil, shows it.
         func concerns(_ collection: String?) -> Bool {
             guard record.details?[HistoryRecord.silentMark] == nil else { return false }
-            guard record.kind != .other else { return collection.map { CatalogEvents.names(record.details, $0) } ?? true }
-            return collection?.utf8.elementsEqual(record.collection.utf8) ?? !record.collection.hasPrefix("system.")
+            guard let collection else {
+                let name = record.kind == .other ? record.details?["ns"]?.asDocument?["coll"]?.asString : record.collection
+                return name?.hasPrefix("system.") != true
+            }
+            guard record.kind != .other else { return CatalogEvents.names(record.details, collection) }
+            return collection.utf8.elementsEqual(record.collection.utf8)
         }
     }
 
@@ -68,6 +72,14 @@ struct ChangeLog: Sendable {
         }
         let times = try? await operation.proxy.writeTimes(of: keys + [.anyWrite(to: history.id)], in: database)
         return times?.contains { $0 > time } ?? true
+    }
+
+    /// The edits for a change that deletes a database's history, or drops collections which have none.
+    ///
+    /// A database without collections counts as complete since the horizon of `admin`, so that horizon must not outlast the change.
+    static func losingEvents(of database: String, in schema: Schema) -> [SchemaEdit] {
+        guard History(markDatabase, in: schema) != nil, databases(in: schema).contains(database) else { return [] }
+        return schema.restartingHistories(of: [markDatabase])
     }
 
     /// Starts the histories that are missing.
@@ -180,7 +192,8 @@ struct ChangeLog: Sendable {
     private static func noHistory(_ database: String) -> DocumentError {
         let causes: String =
             "it was turned off, nodes were lost, its keyspace was dropped, or the token is from another cluster"
-        return lost("the database \(ExtendedJSON.quoted(database)) has no history: \(causes)")
+        let subject = database == markDatabase ? "a database" : "the database \(ExtendedJSON.quoted(database))"
+        return lost("\(subject) has no history: \(causes)")
     }
 
     static func lost(_ reason: String) -> DocumentError {

@@ -23,6 +23,8 @@ final class ChangeStream: DocumentStream {
     private var operation: Operation { access.invocation.operation }
     private var service: DocumentService { access.invocation.service }
 
+    /// The position of the present when it was opened.
+    private let openedAt: [UInt8]
     /// The records up to here have been read.
     private var position: [UInt8]
     /// Those of them that concern the stream and have not become events yet.
@@ -59,6 +61,7 @@ final class ChangeStream: DocumentStream {
             invocation.service
         )
         awaitsDatabase = closed == nil
+        openedAt = closed.map(History.position(after:)) ?? []
         if let closed { feed.note(closed: closed) }
         let (running, now): (RunningRequests, UInt64) =
             (invocation.service.admissionControl.running, invocation.service.clock.monotonicNanoseconds())
@@ -133,8 +136,10 @@ final class ChangeStream: DocumentStream {
         defer { wait = nil }
         var hasRead: Bool = false
         try wait?.check()
-        try checkTable()
-        if awaitsDatabase, try await !awaitDatabase() { return [] }
+        if awaitsDatabase {
+            try checkTable()
+            guard try await awaitDatabase() else { return [] }
+        }
         while true {
             try operation.checkDeadline()
             if chunk == nil { held = [:] }
@@ -147,6 +152,7 @@ final class ChangeStream: DocumentStream {
             } else if !entries.isEmpty {
                 try await startChunk()
             } else {
+                try checkTable()
                 // A resumed stream must not go back behind its token.
                 if resumedAt.map(position.lexicographicallyPrecedes) != true { advanceToken() }
                 let now: UInt64 = service.clock.monotonicNanoseconds()
@@ -191,13 +197,13 @@ final class ChangeStream: DocumentStream {
         return true
     }
 
-    /// A table without `cdc` may have been created under the stream's name.
+    /// A table without `cdc` may have been created under the stream's name. A resumed stream first gets its earlier events.
     private func checkTable() throws(DocumentError) {
         guard !hasSeenCDC, let database = request.database, let name = request.collection,
             let table = service.node.schema.table(database, name), table.collection == nil
         else { return }
-        guard table.options.cdc else { throw ChangeStreamRequest.withoutCDC(table) }
-        hasSeenCDC = true
+        hasSeenCDC = table.options.cdc
+        guard hasSeenCDC || position.lexicographicallyPrecedes(openedAt) else { throw ChangeStreamRequest.withoutCDC(table) }
     }
 
     /// Moves the token to `position`, but without the key in it, which may be of a table that the client must not read.

@@ -71,7 +71,7 @@ struct ChangeStreamRequest {
         let postImages: [String] = ["default", "updateLookup", "whenAvailable", "required", "stored"]
         postImage = try Self.image("fullDocument", options, choices: postImages)
         preImage = try Self.image("fullDocumentBeforeChange", options, choices: ["off", "whenAvailable", "required"])
-        (database, collection) = try Self.target(invocation, isCluster: options.bool("allChangesForCluster") == true)
+        (database, collection) = try Self.target(invocation, isCluster: options.bool("allChangesForCluster") == true, start)
         var context: QueryContext = try invocation.context()
         // As in MongoDB, a stream does not take its collection's collation.
         if try invocation.arguments.document("collation")?.isEmpty != false { context.collator = nil }
@@ -143,7 +143,11 @@ struct ChangeStreamRequest {
         return Image(rawValue: choice) ?? .off
     }
 
-    private static func target(_ invocation: Invocation, isCluster: Bool) throws(DocumentError) -> (String?, String?) {
+    private static func target(
+        _ invocation: Invocation,
+        isCluster: Bool,
+        _ start: Start
+    ) throws(DocumentError) -> (String?, String?) {
         let database: String = invocation.database
         let namespace: Namespace? = invocation.subject.asExactInt64 == 1 ? nil : try invocation.namespace()
         guard !isCluster else {
@@ -162,7 +166,9 @@ struct ChangeStreamRequest {
         switch try invocation.service.catalog.source(namespace) {
         case .view: throw Catalog.notCollection(namespace)
         case .table(let table):
-            guard table.options.cdc else { throw withoutCDC(table) }
+            // A resumed stream still gets the events from before `cdc` was turned off.
+            let resumes = if case .token = start { History(database, in: invocation.service.node.schema) != nil } else { false }
+            guard table.options.cdc || resumes else { throw withoutCDC(table) }
             try invocation.permissions?.requireUnmasked(RowOrigin(table))
             return (database, namespace.collection)
         case .collection, nil: return (database, namespace.collection)

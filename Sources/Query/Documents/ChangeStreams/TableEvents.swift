@@ -35,7 +35,9 @@ enum TableEvents {
         // These change the documents of existing rows, which get no events of their own.
         let changed: [ColumnSchema] =
             old.columns.filter { column in
-                new.column(id: column.id).map { $0.name != column.name || !column.type.keepsDocuments(as: $0.type) } ?? true
+                guard let current = new.column(id: column.id) else { return true }
+                return current.name != column.name || !column.type.keepsDocuments(as: current.type)
+                    || RowDocuments.fieldName(of: current, in: new) != RowDocuments.fieldName(of: column, in: old)
             } + new.columns.filter { old.column(id: $0.id) == nil && $0.id < old.nextColumnID }
         guard changed.isEmpty else { return event("modify", new, ["columns": .array(changed.map { .string($0.name) })]) }
         return event("modify", new, isExpanded: true)

@@ -79,13 +79,16 @@ struct CollectionChange: Sendable {
             ? [] : [.putTable(table.changing(collection: CollectionTables.definition(viewOptions: options)))]
     }
 
+    /// The values that remove an option.
+    static var removals: [(String, Value)] { [("validator", [:]), (CollectionOptions.imagesName, ["enabled": false])] }
+
     /// As in MongoDB, setting a validator spells out its level and action, and an empty one is removed.
     static func merging(_ changes: Document, into old: Document) -> Document {
         let defaults: Document = changes["validator"] == nil ? [:] : ["validationLevel": "strict", "validationAction": "error"]
         let all: [Field] = Array(old) + Array(changes) + Array(defaults)
         var seen: Set<String> = []
         let merged: [(String, Value)] = all.filter { seen.insert($0.name).inserted }.map { ($0.name, changes[$0.name] ?? $0.value) }
-        return Document(merged.filter { $0 != ("validator", [:]) && $0 != (CollectionOptions.imagesName, ["enabled": false]) })
+        return Document(merged.filter { option in !removals.contains { $0 == option } })
     }
 
     /// If an index is to become unique, throws unless its documents are.
