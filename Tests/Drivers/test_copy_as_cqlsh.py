@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The shell's COPY and cqlsh's load the same rows from each other's files. ROUND_TRIP_SEEDS=20 draws more tables."""
+"""The shell's COPY and cqlsh's load the same rows from each other's files. THOLOS_TEST_SEEDS=20 draws more tables."""
 
 import gzip
 import lzma
-import os
 import random
 import subprocess
 
 import pytest
 from nodes import BINARY
+from seeds import seeds
 from test_cqlsh import CQLSH
 from test_export import tholos
 
@@ -58,7 +58,7 @@ def rows(session, table):
     return [row[0] for row in session.execute(f"SELECT JSON * FROM {table}")]
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("ROUND_TRIP_SEEDS", "1"))))
+@pytest.mark.parametrize("seed", seeds(1))
 def test_both_shells_load_each_others_files(node, session, shell, tmp_path, seed):
     chance = random.Random(seed)
     null = chance.choice(["", "<null>", "NA"])

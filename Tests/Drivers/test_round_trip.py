@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Any table, exported and imported by any route, reads the same: now and, if its TTLs were exported, after each of them.
 
-ROUND_TRIP_SEEDS=20 tries more tables.
+THOLOS_TEST_SEEDS=20 tries more tables.
 """
 
 import io
 import itertools
-import os
 import random
 import struct
 import subprocess
@@ -16,6 +15,7 @@ from dataclasses import dataclass
 import pytest
 from cassandra.protocol import QueryMessage
 from nodes import BINARY
+from seeds import seeds
 from test_export import VALUES, tholos
 
 TTLS = [0, 10_000, 20_000]
@@ -133,7 +133,7 @@ def draw_routes(generator, tables):
         yield Route(table, f"{table.name}_copy", f"{table.name}.csv", [], "shell", "shell")
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("ROUND_TRIP_SEEDS", "1"))))
+@pytest.mark.parametrize("seed", seeds(1))
 def test_any_table_reads_the_same_after_any_route(fresh_node, read_later, seed):
     generator = random.Random(seed)
     tables = [Table.draw(generator, f"t{number}", kind) for number, kind in enumerate(KINDS)]

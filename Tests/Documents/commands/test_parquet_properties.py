@@ -1,13 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Random schemas, names and values from pyarrow, pandas and polars go in and out unchanged.
 
-`THOLOS_PARQUET_SEEDS=100` runs more than the first seed.
+`THOLOS_TEST_SEEDS=100` runs more than the first seed.
 """
 
 import base64
 import datetime
 import json
-import os
 import random
 import re
 import struct
@@ -22,9 +21,10 @@ import pyarrow.parquet as pq
 import pytest
 from bson import json_util
 from nodes import BINARY
+from seeds import seeds
 from test_parquet import duckdb, run  # noqa: F401
 
-SEEDS = range(int(os.environ.get("THOLOS_PARQUET_SEEDS", "1")))
+SEEDS = seeds(1)
 PIECES = ["$oid", "$date", "$numberLong", "NA", "null", "\\u0024", "5", *"aé😀 ,.'\"\\{[#\n\t\x03\ufeff\u0301"]
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 NANOSECONDS = {"h": 3600 * 10**9, "m": 60 * 10**9, "s": 10**9, "ms": 10**6, "us": 1000, "ns": 1}

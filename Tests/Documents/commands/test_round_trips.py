@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An import reads back what an export writes, and a second run knows the first. ROUND_TRIP_SEEDS=50 draws more routes."""
+"""An import reads back what an export writes, and a second run knows the first. THOLOS_TEST_SEEDS=50 draws more routes."""
 
 import datetime
 import gzip
 import json
-import os
 import random
 import subprocess
 from decimal import Decimal
@@ -12,8 +11,9 @@ from decimal import Decimal
 import bson
 import pytest
 from nodes import BINARY, ROOT
+from seeds import seeds
 
-SEEDS = range(int(os.environ.get("ROUND_TRIP_SEEDS", "2")))
+SEEDS = seeds(2)
 TEXTS = ["", "NA", "0", "\\N", " a,b;\t", 'say "hi"', "one\r\ntwo", "C:\\temp\\new", "# 名前"]
 LITERALS = {
     "text": [f"'{text}'" for text in TEXTS],

@@ -1,14 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a plan assumes of the stored documents need not hold for a transaction's own writes, or for a snapshot's past."""
 
-import os
 from dataclasses import replace
 
 import pytest
 from random_queries import Checker, Generator
+from seeds import seeds
 
-BOUNDS = os.environ.get("THOLOS_TEST_SEEDS", "0-19" if "THOLOS_THOROUGH" in os.environ else "0-1").split("-")
-SEEDS = range(int(BOUNDS[0]), int(BOUNDS[-1]) + 1)
+SEEDS = seeds(2, thorough=20)
 # One element of [36, 46] meets each bound.
 FITS = {"sizes": {"$gte": 40, "$lte": 42}}
 

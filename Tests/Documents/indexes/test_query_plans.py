@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Indexes change how a query runs, never what it returns.
 
-THOLOS_THOROUGH=1 runs more seeds on more documents. THOLOS_TEST_SEEDS=100-199 chooses the seeds.
+THOLOS_THOROUGH=1 runs more seeds on more documents. THOLOS_FIRST_SEED=100 chooses others.
 """
 
 import itertools
@@ -15,10 +15,10 @@ from bson import Decimal128, Int64, ObjectId, encode
 from cql_frames import Connection
 from nodes import wait_for, without_times
 from random_queries import NATURAL, Checker, Generator, Query
+from seeds import seeds
 
 IS_THOROUGH = "THOLOS_THOROUGH" in os.environ
-BOUNDS = os.environ.get("THOLOS_TEST_SEEDS", "0-29" if IS_THOROUGH else "0").split("-")
-SEEDS = range(int(BOUNDS[0]), int(BOUNDS[-1]) + 1)
+SEEDS = seeds(1, thorough=30)
 # Documents for each turn. Some choices of the planner need thousands.
 THOROUGH_SIZES = [40, 40, 300, 40, 100, 1500]
 PLANS = {"IXSCAN", "OR", "SORT_MERGE", "COUNT_SCAN", "DISTINCT_SCAN"}

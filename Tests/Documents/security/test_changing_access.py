@@ -3,7 +3,6 @@
 
 import base64
 import json
-import os
 import urllib.request
 
 import pytest
@@ -13,6 +12,7 @@ from logins import PASSWORD, Site, driver, login_settings
 from nodes import PATIENT, Node, wait_for
 from pymongo.errors import OperationFailure
 from secure_node import run_tool
+from seeds import seeds
 
 MASK = "ALTER TABLE cards ALTER number MASKED WITH DEFAULT"
 IS_CONTRACTOR = {"$in": ["contractor", "$$USER_ROLES.role"]}
@@ -77,7 +77,7 @@ def call(site, command, **arguments):
         return json.load(response)
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("ACCESS_SEEDS", "1"))))
+@pytest.mark.parametrize("seed", seeds(1))
 def test_no_batch_has_a_value_that_its_role_may_not_read(site, seed):
     model = AccessModel(site, seed)
     for _ in range(60):

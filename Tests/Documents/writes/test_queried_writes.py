@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Statements that find their documents by a query run in batches, with the results of running them one by one."""
 
-import os
 import pathlib
 import random
 import uuid
@@ -11,9 +10,10 @@ import pytest
 from bson import Binary, Int64
 from nodes import wait_for
 from pymongo import UpdateOne
+from seeds import seeds
 from test_late_attempts import Connection, Deployment, error_codes, update
 
-SEEDS = int(os.environ.get("THOLOS_TEST_SEEDS", "2"))
+SEEDS = seeds(2)
 
 
 @pytest.fixture(params=["node", "cluster"])
@@ -68,7 +68,7 @@ def summary(reply):
     return {"n": reply["n"], "nModified": reply.get("nModified", 0), "upserted": reply.get("upserted", []), "writeErrors": errors}
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", SEEDS)
 def test_a_batch_does_what_its_statements_do_one_by_one(deployment, nodes, seed):
     draw, db = random.Random(seed), deployment.db
     keys, count = (30, 25) if len(nodes) == 1 else (12, 8)
