@@ -17,7 +17,9 @@ package struct Projection: Sendable {
         withMetadata = { match throws(DocumentError) in
             var fixed = context
             for (kind, source) in context.metadata.sources {
-                fixed.metadata.sources[kind] = { _ throws(DocumentError) in try source(match) }
+                // Swift 6.3 crashes if this closure is assigned to the subscript directly.
+                let ofMatch: Metadata.Source = { _ throws(DocumentError) in try source(match) }
+                fixed.metadata.sources[kind] = ofMatch
             }
             return try Projection(find: specification, filter: filter, context: fixed)
         }
