@@ -150,6 +150,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         }
         // Locks need no order, and a group repeats those that the own replica fails to accept.
         if source.options.preparedHome != nil { proposer.skipLook() }
+        if source.options.areProbed, shard.store.hasRoom, !shard.hasNewerIndexes(than: group.table) { proposer.skipLook() }
         if let promise, !members.isEmpty {
             clock = max(clock, promise.clock)
             _ = proposer.take([promise.digest])
@@ -387,7 +388,8 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
             return item.isFinal && members[position].decision?.leavesLock != false ? nil : item
         }
         guard !items.isEmpty else { return }
-        shard.openWrites.release(items, shard, node)
+        // The own replica has released the writes of its final commit.
+        if outcome != .applied || group.areFollowUps || group.isRemote { shard.openWrites.release(items, shard, node) }
         let others: [NodeID] = (group.isRemote ? [group.chain.head] : []) + (group.areFollowUps ? [] : [group.chain.partner])
         for id in others { coordinator.tell(id, .release, items, group.view) }
     }

@@ -85,6 +85,8 @@ package struct UpdateOptions: Equatable, Sendable {
     package var isOrdered: Bool = false
     /// Set for the first attempt of a group's locks, and for its decision.
     var preparedHome: PreparedHome?
+    /// Whether an `AbsenceProbe` has just compared the replicas, and the caller repeats the updates that fail.
+    var areProbed: Bool = false
 
     package init() {}
 }

@@ -17,9 +17,16 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     private static let patiencePerWrite: UInt64 = 30_000
     private static let releasedSizeMax: Int = 32 << 10
     /// Lists are replaced once they have so many members, since a start after a crash settles them all.
-    private static let listedCountMax: Int = 1024
+    private static let listedCountMax: Int = 512
     /// So many open writes are those of a large commit, which would outlast their lists.
     private static let listableCountMax: Int = 2048
+
+    /// The lists that were written in some period.
+    private struct Lists: ~Copyable {
+        var deletions: OpenWriteStore.Mutation = OpenWriteStore.Mutation()
+        var memberCount: Int = 0
+        var latestClock: Int64 = .min
+    }
 
     private struct Close {
         let keyspace: String
@@ -35,9 +42,9 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     private var closes: [Close] = []
     /// A mutation that deletes the rows of released writes.
     private var released: OpenWriteStore.Mutation = OpenWriteStore.Mutation()
-    /// The same for the lists, and how many members they have.
-    private var listDeletions: OpenWriteStore.Mutation = OpenWriteStore.Mutation()
-    private var listedCount: Int = 0
+    /// The lists since the last sweep, whose writes may well be under way, and the earlier ones.
+    private var newLists: Lists = Lists()
+    private var oldLists: Lists = Lists()
     /// Whether the members of the lists from before the start have reached their shards.
     let hasReadLists: Atomic<Bool> = Atomic(false)
     private var isLoaded: Bool = false
@@ -155,15 +162,15 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
 
     /// A row that stays is only settled again after a restart, so its deletion waits for others to share a sync with.
     private func eraseLater(_ shard: Shard, _ node: Node) {
-        if released.bytes.count < Self.releasedSizeMax, listedCount < Self.listedCountMax, !node.transactions.isStopped {
+        if released.bytes.count < Self.releasedSizeMax, newLists.memberCount < Self.listedCountMax, !node.transactions.isStopped {
             sweepLater(shard, node)
         } else {
-            eraseReleased(shard)
+            eraseReleased(shard, keepsNewLists: !node.transactions.isStopped)
         }
     }
 
-    func eraseReleased(_ shard: Shard) {
-        _ = replaceLists(shard)
+    func eraseReleased(_ shard: Shard, keepsNewLists: Bool = false) {
+        _ = keepsNewLists && keyspaces.values.contains { !$0.partitions.isEmpty } ? replaceOldLists(shard) : replaceLists(shard)
         guard !released.bytes.isEmpty else { return }
         let mutation: OpenWriteStore.Mutation = exchange(&released, with: OpenWriteStore.Mutation())
         let hasRoom: Bool = shard.store.hasRoom
@@ -224,23 +231,40 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     /// Call it in the turn in which `OpenWriteStore.opening` is written.
     func noteRows(of write: OpenWrites.Write, in partitions: [TablePartition], _ node: Node) {
         guard write.isListed, let first = partitions.first else { return }
-        listDeletions.release(write, in: OpenWriteStore.list(startingWith: first), now: node.environment.clock.secondsSinceEpoch())
-        listedCount += partitions.count
+        newLists.deletions.release(
+            write,
+            in: OpenWriteStore.list(startingWith: first),
+            now: node.environment.clock.secondsSinceEpoch()
+        )
+        noteListed(partitions.count, write)
     }
 
-    /// In one record, gives rows to the listed writes that are still open, and deletes the lists. Returns false if that is refused.
-    private func replaceLists(_ shard: Shard) -> Bool {
-        guard listedCount > 0 else { return true }
+    private func noteListed(_ count: Int, _ write: OpenWrites.Write) {
+        newLists.memberCount += count
+        newLists.latestClock = max(newLists.latestClock, write.clock)
+    }
+
+    private func replaceLists(_ shard: Shard) -> Bool { replaceOldLists(shard) && replaceOldLists(shard) }
+
+    /// In one record, gives rows to those members of the old lists that are still open, and deletes the lists.
+    ///
+    /// The new lists then become the old ones. Returns false if the record is refused.
+    private func replaceOldLists(_ shard: Shard) -> Bool {
+        guard oldLists.memberCount > 0 else {
+            swap(&oldLists, &newLists)
+            return true
+        }
+        let clock = oldLists.latestClock
         guard shard.store.hasRoom else { return false }
         var listed: [(partition: TablePartition, write: OpenWrites.Write, keyspace: String)] = []
         for (keyspace, open) in keyspaces {
             for (partition, writes) in open.partitions {
-                for write in writes where write.isListed { listed.append((partition, write, keyspace)) }
+                for write in writes where write.isListed && write.clock <= clock { listed.append((partition, write, keyspace)) }
             }
         }
         var rows = OpenWriteStore.Mutation()
         for (partition, write, _) in listed.sorted(by: { $0.partition < $1.partition }) { rows.open(write, in: partition) }
-        let record = rows.bytes.array + listDeletions.bytes.array
+        let record = rows.bytes.array + oldLists.deletions.bytes.array
         extendLifetime(rows)
         if !record.isEmpty {
             let isWritten = Collected(false)
@@ -251,9 +275,10 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
             }
             guard isWritten.value else { return false }
         }
-        for (partition, _, keyspace) in listed { _ = keyspaces[keyspace]?.update(partition) { $0.isListed = false } }
-        listDeletions = OpenWriteStore.Mutation()
-        listedCount = 0
+        for (partition, _, keyspace) in listed {
+            _ = keyspaces[keyspace]?.update(partition) { if $0.clock <= clock { $0.isListed = false } }
+        }
+        oldLists = exchange(&newLists, with: Lists())
         return true
     }
 
@@ -287,7 +312,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
                     for member in members where node.shard(of: member.key.withView { Key.token(of: $0) }) === owner {
                         guard let table = owner.store.table(storageID: member.storageID) else { continue }
                         owner.openWrites.open(write, in: member, of: table.schema.keyspace, owner, node)
-                        owner.openWrites.listedCount += 1
+                        owner.openWrites.noteListed(1, write)
                     }
                 }
                 opened.finish()
@@ -396,7 +421,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         // The replicas of a partition should not all settle it at once.
         shard.executor.schedule(after: Self.sweepInterval + node.environment.random.next() % Self.sweepInterval) { [self] in
             isSweeping = false
-            eraseReleased(shard)
+            eraseReleased(shard, keepsNewLists: true)
             answerCloses(node)
             keyspaces = keyspaces.filter { !$0.value.partitions.isEmpty }
             guard !keyspaces.isEmpty || !closes.isEmpty, !node.transactions.isStopped else { return }

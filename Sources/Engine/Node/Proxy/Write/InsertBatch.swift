@@ -168,6 +168,8 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
                 // Each probe must pay for itself.
                 guard count >= max(partitions.count / 8, Self.countMin) else { return Outcome(count: 0) }
             }
+            var options = options
+            options.areProbed = stopsAtExisting
             return await runByPartition(count: count, source, options)
         }
         guard stopsAtExisting, count > 0 else { return await runByShard(count: count, source, options) }
