@@ -175,6 +175,7 @@ final class UnionStream: PlanStream {
         let hash: UInt128 = match.id.withView {
             UInt128(Checksum.xxh3($0, seed: seed)) << 64 | UInt128(Checksum.xxh3($0, seed: ~seed))
         }
-        return isAtEnd && order == nil ? !given.contains(hash) : given.insert(hash).inserted
+        // The last scan repeats none of its own documents, unless it searches for several words.
+        return isAtEnd && order == nil && !scan.filter.needsIndex ? !given.contains(hash) : given.insert(hash).inserted
     }
 }
