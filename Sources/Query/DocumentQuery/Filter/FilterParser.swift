@@ -78,6 +78,7 @@ struct FilterParser {
     func filter(_ document: Document) throws(DocumentError) -> FilterNode {
         var nodes: [FilterNode] = []
         for field in document {
+            if nodes.isEmpty { nodes.reserveCapacity(min(document.size / 12, 16)) }
             guard QueryPath.isOperator(field.nameBytes.buffer) else {
                 nodes.append(try conditions(of: field))
                 continue

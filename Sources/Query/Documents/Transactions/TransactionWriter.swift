@@ -127,6 +127,7 @@ final class TransactionWriter {
 
     /// Applies changes in order, each as one statement.
     func apply(_ changes: [DocumentChange]) async throws(DocumentError) {
+        results.reserveCapacity(changes.count)
         try await finishing { () async throws(DocumentError) in
             var rows = Rows(changes.map(\.id))
             for change in try validating(changes) { results.append(try await apply(change, to: rows.next(self))) }
@@ -146,6 +147,7 @@ final class TransactionWriter {
             claim == nil ? each.direct : owners.removeFirst().map { each.statement.change($0, in: namespace) }
         }
         var changes: ArraySlice<DocumentChange> = try validating(expected.compactMap { $0 })[...]
+        results.reserveCapacity(changes.count)
         try await finishing { () async throws(DocumentError) in
             var rows = Rows(changes.map(\.id))
             for (position, (statement, _)) in statements.enumerated() {
@@ -443,7 +445,8 @@ extension Claims {
     func read(_ claims: [Claim], at level: Consistency = .quorum) async throws(DocumentError) -> [DocumentRow] {
         var rows: [DocumentRow] = Array(repeating: DocumentRow(unversioned: nil), count: claims.count)
         for index in collection.uniqueIndexes {
-            var positions: ArraySlice<Int> = claims.indices.filter { claims[$0].index.schema.id == index.schema.id }[...]
+            var positions = ArraySlice(claims.indices)
+            positions.removeAll { claims[$0].index.schema.id != index.schema.id }
             while !positions.isEmpty, let table = index.claims {
                 let keys: [[UInt8]] = positions.prefix(256).compactMap { claims[$0].row?.key }
                 for fragment in try await operation.read(leading: keys, of: table, at: level) {

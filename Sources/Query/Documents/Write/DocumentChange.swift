@@ -96,12 +96,12 @@ final class PlannedChange: Sendable {
             }
             let before = try row.document.map { (old) throws(DocumentError) in try Claim.all(of: old, in: index) } ?? []
             let after = try new.map { (new) throws(DocumentError) in try Claim.all(of: new, in: index) } ?? []
-            guard !before.isEmpty, !after.isEmpty else {
+            if before == after { continue }
+            guard before.count * after.count > 1 else {
                 gained += after
                 lost += before
                 continue
             }
-            if before == after { continue }
             try charge(32 * (before.count + after.count))
             let (had, has) = (Set(before), Set(after))
             gained += after.filter { !had.contains($0) }
