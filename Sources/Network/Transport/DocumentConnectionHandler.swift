@@ -336,7 +336,13 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     private func send(_ reply: Document, in envelope: Envelope) {
         guard context != nil else { return }
         outgoing.clear()
-        envelope.encode(CommandRequest(body: reply)) { outgoing.writeBytes($0.buffer) }
+        envelope.encode(CommandRequest(body: reply)) { piece in
+            // A few more system calls cost less than a copy of a long reply.
+            let isDirect = reply.size > 4 * Self.shortMax && outgoing.readableBytes == 0
+            let rest = isDirect ? socket?.send(piece) ?? piece : piece
+            reader.sentByteCount += piece.count - rest.count
+            outgoing.writeBytes(rest.buffer)
+        }
         let output = outgoing
         if output.storageCapacity > Self.shortMax / 4 { outgoing = ByteBuffer() }
         send(output)

@@ -114,12 +114,13 @@ def test_a_collection_in_file_order_equals_its_index(new_node, seed, cache, memo
         items = client.app.items
         items.insert_many({"_id": chance.choice(kinds)(n), "n": n, "text": "x" * chance.randrange(60)} for n in range(7000))
         node.admin("flush")
+        items.insert_one({"_id": "large", "": {"_id": 0}, "n": 2, "text": "x" * 70_000})
         items.delete_many({"n": {"$mod": [97, 0]}})
         # A limit keeps the query on the index.
         expected = list(items.find(limit=10_000))
         assert items.find(hint="_id_").explain()["executionStats"]["totalKeysExamined"] < len(expected) / 2
         assert (node.data / "spill").exists() or memory != "128KiB"
-        assert list(items.find({"n": {"$mod": [2, 0]}})) == [each for each in expected if each["n"] % 2 == 0]
+        assert list(items.aggregate([{"$match": {"n": {"$mod": [2, 0]}}}])) == [each for each in expected if each["n"] % 2 == 0]
         cursor = items.find(batch_size=500)
         first = list(itertools.islice(cursor, 4000))
         items.delete_one({"_id": expected.pop(4000)["_id"]})

@@ -134,7 +134,10 @@ extension TableStore {
     }
 
     /// Has the processor fetch the place of a key in the memtable.
-    package func prefetch(_ key: ByteView) { _ = active?.rows.prefetchLeaf(of: key) }
+    package func prefetch(_ key: ByteView) {
+        active?.fetchFilter(of: key)
+        _ = active?.rows.prefetchLeaf(of: key)
+    }
 
     private func getFromSSTables(
         _ row: SoughtRow,

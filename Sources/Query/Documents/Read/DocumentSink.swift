@@ -29,6 +29,8 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     var cutoff: SortCutoff?
     /// Rows outside it are passed over.
     private let window: IDWindow?
+    /// With a window, the matches that are not in `output` yet.
+    private var pack: DocumentPack?
     private let filter: StoredFilter
     private let groups: PartialGroups?
     private let operation: Operation
@@ -54,6 +56,7 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     ///   - operation: has the deadline.
     init(_ filter: Filter, _ fold: GroupFold?, share: Int, window: IDWindow? = nil, _ operation: Operation) {
         self.window = window
+        pack = window.map { _ in DocumentPack(size: (1 << 20) / share) }
         self.filter = StoredFilter(filter)
         self.operation = operation
         groups = fold.map { PartialGroups($0, share: share) }
@@ -96,12 +99,18 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
             isMatchKnown = true
             areGroupsFull = try !groups.add(Document(borrowing: document))
             isMatchKnown = false
+        } else if pack != nil {
+            pack?.append(document)
+            if pack?.isFull == true { endPack() }
+            size += document.count
         } else if cutoff?.excludes(Document(borrowing: document)) != true {
             output.documents.append(Document(trusted: document))
             size += document.count
         }
         output.matchCount += 1
     }
+
+    private func endPack() { if let full = pack?.take() { output.documents.append(full) } }
 
     /// Finishes a page off the shard.
     ///
@@ -134,6 +143,7 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     /// Groups come only when they fill their memory, or in the end.
     func takeOutput(isLast: Bool = false) throws(DocumentError) -> Output {
         if let failure { throw failure }
+        endPack()
         if let groups, isLast || areGroupsFull { output.documents += try groups.drain() }
         defer { (output, rowCount, size, areGroupsFull, hasTime) = (Output(), 0, 0, false, true) }
         return output

@@ -21,6 +21,8 @@ struct Query: Sendable {
     var allowsRepeats: Bool = false
     /// Whether the result has the keys by which the documents were found.
     var showsIndexKey: Bool = false
+    /// Whether the caller keeps no document beyond its batch, so that they may share buffers.
+    var isOnlySent: Bool = false
     /// Set if only the first document for each value of a path matters.
     var grouped: GroupedPath?
     /// The projection that the caller applies first. Documents may come without the fields that it drops.

@@ -61,7 +61,7 @@ final class TokenScan: DocumentStream {
     ///
     /// - Parameters:
     ///   - ranges: the tokens to read, if not all.
-    ///   - window: the `_id`s to keep, if not all. Replicas cannot apply it, and would send all rows.
+    ///   - window: the `_id`s to keep for an `IDSortStream`, which then gets packs. Replicas would send all rows.
     init(_ scan: ScanContext, fold: GroupFold? = nil, ranges: [TokenRange]? = nil, window: IDWindow? = nil) {
         let node: Node = scan.operation.service.node
         self.scan = scan

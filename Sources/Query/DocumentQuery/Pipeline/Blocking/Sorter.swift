@@ -100,7 +100,13 @@ final class Sorter: Collector {
 
     /// The next result, which stays the next until `advance`.
     func peek() throws -> Document? {
-        guard head == nil, position < min(count, limit) else { return head }
+        if head == nil { _ = try read { head = Document(trusted: $0) } }
+        return head
+    }
+
+    /// Passes the bytes of the next result to `body`, after which `advance` must follow; false at the end.
+    func read(_ body: (ByteView) -> Void) throws -> Bool {
+        guard position < min(count, limit) else { return false }
         if let runs {
             try leaveShard()
             if buffer.count > 0 { try spill() }
@@ -112,9 +118,9 @@ final class Sorter: Collector {
         buffer.fetch(after: position)
         let bytes: ByteView = merge?.current?.value ?? buffer.value(position)
         try charge(8 + bytes.count / 32)
-        head = Document(trusted: bytes)
+        body(bytes)
         try merge?.advance()
-        return head
+        return true
     }
 
     func advance() { (head, position) = (nil, position + 1) }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
-internal import Bytes
 
 struct SortStage: Stage {
     let order: SortOrder
@@ -45,19 +44,6 @@ package final class SortStream: DocumentStream {
             return key
         }
         self.sorter = sorter
-        sorted = BlockingStream(input, context, sorter)
-    }
-
-    /// Sorts stored documents by `_id` alone, without a collation.
-    package init(byID input: any DocumentStream, context: QueryContext) throws(DocumentError) {
-        order = try SortOrder(["_id": 1], context: context)
-        let path = FieldPath([Array("_id".utf8)])
-        let sorter = Sorter("the sort", limit: nil, context: context) { document, key in
-            if OrderedKey.append(path.value(in: document.bytes), to: &key) { return }
-            key.append(OrderedKey.encode(document["_id"] ?? .null))
-        }
-        // A whole collection may pass through, and should take about as much disk as its files do.
-        sorter.compresses = true
         sorted = BlockingStream(input, context, sorter)
     }
 

@@ -30,6 +30,7 @@ enum ReadCommands {
             hint: arguments.body["hint"],
             context: try invocation.context()
         )
+        query.isOnlySent = true
         query.skip = try arguments.count("skip") ?? 0
         query.limit = try arguments.count("limit").flatMap { $0 == 0 ? nil : $0 }
         // Walking the command once is cheaper than looking for each of the rare fields.

@@ -50,6 +50,7 @@ final class IDOrderScan: DocumentStream {
     private let scan: ScanContext
     private let collection: Collection
     private let hasLimit: Bool
+    private let isOnlySent: Bool
     private var context: QueryContext
     private var matchCount: Int = 0
     private var matchBytes: Int = 0
@@ -76,6 +77,7 @@ final class IDOrderScan: DocumentStream {
         self.scan = scan
         self.collection = collection
         hasLimit = query.limit != nil
+        isOnlySent = query.isOnlySent
         context = query.context
         context.collator = nil
     }
@@ -94,7 +96,7 @@ final class IDOrderScan: DocumentStream {
         await discardStaleSort()
         guard let index else { return try await nextSorted(wanted: wanted) }
         if !index.hasPage, !index.isAtEnd {
-            if sort == nil, sortsLeft > 0 { try await beginSortIfCheaper(wanted: wanted) }
+            if sort == nil, sortsLeft > 0 { await beginSortIfCheaper(wanted: wanted) }
             if let first = await advanceSort(wanted: wanted) { return first }
         }
         let before = index.hasPage ? 0 : examinedCount
@@ -136,7 +138,7 @@ final class IDOrderScan: DocumentStream {
         )
     }
 
-    private func beginSortIfCheaper(wanted: Int) async throws(DocumentError) {
+    private func beginSortIfCheaper(wanted: Int) async {
         let readsOn = examinedCount > 2 * Self.pageCountMax
         guard isSparse || !hasLimit && (wanted >= Self.pageCountMax || readsOn) else { return }
         let proxy = scan.operation.proxy
@@ -161,7 +163,7 @@ final class IDOrderScan: DocumentStream {
         }
         // Each document from the index costs a whole block.
         if !isCached, !isSparse, wanted >= Self.pageCountMax { pace = 512 }
-        try await beginSort(through: usesWindows && fills > 1 ? await windowEnd(fills: fills) : nil, context)
+        await beginSort(through: usesWindows && fills > 1 ? await windowEnd(fills: fills) : nil, context)
     }
 
     /// The `_id` that ends the first of equal parts of the remaining matches; nil if one part is enough.
@@ -178,13 +180,14 @@ final class IDOrderScan: DocumentStream {
 
     private func newScan() -> ScanContext { ScanContext(scan.table, filter: scan.filter, context: scan.context, scan.operation) }
 
-    private func beginSort(through end: [UInt8]?, _ context: QueryContext) async throws(DocumentError) {
+    private func beginSort(through end: [UInt8]?, _ context: QueryContext) async {
         sortsLeft -= 1
         let operation = scan.operation
         let mark = await operation.proxy.writeMark(of: scan.table)
         let own = newScan()
         let input = TokenScan(own, window: operation.proxy.isAlone ? IDWindow(after: lastID, through: end) : nil)
-        let stream = ReadAhead(try SortStream(byID: input, context: context), own, rereads: false)
+        let sorted = IDSortStream(input, sharesBuffers: isOnlySent, context: context)
+        let stream = ReadAhead(sorted, own, rereads: false)
         sort = Sort(scan: own, stream: stream, isPartial: end != nil, mark: mark, batch: operation.batchID)
     }
 
