@@ -4,7 +4,6 @@
 THOLOS_THOROUGH=1 runs more seeds.
 """
 
-import os
 import random
 import struct
 from datetime import datetime
@@ -15,8 +14,9 @@ from bson.raw_bson import RawBSONDocument
 from nodes import wait_for
 from pymongo import DeleteMany, IndexModel, InsertOne, ReplaceOne, UpdateMany
 from random_queries import COLLATION, NATURAL
+from seeds import seeds
 
-SEEDS = range(12 if "THOLOS_THOROUGH" in os.environ else 1)
+SEEDS = seeds(1, thorough=12)
 RAW = CodecOptions(document_class=RawBSONDocument)
 MISSING = object()
 OTHERS = ["", "a", "A", "é", "a\0b", True, False, datetime(1960, 1, 1), ObjectId(b"\0\xff" * 6), b"", Binary(b"\0\1", 5), {"x": 1}]
