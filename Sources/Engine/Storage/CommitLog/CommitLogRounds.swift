@@ -153,8 +153,8 @@ package final class CommitLogRounds: @unchecked Sendable {  // State: `lock`.
                 let writerTime = hasConditionalWriter ? CommitLogWindow.conditionalWriterTime / UInt64(executors.count) : 0
                 let waiting = waitingCounts.reduce(0, +)
                 window.begin(served: servedCount, waiting: waiting, took: now - start, now: now, writerTime: writerTime)
-                replicaWindow.syncTime = now - start
             }
+            if writingCount == 0 { replicaWindow.syncTime = clock.monotonicNanoseconds() - start }
             return writingCount == 0 || isLate ? takeParts() : []
         }
         run(due)

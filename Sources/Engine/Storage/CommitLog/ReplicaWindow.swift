@@ -24,7 +24,9 @@ struct ReplicaWindow {
     /// Until when a batch waits whose first write came at `start`; nil if it is due.
     func end(waiting count: Int, since start: UInt64, now: UInt64) -> UInt64? {
         guard isActive, count < expectedCount else { return nil }
-        let end = start + min(UInt64(expectedCount) * Self.waitPerWriter, 8 * syncTime, CommitLogWindow.waitMax)
+        let spread = min(UInt64(expectedCount) * Self.waitPerWriter, 8 * syncTime, CommitLogWindow.waitMax)
+        // A writer that misses the batch loses the time of a sync, so a slow disk is worth as long a wait.
+        let end = start + max(spread, min(syncTime, 5 * CommitLogWindow.waitMax))
         return now < end ? end : nil
     }
 
