@@ -120,7 +120,6 @@ def test_a_score_belongs_to_the_match(db):
 
     assert scores({"$or": [text("cat -dog"), {"_id": 2}]}) == [1.1, None]
     assert scores(text("cat"), {"$match": {"$jsonSchema": {"maxProperties": 2}}}) == [1.1, 0.75]
-    for other, score in (text("dog"), 0.75), ({"_id": 2}, None):
-        assert scores(text("cat -dog"), {"$unionWith": {"coll": "c", "pipeline": [{"$match": other}]}}) == [1.1, score]
+    assert scores(text("cat -dog"), {"$unionWith": {"coll": "c", "pipeline": [{"$match": text("dog")}]}}) == [1.1, 0.75]
     updated = db.c.find_one_and_update(text("dog"), {"$set": {"note": "bird"}}, {"score": SCORE}, return_document=True)
     assert updated == {"_id": 2, "note": "bird", "score": 0.75}

@@ -29,7 +29,9 @@ enum MetadataFlow {
             guard name != "$match" || !hasText(field) else {
                 throw DocumentError(17313, "$match with $text must be the first stage")
             }
-            if name == "$out" || name == "$merge" || name == "$unionWith" && index >= lastUse { stages += finish(&context) }
+            if name == "$out" || name == "$merge" || name == "$unionWith" && (index >= lastUse || !isSearch(union: field)) {
+                stages += finish(&context)
+            }
             // Each change copies the context.
             if context.metadata.isInherited != (name == "$facet") { context.metadata.isInherited.toggle() }
             let wantsMetadata = name == "$unionWith" && context.metadata.isCarried
@@ -119,6 +121,12 @@ enum MetadataFlow {
 
     private static func mentionsMetadata(_ field: Field) -> Bool {
         field.name == "$meta" || field.container?.contains(where: mentionsMetadata) == true
+    }
+
+    /// As in MongoDB, metadata outlasts `$unionWith` only if both sides have it.
+    private static func isSearch(union: Field) -> Bool {
+        guard let first = union.subdocument?.field("pipeline")?.elements?.first?.subdocument?.first else { return false }
+        return first.name == "$match" ? hasText(first) : ["$geoNear", VectorSearchStage.name].contains(first.name)
     }
 
     private static func hasText(_ filter: Field) -> Bool {
