@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from cassandra import InvalidRequest, WriteTimeout
 from cassandra.concurrent import execute_concurrent
-from cassandra.query import BatchStatement, SimpleStatement
+from cassandra.query import UNSET_VALUE, BatchStatement, SimpleStatement
 from nodes import BINARY
 
 FULL = "WITH transactional_mode = 'full'"
@@ -141,6 +141,34 @@ def test_concurrent_transfers_keep_the_total_and_no_phantom_slips_in(db):
     for key in range(100, 115):
         times = rows(db, f"SELECT writetime(v) FROM t WHERE p = {key}")
         assert times == sorted(times)
+
+
+def test_a_long_read_of_one_partition_sees_all_of_a_write_or_nothing(db):
+    db.execute(db.prepare("UPDATE t SET v = 0 WHERE p = 30 AND c IN ?"), [range(5000)])
+    write = db.prepare(
+        "BEGIN BATCH UPDATE t SET v = ? WHERE p = 30 AND c = 0; UPDATE t SET v = ? WHERE p = 30 AND c = 4999; APPLY BATCH"
+    )
+    total = db.prepare("SELECT sum(v), count(*) FROM t WHERE p = 30")
+    requests = [(write, [number, -number]) if number % 8 else (total, []) for number in range(32)]
+    assert [tuple(result.one()) for _, result in execute_concurrent(db, requests, concurrency=2)[::8]] == [(0, 5000)] * 4
+    assert rows(db, SimpleStatement("SELECT c FROM t WHERE p = 30", fetch_size=4500)) == [(c,) for c in range(5000)]
+
+
+@pytest.mark.parametrize(
+    ("change", "value", "expected"),
+    [
+        ("= v - 10 - ?", 1, 89),
+        ("= v-10-?", 1, 89),
+        ("= v - ? + 2 * 3 - 4", 10, 92),
+        ("= v - (10 - ?)", 1, 91),
+        ("-= 10 - ?", 1, 91),
+        ("-= ?", UNSET_VALUE, 100),
+    ],
+)
+def test_subtractions(db, change, value, expected):
+    db.execute("UPDATE t SET v = 100 WHERE p = 31 AND c = 1")
+    db.execute(db.prepare(f"BEGIN TRANSACTION UPDATE t SET v {change} WHERE p = 31 AND c = 1; COMMIT TRANSACTION"), [value])
+    assert rows(db, "SELECT v FROM t WHERE p = 31") == [(expected,)]
 
 
 ONE = "LET r = (SELECT v FROM t WHERE p = 9 AND c = 1);"

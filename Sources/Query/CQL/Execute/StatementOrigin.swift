@@ -25,6 +25,8 @@ package struct StatementOrigin: Sendable {
     var meter: ReadMeter?
     /// Set when the request is repeated for lack of memory.
     var memory: StatementMemory?
+    /// If true, a read fails with `CQLError.notAtomic` before it takes a second step, which could see later writes than the first.
+    var readsAtomically: Bool = false
 
     package init(
         keyspace: String? = nil,

@@ -24,7 +24,7 @@ struct CellChange: Sendable {
         /// `DELETE c[k]` and `DELETE c.f`.
         case deleteElement(key: Expression)
         /// `v = v + n` of a number, and of a text: only beside a condition, for which the row is read anyway.
-        case increase(Expression)
+        case increase(Expression, isNegative: Bool)
         /// `c = c + n` of a counter, or `c = c - n`.
         case increment(Expression, isNegative: Bool)
     }

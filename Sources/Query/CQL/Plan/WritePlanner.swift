@@ -190,7 +190,7 @@ struct WritePlanner {
             return .set(try compiler.compile(term, as: column.type, for: name))
         case .add(let term):
             if isConditional, column.type.isNumeric || column.type == .text || column.type == .ascii {
-                return .increase(try compiler.compile(term, as: column.type, for: name))
+                return .increase(try compiler.compile(term, as: column.type, for: name), isNegative: false)
             }
             let text = "\(name) = \(name) + \(SelectorName.of(term))"
             if column.type.fieldTypes != nil { throw .invalid("Invalid operation (\(text)) for tuple column \(name)") }
@@ -213,8 +213,7 @@ struct WritePlanner {
             )
         case .subtract(let term):
             if compiler.references != nil, column.type.isNumeric {
-                let negation: ScalarFunction = .generic(.negation, of: [column.type], result: column.type)
-                return .increase(.call(negation, [try compiler.compile(term, as: column.type, for: name)]))
+                return .increase(try compiler.compile(term, as: column.type, for: name), isNegative: true)
             }
             try requireCells(column, "\(name) = \(name) - \(SelectorName.of(term))")
             var type = column.type

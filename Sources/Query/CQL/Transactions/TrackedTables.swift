@@ -19,13 +19,11 @@ extension QueryProcessor {
         guard plan.restrictions.namesOnePartition else {
             return try transact(TransactionPlan(select: plan), statement, parameters, origin, completion)
         }
-        var serial: QueryParameters = parameters
-        serial.consistency = .serial
         let shard: Shard = origin.shard ?? node.shards[0]
         try compute(origin, completion) { [self] (_) throws(CQLError) in
             try bind(statement, parameters) { (bindings) throws(CQLError) in try plan.restrictions.partitions(plan.table, bindings)
             }
-        } then: { [self, serial] keys in
+        } then: { [self] keys in
             Task(executorPreference: shard.executor) { [self] in
                 do throws(ProxyError) {
                     for key in keys { try await proxy.awaitUnlock(of: VersionedPartition(plan.table, key, in: node.schema)) }
@@ -34,10 +32,34 @@ extension QueryProcessor {
                 }
                 shard.run { [self] _ in
                     do throws(CQLError) {
-                        try selectRows(plan, statement, serial, origin, completion)
+                        try selectAtomically(plan, statement, parameters, origin, completion)
                     } catch {
                         completion(StatementOutcome(.failure(error)))
                     }
+                }
+            }
+        }
+    }
+
+    /// Reads one partition. If that takes several steps, it starts over as a transaction, which notices writes between them.
+    private func selectAtomically(
+        _ plan: SelectPlan,
+        _ statement: PreparedStatement,
+        _ parameters: QueryParameters,
+        _ origin: StatementOrigin,
+        _ completion: @escaping Completion
+    ) throws(CQLError) {
+        var serial = parameters
+        serial.consistency = .serial
+        var atomic = origin
+        atomic.readsAtomically = true
+        try selectRows(plan, statement, serial, atomic) { [self] outcome in
+            guard case .failure(let error) = outcome.result, error == .notAtomic else { return completion(outcome) }
+            (origin.shard ?? node.shards[0]).executor.execute { [self] in
+                do throws(CQLError) {
+                    try transact(TransactionPlan(select: plan), statement, parameters, origin, completion)
+                } catch {
+                    completion(StatementOutcome(.failure(error)))
                 }
             }
         }
@@ -88,6 +110,9 @@ extension UpdateOptions {
 }
 
 extension CQLError {
+    /// No client gets it; see `StatementOrigin.readsAtomically`.
+    static var notAtomic: CQLError { CQLError(.server, "the read needs more than one step") }
+
     static var droppedTable: CQLError { .invalid("unconfigured table: the table was dropped or truncated meanwhile") }
 
     /// - Parameter commit: nil for a read.

@@ -90,7 +90,7 @@ extension QueryProcessor {
             : nil
         var question =
             remote == nil && origin.meter == nil && plan.isShareable && plan.restrictions.namesPartitions
-                && request.pieces.count <= ReadQuestion.piecesMax
+                && request.pieces.count <= ReadQuestion.piecesMax && !origin.readsAtomically
             ? request.question(statement, parameters) : nil
         question?.endsAtEmptyPage = origin.endsAtEmptyPage
         try SelectExecution(

@@ -47,6 +47,7 @@ extension SelectExecution {
         stretchPiecesEnd = pieceIndex + 1
         running?.noteFetch()
         if let place, case .workDone = pause(behind: place) { return finish(hasMore: true) }
+        if readsAtomically, stretchCount > 0 { return complete(StatementOutcome(.failure(.notAtomic))) }
         vainStretchCount = resumeKey != nil && rowCount == rowCountBefore ? vainStretchCount + 1 : 0
         rowCountBefore = rowCount
         if stretchReservation == nil { reserveStretches() }

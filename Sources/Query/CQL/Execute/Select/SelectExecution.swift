@@ -62,6 +62,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     let running: RunningStatement?
     /// As `StatementOrigin` has it.
     let endsAtEmptyPage: Bool
+    let readsAtomically: Bool
     /// Nil for a virtual table.
     let kind: StatementKind?
     /// What others may ask too; nil when they get no answer of this read.
@@ -181,6 +182,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         running = origin.running
         meter = origin.meter ?? (remote == nil ? nil : ReadMeter())
         endsAtEmptyPage = origin.endsAtEmptyPage
+        readsAtomically = origin.readsAtomically
         self.remote = remote
         self.plan = plan
         self.question = question
@@ -270,6 +272,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         if !hasBegun, let question, !shared.isEmpty, shared.join(question, completion) { return }
         let measured = shard.store.beginRead(of: shard.store.table(storageID: plan.table.storageID))
         shard.store.read { [self] () throws(CQLError) in
+            if readsAtomically, hasBegun { throw .notAtomic }
             shard.store.blocks.beginCount()
             defer { shard.store.blocks.endCount(into: &usage) }
             do throws(CQLError) {

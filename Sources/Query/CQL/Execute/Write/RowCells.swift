@@ -106,9 +106,13 @@ struct CellAppender {
             try expression.evaluate(bindings).withView { (view) throws(CQLError) in
                 if let view { try appendRemoval(view, column, &list, to: &writer) }
             }
-        case .increase(let expression):
-            let added = try expression.evaluate(bindings)
+        case .increase(let expression, let isNegative):
+            var added = try expression.evaluate(bindings)
             guard !added.isUnset, let value = row?.value(of: column) else { return }
+            if isNegative, let subtracted = added.array {
+                let negation = ScalarFunction.generic(.negation, of: [column.type], result: column.type)
+                added = try Expression.call(negation, [.constant(subtracted)]).evaluate(bindings)
+            }
             try increased(value, by: added, column).withView { put(time.cell(column.id, $0), to: &writer) }
         case .increment(let expression, let isNegative):
             try appendIncrement(try expression.evaluate(bindings), isNegative, column, to: &writer)

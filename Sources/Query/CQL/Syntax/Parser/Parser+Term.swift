@@ -23,6 +23,11 @@ extension Parser {
         try sum(.value, stopsAtColumn: true)
     }
 
+    /// All that is subtracted in `SET c = c - a - b`, which is `a + b`.
+    mutating func subtrahend() throws(SyntaxError) -> Term {
+        try sum(.value, stopsAtColumn: false, invertsSigns: true)
+    }
+
     /// An element of a collection, a tuple or an `IN` list.
     mutating func element(_ place: TermPlace = .value) throws(SyntaxError) -> Term {
         try sum(place, stopsAtColumn: false, isElement: true)
@@ -52,7 +57,7 @@ extension Parser {
     }
 
     private mutating func sum(
-        _ place: TermPlace, stopsAtColumn: Bool, isElement: Bool = false
+        _ place: TermPlace, stopsAtColumn: Bool, isElement: Bool = false, invertsSigns: Bool = false
     ) throws(SyntaxError) -> Term {
         try countTerm()
         return try nested { (parser) throws(SyntaxError) in
@@ -62,7 +67,7 @@ extension Parser {
             while parser.at(.plus) || parser.at(.minus) {
                 if stopsAtColumn, parser.at(.plus), try parser.isColumnNext() { break }
                 if isElement { try parser.refuseNegativeNumber(after: left, place) }
-                let sign: ArithmeticOperator = parser.at(.plus) ? .add : .subtract
+                let sign: ArithmeticOperator = parser.at(.plus) != invertsSigns ? .add : .subtract
                 let right = try parser.joined { (parser) throws(SyntaxError) -> Term in
                     try parser.advance()
                     return try parser.product(place)

@@ -150,7 +150,7 @@ extension Parser {
             let next = try lookAhead()
             if next.kind == .integer, next.start == token.end { return .add(try term()) }
             try advance()
-            return .subtract(try term())
+            return .subtract(try isInTransaction ? subtrahend() : term())
         }
         // The plus before a column isn't arithmetic over constants, so it ends the term.
         let value = try termBeforeColumn()
