@@ -20,6 +20,8 @@ package struct StorageProxy: Sendable {
     package var gate: (any LargeRowGate)?
     /// The replicas that reads ask first; nil for the nearest.
     package var preference: ReplicaPreference?
+    /// Whether a read by key waits for the commits that have latched its rows, as a write of them would.
+    package var awaitsLatchedRows: Bool = false
 
     /// A timeout in nanoseconds, shortened so that it ends just after the deadline.
     func limit(_ timeout: UInt64) -> UInt64 {

@@ -127,7 +127,7 @@ final class Settlement {
 
 extension StorageProxy {
     /// How long a plain write waits for a lock, and after how long it has the lock resolved, in nanoseconds.
-    private static let lockTimeout: UInt64 = 10_000_000_000
+    static let lockTimeout: UInt64 = 10_000_000_000
     private static let lockPatience: UInt64 = 1_000_000_000
 
     /// Repeats the updates that have met a lock.

@@ -90,6 +90,10 @@ struct IndexBuild {
     ///   since storage then starts on their postings at once.
     func checkDocuments(_ new: [IndexDefinition], onlyLarge: Bool) async throws(DocumentError) {
         guard !new.isEmpty else { return }
+        // A commit that was planned without the indexes shows its documents only after its sync.
+        try await DocumentError.translating { () throws(ProxyError) in
+            try await operation.proxy.awaitLatches(in: collection.table.keyspace)
+        }
         let old: [IndexDefinition] = collection.indexes.dropFirst().map(\.definition).filter {
             !new.contains(where: $0.hasSameName)
         }

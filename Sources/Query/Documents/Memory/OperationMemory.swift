@@ -112,11 +112,14 @@ extension Operation: LargeRowGate {
         leading keys: [[UInt8]],
         of table: TableSchema,
         at level: Consistency,
-        durable: Bool = false
+        durable: Bool = false,
+        awaitsLatches: Bool = false
     ) async throws(DocumentError) -> [[UInt8]?] {
         let size: Int = pageSize
         let rows: [[UInt8]?] = try await reading { (proxy) throws(ProxyError) in
-            try await proxy.read(keys, of: table, at: level, durable: durable, bytesMax: size)
+            var proxy = proxy
+            proxy.awaitsLatchedRows = awaitsLatches
+            return try await proxy.read(keys, of: table, at: level, durable: durable, bytesMax: size)
         }
         if rows.count < keys.count { notePage(size: size) }
         return rows

@@ -263,7 +263,9 @@ final class DocumentWriter {
                 // Pages grow only while the documents are small.
                 let page: ArraySlice<ChangeUpdate> = updates[index...].prefix(size < index << 16 ? min(index * 4, 256) : 8)
                 let keys: [[UInt8]] = page.filter { !$0.isRepeat }.map(\.key)
-                fragments = try await operation.read(leading: keys, of: collection.table, at: .quorum)[...]
+                // A change would fail on a latched document only after the later ones are applied.
+                let waits = isOrdered && updates.count > 1
+                fragments = try await operation.read(leading: keys, of: collection.table, at: .quorum, awaitsLatches: waits)[...]
             }
             let fragment = fragments.removeFirst()
             noteRow(fragment)

@@ -12,6 +12,8 @@ final class KeyRead: Sendable {
     typealias Row = Result<[UInt8]?, ProxyError>
 
     private static let rowsPerTurn = 1024
+    /// How often a read checks whether a latch has ended, in nanoseconds.
+    private static let latchInterval: UInt64 = 1_000_000
     /// Up to this many rows cost less to read than to wake their shards.
     private static let briefCountMax: Int = 64
     /// How many rows' blocks are requested together when one row has to wait for the disk.
@@ -136,6 +138,28 @@ final class KeyRead: Sendable {
     }
 
     func readLocally(_ indices: ArraySlice<Int>, on shard: Shard, _ batch: ShardedBatch<Row>) {
+        guard proxy.awaitsLatchedRows, shard.latches.count > 0 else { return readStored(indices, on: shard, batch) }
+        let deadline = proxy.node.environment.clock.monotonicNanoseconds() + proxy.limit(StorageProxy.lockTimeout)
+        awaitLatches(of: indices, on: shard, deadline: deadline) { [self] hasEnded in
+            if hasEnded { readStored(indices, on: shard, batch) } else { batch.finish(indices) { _ in .failure(.locked) } }
+        }
+    }
+
+    /// Calls back with true once each row has been seen without a latch, or with false after the deadline.
+    private func awaitLatches(
+        of indices: ArraySlice<Int>,
+        on shard: Shard,
+        deadline: UInt64,
+        done: @escaping @Sendable (Bool) -> Void
+    ) {
+        let rest = indices.drop { index in !keys[index].withView { shard.latches.covers($0, of: table) } }
+        guard !rest.isEmpty, proxy.node.environment.clock.monotonicNanoseconds() < deadline else { return done(rest.isEmpty) }
+        shard.executor.schedule(after: Self.latchInterval) {
+            self.awaitLatches(of: rest, on: shard, deadline: deadline, done: done)
+        }
+    }
+
+    private func readStored(_ indices: ArraySlice<Int>, on shard: Shard, _ batch: ShardedBatch<Row>) {
         let measured = shard.store.beginRead(of: shard.store.table(storageID: table.storageID))
         shard.store.read { [self] () throws(StorageError) in
             try readAvailable(indices.prefix(Self.rowsPerTurn), on: shard, batch)

@@ -204,7 +204,7 @@ extension StorageProxy {
     }
 
     /// Waits until the commits that have latches in a keyspace now are applied or aborted.
-    func awaitLatches(in keyspace: String) async throws(ProxyError) {
+    package func awaitLatches(in keyspace: String) async throws(ProxyError) {
         let deadline = node.environment.clock.monotonicNanoseconds() + limit(Self.closeTimeout)
         let hasEnded = await withUnsafeContinuation { continuation in
             node.commits.wait(in: keyspace, deadline: deadline) { continuation.resume(returning: $0) }
