@@ -14,6 +14,14 @@ package protocol DocumentStream: AnyObject {
 
     /// What a sort or group has written to disk, for `explain`; nil for streams that never do.
     var spills: SpillCounts? { get }
+
+    /// Makes it keep its last batch for `rewind`. Call it before the first read.
+    func enableRewind()
+
+    /// Takes back the last `count` documents of its last batch, which then come again in their current versions; false if it cannot.
+    ///
+    /// It frees that batch, so call it before each pause, even with 0.
+    func rewind(by count: Int) -> Bool
 }
 
 package struct SpillCounts: Sendable {
@@ -32,6 +40,10 @@ package final class ArrayStream: DocumentStream {
 
 extension DocumentStream {
     package var spills: SpillCounts? { nil }
+
+    package func enableRewind() {}
+
+    package func rewind(by count: Int) -> Bool { false }
 
     /// All remaining documents.
     package func collect() async throws(DocumentError) -> [Document] {

@@ -17,6 +17,14 @@ READS = {
     "race": lambda jobs: jobs.find({"a": {"$gte": 0}, "b": {"$gte": 0}, "state": "new"}, batch_size=3),
     "union": lambda jobs: jobs.find({"$or": [{"a": {"$lt": 800}}, {"b": {"$gte": 800}}], "state": "new"}, batch_size=3),
 }
+PADDED = {"n": 1, "pad": ["$text"] * 60}
+LIVE = {"n": {"$gte": 0}}
+CUT_READS = {
+    "scan": lambda db: db.c.find_raw_batches(LIVE, PADDED, hint=[("$natural", 1)]),
+    "limit": lambda db: db.c.find_raw_batches(LIVE, PADDED, skip=1, limit=3),
+    "pipeline": lambda db: db.c.aggregate_raw_batches([{"$match": LIVE}, {"$project": PADDED}, {"$set": {"seen": True}}]),
+    "view": lambda db: db.padded.find_raw_batches(LIVE),
+}
 
 
 @pytest.fixture(scope="module", params=["node", "cluster"])
@@ -96,3 +104,36 @@ def test_later_batches_do_not_sample_twice(db, half):
     for query in [{"_id": {"$in": list(range(1000))}}, {"at": {"$near": [0, 0]}}]:
         # The bounds are six standard deviations away.
         assert 400 < len(list(db.c.find(query | half, batch_size=10))) < 600
+
+
+@pytest.fixture(scope="module")
+def large(node):
+    """Two documents fill a batch, once they are padded."""
+    with node.connect() as client:
+        client.cut_batches.c.create_index("n")
+        client.cut_batches.create_collection("padded", viewOn="c", pipeline=[{"$project": PADDED}])
+        yield client.cut_batches
+        client.drop_database("cut_batches")
+
+
+@pytest.mark.parametrize("read", CUT_READS)
+def test_a_batch_that_its_size_has_cut_leaves_no_old_versions(large, read):
+    large.c.delete_many({})
+    large.c.insert_many({"_id": key, "n": key, "text": "x" * 100_000} for key in range(7))
+    batches = map(bson.decode_all, CUT_READS[read](large))
+    last = next(batches)[-1]["_id"]
+    large.c.delete_one({"_id": last + 1})
+    large.c.update_one({"_id": last + 2}, {"$set": {"n": -1}})
+    large.c.update_many({}, {"$set": {"text": "y"}})
+    rest = [(each["_id"], each["pad"][0][0]) for batch in batches for each in batch]
+    assert rest == [(key, "y") for key in range(last + 3, 6 if read == "limit" else 7)] != []
+
+
+def test_a_scan_in_place_of_an_index_gives_current_versions(db):
+    db.c.create_index("n")
+    db.c.insert_many({"_id": key, "n": key, "isNew": key >= 23_990} for key in range(24_000))
+    cursor = db.c.find({"n": {"$gte": 0}, "isNew": True}, batch_size=2)
+    assert [each["n"] for each in itertools.islice(cursor, 2)] == [23_990, 23_991]
+    db.c.update_one({"_id": 23_992}, {"$set": {"isNew": False}})
+    db.c.delete_one({"_id": 23_999})
+    assert [each["n"] for each in cursor] == list(range(23_993, 23_999))

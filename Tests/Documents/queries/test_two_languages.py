@@ -284,3 +284,18 @@ def test_later_batches_of_a_table_have_current_rows(cql, db, query):
         assert [(row["c"], row.get("s"), row["v"]) for row in batch] == [(3 * version + n, static, version) for n in range(3)]
     cql.execute("DELETE FROM t WHERE k = 1 AND c >= 10")
     assert list(cursor) == []
+
+
+def test_a_batch_of_a_table_that_its_size_has_cut_leaves_no_old_rows(cql, db):
+    cql.execute("CREATE TABLE t (k int, c int, s text static, PRIMARY KEY (k, c))")
+    for key, position in [(0, 0), (0, 1), (0, 2), (2, 0)]:
+        cql.execute("INSERT INTO t (k, c) VALUES (%s, %s)", (key, position))
+    update = "UPDATE t SET s = %s WHERE k IN (0, 1, 2, 3, 4)"
+    cql.execute(update, ["a" * 20_000])
+    # No two results fit in one batch.
+    cursor = db.t.find({}, {"pad": ["$s"] * 450})
+    for row, letter in zip(list(db.t.find()), "abcdefg", strict=True):
+        cql.execute(update, [letter * 20_000])
+        found = next(cursor)
+        assert (found["_id"], found["pad"][0][0]) == (row["_id"], letter)
+    assert list(cursor) == []

@@ -8,6 +8,8 @@ final class FlatMapStream<Results: IteratorProtocol<Document>>: DocumentStream {
     private let context: QueryContext
     private let transform: (Document) throws -> Results
     private var results: Results?
+    /// The input, if each of its documents has exactly one result.
+    fileprivate var mapped: (any DocumentStream)?
 
     init(_ input: any DocumentStream, _ context: QueryContext, _ transform: @escaping (Document) throws -> Results) {
         self.input = BufferedInput(input, context)
@@ -35,6 +37,14 @@ final class FlatMapStream<Results: IteratorProtocol<Document>>: DocumentStream {
         }
         if pending.isEmpty, results == nil { input.release() } else { input.pending = pending }
         return batch.documents
+    }
+
+    func enableRewind() { mapped?.enableRewind() }
+
+    func rewind(by count: Int) -> Bool {
+        guard mapped?.rewind(by: count + input.pending.count) == true else { return false }
+        input.release()
+        return true
     }
 }
 
@@ -65,6 +75,13 @@ final class AsyncMapStream: DocumentStream {
 }
 
 extension DocumentStream {
+    /// Its documents as `transform` gives them.
+    package func map(in context: QueryContext, _ transform: @escaping (Document) throws -> Document) -> any DocumentStream {
+        let stream = FlatMapStream(self, context) { OptionalDocument(try transform($0)) }
+        stream.mapped = self
+        return stream
+    }
+
     /// Its documents as `transform` gives them, without those for which it gives nil.
     package func compactMap(in context: QueryContext, _ transform: @escaping (Document) throws -> Document?) -> any DocumentStream {
         FlatMapStream(self, context) { OptionalDocument(try transform($0)) }

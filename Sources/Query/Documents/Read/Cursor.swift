@@ -34,8 +34,8 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     private var isDrained: Bool = false
     /// Whether a batch has reached `defaultBatch`, so that the next one probably will.
     private var hasLongBatches: Bool = false
-    /// Whether a default batch may end within `buffer`. A scan gives no more than is wanted, and its documents must not wait
-    /// here while the client writes.
+    /// Whether a default batch may end within `buffer`. A scan gives no more than is wanted, and what is left of its page would be
+    /// read twice.
     private var isDivisible: Bool = false
     private var stream: (any DocumentStream)?
     private var buffer: ArraySlice<Document> = []
@@ -57,6 +57,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
         operation = invocation.operation
         opener = invocation.connection.requiresLogin && !invocation.command.isWrite ? invocation : nil
         commandSize = invocation.arguments.body.size
+        stream.enableRewind()
     }
 
     var isExhausted: Bool { remaining == 0 || ((stream == nil || changes?.isFinished == true) && buffer.isEmpty) }
@@ -69,6 +70,8 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
 
     /// Drops the documents that were returned, and tells about how many bytes it holds beside its stages and plans.
     func park() -> Int {
+        // The client may replace the documents that did not fit, before it asks for them.
+        if stream?.rewind(by: buffer.count) == true { buffer = [] }
         if buffer.isEmpty, let known = (stream as? ArrayStream)?.next(wanted: .max) { (buffer, bufferSize) = (known[...], nil) }
         // A slice keeps its whole array. Copying only when half is gone keeps many small batches linear.
         if bufferSize == nil || buffer.startIndex >= buffer.count {

@@ -15,6 +15,9 @@ final class QueryStream: FoldableStream {
     private var input: (any DocumentStream)?
     /// The documents that have come from `input`.
     private(set) var position = 0
+    /// The last of those, if it may be rewound.
+    private var lastPage: [Document]?
+    private var unsent: UnsentDocuments?
     /// Set while the scan gives partial groups.
     private var fold: GroupFold?
     /// Whether an index that the plan wanted was not built, so that the collection is scanned and sorted.
@@ -130,10 +133,41 @@ final class QueryStream: FoldableStream {
             if time != nil { time?.last = operation.activeTime }
             if hasEnded { report() }
         }
-        guard let batch = try await input?.next(wanted: wanted) else { return nil }
+        lastPage? = []
+        if unsent?.isEmpty == true { unsent = nil }
+        let page: [Document]? =
+            if let unsent { try await unsent.next(wanted: wanted) } else { try await input?.next(wanted: wanted) }
+        guard let batch = page else { return nil }
+        lastPage? = batch
         position += batch.count
         hasEnded = batch.count >= left
         return skip == 0 && batch.count <= left ? batch : Array(batch.prefix(left).dropFirst(skip))
+    }
+
+    func enableRewind() { if operation.snapshot == nil { lastPage = [] } }
+
+    func rewind(by count: Int) -> Bool {
+        guard let page = lastPage else { return false }
+        lastPage = []
+        // Those beyond the limit are needed if others are deleted meanwhile.
+        let count = count + max(position - (query.end ?? .max), 0)
+        guard count <= page.count else { return false }
+        if case .collection(let collection) = source {
+            // A capped collection must not pass over an evicted document in silence.
+            guard count > 0, let scan, collection.capped == nil, allowsNewerVersions else { return false }
+            unsent = unsent ?? UnsentDocuments(scan)
+            unsent?.prepend(page.suffix(count))
+        } else if input?.rewind(by: count) != true {
+            return false
+        }
+        position -= count
+        return true
+    }
+
+    /// Whether a document keeps its place in the result as long as it matches, and the scan can make up for one that does not.
+    private var allowsNewerVersions: Bool {
+        let keepsOrder = query.sort.map { $0.natural != nil || $0.source.first?.name == "_id" } ?? true
+        return keepsOrder && !(input is SortStream) && plan?.nearest == nil && query.min == nil && query.max == nil
     }
 
     /// The rows of a dropped collection stay for its history, so no read of them fails.
@@ -176,6 +210,7 @@ final class QueryStream: FoldableStream {
         case .table(let table): input = try await operation.run { () throws(DocumentError) in try open(table) }
         case .view(let view):
             let expanded = try await operation.run { () throws(DocumentError) in try ViewQuery(query, on: view, operation) }
+            if lastPage != nil { expanded.output.enableRewind() }
             try await expanded.input.open(wanted: min(wanted, expanded.input.query.end ?? .max))
             (input, plan, scan) = (expanded.output, expanded.input.plan, expanded.input.scan)
             rejected = expanded.input.rejected
@@ -191,6 +226,7 @@ final class QueryStream: FoldableStream {
         let scan = ScanContext(table, filter: query.filter, operation)
         let rows = try TableScan(query, scan)
         (self.scan, isTableLookup) = (scan, rows.isByKey)
+        if lastPage != nil, rows.order == nil { rows.enableRewind() }
         return sorted(rows, by: rows.order)
     }
 
@@ -297,7 +333,10 @@ final class QueryStream: FoldableStream {
         if let capped = collection.capped { return try await scanInOrder(capped, scan, sort: plan.remainingSort, wanted: wanted) }
         if let fold { return TokenScan(scan, fold: fold) }
         guard plan.isSorted, query.needsOrder else {
-            return sorted(inSnapshot(TokenScan(scan), isSorted: false), by: plan.remainingSort)
+            let stream = sorted(inSnapshot(TokenScan(scan), isSorted: false), by: plan.remainingSort)
+            // Under a limit, the sort keeps no documents that could replace deleted ones.
+            guard !plan.isSorted, query.sort == nil, query.limit == nil, view == nil, !operation.isWrite else { return stream }
+            return await RefreshedSort(stream, scan)
         }
         let shardCount = operation.service.node.shards.count
         let stream = IndexStream(IDOrderScan.request(for: query, on: collection, shardCount: shardCount), scan)

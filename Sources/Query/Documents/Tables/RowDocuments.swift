@@ -43,7 +43,7 @@ struct RowDocuments {
 
     /// Appends the documents that are complete with this row.
     mutating func add(key: ByteView, fragment: ByteView, to documents: inout [Document]) throws(MalformedBytes) {
-        if statics?.partition.withView({ Key.belongs(key, to: $0) }) == false { try endPartition(&documents) }
+        try endPartition(before: key, &documents)
         let decoded = try keys.decode(key, row: RowFragment(fragment))
         guard let cells = try liveCells(fragment) else { return }
         if decoded.kind == Key.staticRow {
@@ -67,6 +67,11 @@ struct RowDocuments {
         try row.key.withView { (key) throws(MalformedBytes) in
             try row.fragment.withView { (fragment) throws(MalformedBytes) in try add(key: key, fragment: fragment, to: &documents) }
         }
+    }
+
+    /// Ends the partition that is being read, unless the row of `key` belongs to it.
+    mutating func endPartition(before key: ByteView, _ documents: inout [Document]) throws(MalformedBytes) {
+        if statics?.partition.withView({ Key.belongs(key, to: $0) }) == false { try endPartition(&documents) }
     }
 
     /// As in CQL, a partition with static cells and no rows counts as one row.

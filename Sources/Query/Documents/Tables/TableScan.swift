@@ -9,6 +9,15 @@ internal import Node
 
 /// Reads the rows of a CQL table as documents that match a filter, in token and clustering order.
 final class TableScan: DocumentStream {
+    /// Where a conversion began, and what it gave.
+    private struct Step {
+        let rows: RowDocuments
+        let ahead: ArraySlice<(key: [UInt8], fragment: [UInt8])>
+        let lastKey: [UInt8]?
+        var documents: [Document] = []
+        var matches: [Document] = []
+    }
+
     /// Whether the filter names the partition key, so that only those partitions are read.
     let isByKey: Bool
     /// How the caller must sort the documents; nil if it need not.
@@ -26,6 +35,8 @@ final class TableScan: DocumentStream {
     private var lastKey: [UInt8]?
     /// The cursor's batch in which the last row was converted.
     private var batch: UInt64 = 0
+    private var isRewindable: Bool = false
+    private var lastStep: Step?
     private var heldSize: Int = 0 {
         didSet { scan.operation.notePending(heldSize - oldValue) }
     }
@@ -61,15 +72,45 @@ final class TableScan: DocumentStream {
     private var isAtEnd: Bool { ahead.isEmpty && current.remaining == nil && ranges.isEmpty }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        lastStep = nil
         guard !isAtEnd else { return nil }
         if batch != scan.operation.batchID { try await beginBatch() }
         if ahead.isEmpty { try await readPage(wanted: wanted) }
         while true {
+            if isRewindable { lastStep = Step(rows: rows, ahead: ahead, lastKey: lastKey) }
             let documents = try convert(count: max(wanted, 1))
             let matches: [Document] = try await scan.matches(among: documents)
             try scan.note(documents: documents.count, matches: matches.count)
+            lastStep?.documents = documents
+            lastStep?.matches = matches
             if !matches.isEmpty || ahead.isEmpty { return matches }
         }
+    }
+
+    func enableRewind() { isRewindable = true }
+
+    /// Converts the rows of the sent documents again, to find the first row and the static cells of the others.
+    func rewind(by count: Int) -> Bool {
+        guard let step = lastStep.take(), let first = step.matches.suffix(count).first,
+            let sentCount = step.documents.firstIndex(where: { $0.bytes.base == first.bytes.base })
+        else { return false }
+        var replayed = step.rows
+        var previousKey = step.lastKey
+        var sent: [Document] = []
+        for row in step.ahead {
+            if sent.count < sentCount, (try? row.key.withView { try replayed.endPartition(before: $0, &sent) }) == nil { break }
+            if sent.count == sentCount {
+                rows = replayed
+                lastKey = previousKey
+                current.remaining = KeyBounds(lower: row.key, upper: current.upper)
+                ahead = []
+                heldSize = 0
+                return true
+            }
+            guard (try? replayed.add(row, to: &sent)) != nil else { break }
+            previousKey = row.key
+        }
+        return false
     }
 
     /// Forgets what an earlier batch has read, since the client may have replaced it.

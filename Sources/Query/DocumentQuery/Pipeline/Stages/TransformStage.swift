@@ -93,6 +93,6 @@ struct TransformStage: Stage {
     func addFieldsRead(to use: inout FieldUse) { reads(&use) }
 
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
-        FlatMapStream(input, context) { OptionalDocument(try transform($0)) }
+        input.map(in: context, transform)
     }
 }

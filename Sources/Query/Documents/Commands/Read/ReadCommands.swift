@@ -76,10 +76,10 @@ enum ReadCommands {
             let found = QueryStream(query, on: source, named: namespace, invocation.operation)
             var stream: any DocumentStream = found
             if let projection = try query.projection(query.projected, plan: { found.plan }) {
-                stream = found.compactMap(in: query.context, projection.apply)
+                stream = found.map(in: query.context, projection.apply)
             }
             if try arguments.bool("returnKey") == true {
-                stream = found.compactMap(in: query.context) { try found.plan?.indexKey(of: $0) ?? Document() }
+                stream = found.map(in: query.context) { try found.plan?.indexKey(of: $0) ?? Document() }
             }
             if case .view(let view) = found.source { try view.check(find: arguments, context: query.context) }
             let cursor: Cursor = Cursor(stream, namespace: namespace.description, limit: query.limit ?? .max, invocation)

@@ -8,7 +8,7 @@ internal import Node
 
 /// Reads documents by `_id`.
 final class IDLookup: PlanStream {
-    private var ids: ArraySlice<[UInt8]>
+    private(set) var ids: ArraySlice<[UInt8]>
     private let scan: ScanContext
     private let appliesFilter: Bool
     /// Starts small and follows the size of the documents, since rows beyond a page's bytes are read in vain.

@@ -48,12 +48,14 @@ extension Operation {
 }
 
 extension ScanContext {
+    /// The lookup of documents that have matched before.
+    func recheck(_ ids: [[UInt8]]) -> IDLookup {
+        IDLookup(ids, ScanContext(table, filter: filter.recheck, context: context, operation))
+    }
+
     /// Reads documents again, and leaves out those that are deleted or no longer match.
     func currentVersions(of documents: [Document]) async throws(DocumentError) -> [Document] {
-        let lookup = IDLookup(
-            documents.map(DocumentRow.id),
-            ScanContext(table, filter: filter.recheck, context: context, operation)
-        )
+        let lookup = recheck(documents.map(DocumentRow.id))
         var current: [Document] = []
         while let page = try await lookup.next(wanted: .max) { current += page }
         return current
