@@ -4,10 +4,11 @@
 import json
 import subprocess
 import urllib.request
+from contextlib import ExitStack
 
 import pytest
 from command_line import Tools
-from nodes import BINARY, Node
+from nodes import BINARY, PATIENT, Node, wait_for
 
 
 @pytest.fixture
@@ -47,6 +48,32 @@ def test_a_hold_is_shown_and_a_raise_outlasts_it(node, has_seeds):
     assert facts(node) == {"level": 5, "supported": 5, "is_held": False, "held_by": []}
     assert metrics(node) == ["tholos_feature_level 5", "tholos_feature_level_supported 5", "tholos_feature_level_held 0"]
     assert "Feature level" not in doctor(node)
+
+
+def shell(node, statements):
+    ports = ["--port", str(node.cql_port), "--document-port", str(node.port)]
+    command = [BINARY, "shell", "--host", "127.0.0.1", *ports, "-e", statements]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+def test_truncate_needs_a_replica_that_has_missed_the_raise(tmp_path):
+    with ExitStack() as stack:
+        nodes = [stack.enter_context(Node(tmp_path / name, num_shards=1, num_tokens=4, **PATIENT)) for name in "abc"]
+        holder, witness, absent = nodes
+        holder.settings["feature_level"] = 4
+        for member in nodes:
+            member.settings["seeds"] = f"127.0.0.1:{holder.storage_port}"
+            member.start()
+        replication = {"class": "SimpleStrategy", "replication_factor": 1}
+        shell(holder, f"CREATE KEYSPACE k WITH replication = {replication}").check_returncode()
+        shell(holder, "CREATE TABLE k.t (p int PRIMARY KEY)").check_returncode()
+        wait_for(lambda: witness.admin("status").count("\nUN ") == 3, "the witness to know all nodes")
+        absent.terminate()
+        holder.terminate()
+        holder.settings["feature_level"] = None
+        holder.start()
+        wait_for(lambda: facts(holder)["level"] == 5, "the level to rise")
+        assert "while a quorum of its replicas does not answer" in shell(holder, "TRUNCATE k.t").stderr
 
 
 def test_a_tool_obeys_the_variable_and_raises_no_folder_without_it(node, monkeypatch):

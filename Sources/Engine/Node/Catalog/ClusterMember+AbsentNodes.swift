@@ -26,7 +26,8 @@ extension ClusterMember {
     /// Why a change cannot be made without some nodes; nil if it can.
     func refusal(of edits: [SchemaEdit], of schema: Schema, without absent: [NodeID]) -> String? {
         guard !absent.isEmpty else { return nil }
-        let hasLineage = node.proxy.isEnabled(.tableLineage)
+        // A node that has been away since before the level rose keeps no journal.
+        let hasLineage = node.proxy.isEnabled(.tableLineage) && !absent.contains { wasLastSeen($0, without: .tableLineage) }
         // An increment is in one journal only, which is less than a quorum promises.
         let losesWrites = { (table: TableSchema) in !hasLineage || !table.takesLateWrites || table.isCounter }
         for (table, isReplaced) in schema.tablesRemoved(by: edits) where losesWrites(table) {

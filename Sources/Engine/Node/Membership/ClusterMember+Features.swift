@@ -44,6 +44,15 @@ extension ClusterMember {
         return states.filter { max($0.allowedLevel, group.metadata.featureLevel) < $0.supportedLevel }.map(\.address).sorted()
     }
 
+    /// Whether the latest news of a node is that it has not enabled a feature.
+    func wasLastSeen(_ peer: NodeID, without feature: ClusterFeature) -> Bool {
+        guard let state = gossip.gossiper.state(of: peer), let level = state.level(.clusterLevel),
+            let epoch = state[.metadataEpoch].flatMap({ UInt64($0) })
+        else { return false }
+        // Gossip may be older than the node's own report of an epoch.
+        return level < feature.level && epoch >= adoption.ofOthers[peer, default: 0]
+    }
+
     /// Raises the level as far as all nodes allow.
     func raiseFeatureLevel() {
         guard group.metadata.featureLevel < .current, !membership.isBusy else { return }
