@@ -111,11 +111,14 @@ final class BulkInsert: InsertBatch.Source {
         attempt(at: position)?.appendReceiptKey(besides: rows.key(at: position), isInsert: true, to: &key)
     }
 
+    func size(of positions: [Int]) -> Int {
+        let overhead = Self.rowOverhead * ((collection.history == nil ? 1 : 2) + (operation.leavesInsertReceipts ? 1 : 0))
+        return positions.reduce(0) { $0 + documents[$1].size + overhead }
+    }
+
     func mutation(of positions: [Int], timestamp: (Int) -> Int64) -> [UInt8] {
         defer { extendLifetime(owners) }
-        let leavesReceipts: Bool = operation.leavesInsertReceipts
-        let overhead = Self.rowOverhead * ((collection.history == nil ? 1 : 2) + (leavesReceipts ? 1 : 0))
-        var mutation = RowMutation(timestamp: 0, capacity: positions.reduce(0) { $0 + documents[$1].size + overhead })
+        var mutation = RowMutation(timestamp: 0, capacity: size(of: positions))
         let table = collection.table
         for (place, position) in positions.enumerated() {
             // Another shard has received the documents, and this one takes only some of them.
@@ -124,7 +127,7 @@ final class BulkInsert: InsertBatch.Source {
             mutation.put(documents[position], origin: attempt(at: position), at: rows.key(at: position), in: table)
         }
         // Rows that follow each other in one table share the lookups of that table.
-        if leavesReceipts, let retry {
+        if operation.leavesInsertReceipts, let retry {
             let receipt = Receipt(number: retry.number, result: .success(WriteResult(count: 1))).document
             var key = ByteWriter(capacity: 128)
             for position in positions {

@@ -66,7 +66,10 @@ struct Claims {
         }
 
         static func document(owner: [UInt8], version: Int64) -> Document {
-            ["owner": .binary(subtype: 0, owner), "version": .int64(version)]
+            var builder = DocumentBuilder(capacity: 48 + owner.count)
+            builder.append("owner", .binary(subtype: 0, owner))
+            builder.append("version", .int64(version))
+            return builder.finish()
         }
     }
 

@@ -14,6 +14,8 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
         /// The table in which an earlier attempt may have left receipts; nil if there is none.
         var receipts: TableSchema? { get }
         func appendReceiptKey(at position: Int, to key: inout ByteWriter)
+        /// About the bytes of their mutation.
+        func size(of positions: [Int]) -> Int
         func mutation(of positions: [Int], timestamp: (_ position: Int) -> Int64) -> [UInt8]
     }
 
@@ -117,7 +119,8 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
 
         func test(_ positions: ArraySlice<Int>, on shard: Shard) throws(ProxyError) -> CommitFindings {
             let new = try Run(batch: batch, source: source, positions: positions).findNew(on: shard, isProbe: true)
-            return CommitFindings(firstFailure: new.count == positions.count ? .max : positions.first { !new.contains($0) } ?? .max)
+            let firstFailure = new.count == positions.count ? nil : positions.first { !new.contains($0) }
+            return CommitFindings(firstFailure: firstFailure ?? .max, size: source.size(of: new))
         }
 
         func mutation(of positions: ArraySlice<Int>, timestamp: (Int) -> Int64) -> [UInt8] {
