@@ -193,6 +193,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
                     throw update.failure(.tableDropped)
                 }
                 if shard.latches.covers(update), !proxy.node.environment.planted.contains(.writeThroughLock) {
+                    proxy.noteContention(at: update.partition)
                     throw update.failure(.locked)
                 }
                 if let tracked {

@@ -153,7 +153,7 @@ struct ChangeUpdate: Sendable {
         // A deletion writes a receipt with an earlier timestamp, which a part cannot.
         if case .delete = plan.effect { return false }
         for claim in plan.gained {
-            let request = Claims.Request(claim: claim, owner: change.id, version: plan.version)
+            let request = Claims.Request(claim: claim, owner: target.change.id, version: plan.version)
             guard let part = Claims.part(taking: request, now: now) else { return false }
             parts.append(part)
         }
@@ -161,6 +161,29 @@ struct ChangeUpdate: Sendable {
         claimed.hasClaims = true
         parts.append(claimed.part(of: plan, writing: mutation(plan, DocumentRow(unversioned: nil), now), whenStale: nil))
         return true
+    }
+
+    /// Plans the change without a read, and appends parts that hold if the document is still as a query found it.
+    ///
+    /// - Parameter found: nil for the insert of an upsert.
+    /// - Returns: nil if it needs a compare-and-set.
+    mutating func appendParts(assuming found: Document?, to parts: inout [GroupPart], now: Int64) -> PlannedChange? {
+        guard let found else { return planAsNew() != nil && appendParts(to: &parts, now: now) ? plan : nil }
+        let row = DocumentRow(unversioned: found)
+        // Claims name the document's version, which a query does not tell.
+        guard case .decided(let new)? = try? evaluate(row, receipt: nil, seed: now + Int64(parts.count)), new.lost.isEmpty,
+            new.result.count > 0, new.document(after: found) != nil
+        else { return nil }
+        prediction = (found, new)
+        let part = GroupPart(rows: target.rows, mutation: mutation(new, row, now) ?? []) { [self] fragments in
+            guard let current = try? DocumentRow(fragments[0]), current.document == found,
+                let receipt = try? DocumentRow(fragments.count == 1 ? nil : fragments[1]),
+                case .decided? = try? evaluate(current, receipt: receipt.document)
+            else { return false }
+            return true
+        }
+        parts.append(part)
+        return new
     }
 
     private func part(of plan: PlannedChange, writing mutation: [UInt8]?, whenStale: (@Sendable () -> Void)?) -> GroupPart {

@@ -61,6 +61,9 @@ final class PlannedChange: Sendable {
 
     var keepsDocument: Bool { if case .keep = effect { true } else { false } }
 
+    /// The bytes of the documents that it writes.
+    var size: Int { (document(after: nil)?.size ?? 0) + (revision?.size ?? 0) + (result.image?.size ?? 0) }
+
     func document(after old: Document?) -> Document? {
         switch effect {
         case .keep: old

@@ -82,6 +82,48 @@ final class DocumentWriter {
         return outcomes
     }
 
+    /// Whether `applyTogether` is worth a try.
+    var appliesTogether: Bool {
+        operation.proxy.savesSyncs(with: operation.updateOptions) && collection.isWritable && collection.capped == nil
+    }
+
+    /// Applies the updates of one statement with one log record, if their documents are still as its query found them.
+    ///
+    /// - Parameter found: the document of each change; nil for the insert of an upsert.
+    /// - Returns: nil if nothing was written, not even `pin`.
+    func applyTogether(
+        _ changes: [DocumentChange],
+        found: [Document?],
+        pin: GroupPart? = nil
+    ) async throws(DocumentError) -> [WriteResult]? {
+        try await operation.awaitIntents(on: changes.lazy.map(\.id), in: collection.table)
+        try operation.checkDeadline()
+        var changes = changes
+        if let validator = collection.validator, !operation.bypassesValidation {
+            changes = try validator.validating(changes, for: operation)
+        }
+        let proxy = operation.proxy
+        let now = operation.service.node.wallTime
+        var parts: [GroupPart] = pin.map { [$0] } ?? []
+        var plans: [PlannedChange] = []
+        var size = 0
+        for (change, document) in zip(changes, found) {
+            var update = ChangeUpdate(change, in: collection, operation)
+            guard !proxy.isContended(update.key), let plan = update.appendParts(assuming: document, to: &parts, now: now) else {
+                return nil
+            }
+            size += plan.size
+            guard size <= Self.togetherSizeMax, operation.mayHold(size) else { return nil }
+            plans.append(plan)
+        }
+        guard pin != nil || !plans.allSatisfy(\.keepsDocument) else { return nil }
+        var options = operation.updateOptions
+        options.isOrdered = changes.count > 1 && collection.history != nil
+        if try await commit(parts, hasAttempt: pin != nil, options) { return plans.map(\.result) }
+        for change in changes { proxy.noteContention(at: DocumentRow.key(change.id)) }
+        return nil
+    }
+
     /// Stops other attempts of the changes that follow a failure in an ordered command.
     ///
     /// Such an attempt ends at the failure's receipt, but it may have sent one batch of later changes together with that one.
@@ -343,26 +385,32 @@ final class DocumentWriter {
         var size = 0
         for update in updates {
             guard let plan = update.plan else { return nil }
-            size += (plan.document(after: nil)?.size ?? 0) + (plan.revision?.size ?? 0) + (plan.result.image?.size ?? 0)
-            size += plan.gained.count * (update.key.count + 256)
+            size += plan.size + plan.gained.count * (update.key.count + 256)
             guard size <= Self.togetherSizeMax, update.appendParts(to: &parts, now: now) else { return nil }
         }
-        switch await proxy.writeTogether(parts, options: options) {
-        case .aborted: return nil
-        case .unknown(let error):
-            operation.noteWrite(to: collection)
-            try error.checkRepeatable(failures: .max, hasAttempt: updates[0].change.attempt != nil)
-            return nil
-        case .committed(let time):
-            if collection.history != nil { operation.noteTime(time) }
-            operation.noteWrite(to: collection)
-        }
+        guard try await commit(parts, hasAttempt: updates[0].change.attempt != nil, options) else { return nil }
         return updates.compactMap { update in
             guard let plan = update.plan else { return nil }
             if !plan.lost.isEmpty {
                 claims.release(plan.lost.map { Claims.Request(claim: $0, owner: update.change.id, version: plan.version) })
             }
             return .done(plan.result)
+        }
+    }
+
+    /// Writes parts with one record, and returns false if it has written none.
+    @inline(__always)
+    private func commit(_ parts: [GroupPart], hasAttempt: Bool, _ options: UpdateOptions) async throws(DocumentError) -> Bool {
+        switch await operation.proxy.writeTogether(parts, options: options) {
+        case .aborted: return false
+        case .unknown(let error):
+            operation.noteWrite(to: collection)
+            try error.checkRepeatable(failures: .max, hasAttempt: hasAttempt)
+            return false
+        case .committed(let time):
+            if collection.history != nil { operation.noteTime(time) }
+            operation.noteWrite(to: collection)
+            return true
         }
     }
 

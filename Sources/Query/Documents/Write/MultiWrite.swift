@@ -9,16 +9,24 @@ internal import Storage
 
 /// Applies a statement to all its matches, a page at a time.
 struct MultiWrite {
-    /// Passes documents on, and keeps the first small one.
+    /// Passes documents on, and keeps the first small one, and all while they are few.
     private final class SampledStream: DocumentStream {
         private let input: any DocumentStream
         private(set) var sample: Document?
+        /// Empty once they are too many or too large.
+        private(set) var all: [Document] = []
+        private var count: Int = 0
+        private var size: Int = 0
 
         init(_ input: any DocumentStream) { self.input = input }
 
         func next(wanted: Int) async throws(DocumentError) -> [Document]? {
             let documents: [Document]? = try await input.next(wanted: wanted)
             sample = sample ?? documents?.first { $0.size <= StorageProxy.smallRowSizeMax }
+            guard let documents else { return nil }
+            count += documents.count
+            size += documents.reduce(0) { $0 + $1.size }
+            if count <= StatementBatch.multiCountMax, size <= StorageProxy.smallRowSizeMax { all += documents } else { all = [] }
             return documents
         }
     }
@@ -53,6 +61,10 @@ struct MultiWrite {
                 throw DocumentError(.queryPlanKilled, "\(namespace) was dropped or renamed during the write")
             }
             let changes: [DocumentChange] = documents.map { statement.change(DocumentRow.id(of: $0), in: namespace) }
+            if let results = try await applyTogether(changes, among: sampled.all) {
+                for result in results { total.add(result) }
+                continue
+            }
             for outcome in try await writer.apply(changes, isOrdered: true) { total.add(try outcome.checkedResult().get()) }
         }
         if let sample = sampled.sample, (statement.isDeletion ? total.count : total.modified) >= Self.sweptCountMin {
@@ -60,6 +72,15 @@ struct MultiWrite {
             try? await sweep(around: sample)
         }
         return total
+    }
+
+    /// Saves a few updates their second read, and a sync on each shard. Nil if nothing was written.
+    private func applyTogether(_ changes: [DocumentChange], among matches: [Document]) async throws(DocumentError) -> [WriteResult]?
+    {
+        guard changes.count > 1, changes.count <= matches.count, !statement.isDeletion, writer.appliesTogether else { return nil }
+        let byID = Dictionary(matches.map { (DocumentRow.id(of: $0), $0) }) { _, later in later }
+        let found = changes.map { byID[$0.id] }
+        return found.contains(nil) ? nil : try await writer.applyTogether(changes, found: found)
     }
 
     /// Scans each index from a document's old term to the nearest live postings, so that later scans skip that run (`DeadTerms`).

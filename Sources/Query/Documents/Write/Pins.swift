@@ -71,6 +71,25 @@ final class Pins {
         }
     }
 
+    /// The statement's first pin, to be written together with its document. It holds only if no attempt has pinned anything.
+    ///
+    /// Nil if one is known to have done so.
+    func firstPin(of id: [UInt8], in collection: Collection) -> (part: GroupPart, attempt: Attempt)? {
+        guard settled == nil else { return nil }
+        var pinned = attempt
+        pinned.generation = 1
+        let row = Self.row(attempt, collection)
+        let pin = Self.document(attempt, generation: pinned.generation, id: id)
+        var mutation = RowMutation(timestamp: operation.service.node.wallTime)
+        mutation.put(pin, at: row.key, in: row.table, lifetime: Attempt.lifetime)
+        var part = GroupPart(rows: [row], mutation: mutation.bytes) { [number = attempt.id.number] fragments in
+            guard let stored = try? DocumentRow(fragments[0]) else { return false }
+            return stored.document.map { ($0["txn"]?.asExactInt64 ?? 0) < number } ?? true
+        }
+        part.isPrerequisite = true
+        return (part, pinned)
+    }
+
     /// Leaves the receipt of a statement that has pinned `noDocument`.
     ///
     /// The value is the statement's result, which another attempt may have decided, or nil if one has stopped this attempt.
@@ -92,9 +111,7 @@ final class Pins {
                     return (.keep, .earlier(id: earlier, generation: generation, version: row.version))
                 }
             }
-            let pin: Document = [
-                "txn": .int64(attempt.id.number), "generation": .integer(generation + 1), "id": .binary(subtype: 0, id),
-            ]
+            let pin = Self.document(attempt, generation: generation + 1, id: id)
             return (.put(pin), .own(generation: generation + 1, version: version))
         }
     }
@@ -143,6 +160,10 @@ final class Pins {
             }
             return (new.map { .put($0.document) } ?? .keep, result)
         }
+    }
+
+    private static func document(_ attempt: Attempt, generation: Int, id: [UInt8]) -> Document {
+        ["txn": .int64(attempt.id.number), "generation": .integer(generation), "id": .binary(subtype: 0, id)]
     }
 
     /// No encoded `_id` starts with 0xFF.

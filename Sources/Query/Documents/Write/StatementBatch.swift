@@ -57,7 +57,9 @@ final class StatementBatch {
         var round: [PendingStatement] = []
         do throws(DocumentError) {
             if let matches = try await matches(ofFirst: first, isLast: open.count == 1, head) {
-                round = try await pin(try await choose(open, first: matches))
+                let chosen = try await choose(open, first: matches)
+                if chosen.count == 1, try await writeWithPin(first, matches) { return }
+                round = try await pin(chosen)
             } else if first.isMulti {
                 return first.record(total: try await MultiWrite(first.statement, writer, operation).run())
             } else {
@@ -147,6 +149,20 @@ final class StatementBatch {
     }
 
     // MARK: Writes
+
+    /// Writes a statement's pin and document with one sync. Returns false if it has written neither.
+    private func writeWithPin(_ pending: PendingStatement, _ matches: Matches) async throws(DocumentError) -> Bool {
+        guard let pins = pending.pins, pending.changes.count == 1, !pending.statement.isDeletion, !matches.isLarge,
+            writer.appliesTogether, let pin = pins.firstPin(of: pending.changes[0].id, in: collection)
+        else { return false }
+        var change = pending.changes[0]
+        change.attempt = pin.attempt
+        guard let results = try await writer.applyTogether([change], found: [matches.documents.first], pin: pin.part) else {
+            return false
+        }
+        pending.outcome = .success(results[0])
+        return true
+    }
 
     /// Pins the choices, and returns the statements that may go on.
     ///

@@ -38,6 +38,7 @@ final class LocalCommits: Sendable {
         }
     }
 
+    let contention: Contention
     private let state: Mutex<State> = Mutex(State())
     private let clock: any Clock
     private let timers: any Executor
@@ -45,6 +46,7 @@ final class LocalCommits: Sendable {
     init(clock: any Clock, timers: any Executor) {
         self.clock = clock
         self.timers = timers
+        contention = Contention(clock: clock)
     }
 
     /// Returns the number of a new commit; nil after `stop`.
