@@ -149,19 +149,19 @@ def test_a_long_read_of_one_partition_sees_all_of_a_write_or_nothing(db):
         "BEGIN BATCH UPDATE t SET v = ? WHERE p = 30 AND c = 0; UPDATE t SET v = ? WHERE p = 30 AND c = 4999; APPLY BATCH"
     )
     total = db.prepare("SELECT sum(v), count(*) FROM t WHERE p = 30")
-    requests = [(write, [number, -number]) if number % 8 else (total, []) for number in range(32)]
-    assert [tuple(result.one()) for _, result in execute_concurrent(db, requests, concurrency=2)[::8]] == [(0, 5000)] * 4
+    requests = [(write, [number, -number]) if number % 8 else (total, []) for number in range(96)]
+    assert [tuple(result.one()) for _, result in execute_concurrent(db, requests, concurrency=16)[::8]] == [(0, 5000)] * 12
     assert rows(db, SimpleStatement("SELECT c FROM t WHERE p = 30", fetch_size=4500)) == [(c,) for c in range(5000)]
 
 
 @pytest.mark.parametrize(
     ("change", "value", "expected"),
     [
-        ("= v - 10 - ?", 1, 89),
-        ("= v-10-?", 1, 89),
-        ("= v - ? + 2 * 3 - 4", 10, 92),
-        ("= v - (10 - ?)", 1, 91),
-        ("-= 10 - ?", 1, 91),
+        ("= v - 10 - (int) ?", 1, 89),
+        ("= v-10-(int) ?", 1, 89),
+        ("= v - (int) ? + 2 * 3 - 4", 10, 92),
+        ("= v - (10 - (int) ?)", 1, 91),
+        ("-= 10 - (int) ?", 1, 91),
         ("-= ?", UNSET_VALUE, 100),
     ],
 )
