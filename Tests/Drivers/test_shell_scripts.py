@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import pty
+import select
 import struct
 import subprocess
 import sys
@@ -163,3 +164,25 @@ def test_rows_wider_than_the_terminal_are_vertical(command, session, shell):
     assert "@ Row 1" in on_terminal(command, "SELECT * FROM texts", width=79)
     assert "@ Row" not in on_terminal(command, "EXPAND OFF; SELECT * FROM texts", width=40)
     assert "@ Row" not in shell("SELECT id, v, v FROM texts;")
+
+
+def test_comments_and_line_breaks_change_no_meaning(shell):
+    said = shell("\f\nCONSISTENCY /* it's safer */ ALL\nlet n = 10\n  -1\nlet large = n\n  > 3\nprint(n, large)\n")
+    assert said == "Consistency level set to ALL.\n9 true\n"
+    shell("FORMAT CSV\nquit(3)", code=3)
+
+
+def test_remarks_traces_and_warnings_stay_out_of_json(command):
+    script = """session.startTransaction(); INSERT INTO texts (id) VALUES (1); session.abortTransaction();
+        SHOW VERSION; SHOW HOST; TRACING ON; SELECT id FROM texts; /* open"""
+    done = subprocess.run([*command, "--format", "json", "-e", script], capture_output=True, text=True, timeout=60, check=True)
+    assert done.stdout == '{"id": 1}\n'
+    for remark in ("not part of the open transaction", "Connected to", "Tracing session", "line 2 has no end"):
+        assert remark in done.stderr
+
+
+def test_a_result_arrives_before_the_script_ends(command):
+    with subprocess.Popen([*command, "--format", "json"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:
+        process.stdin.write(b"SELECT count(*) FROM texts;\n")
+        assert select.select([process.stdout], [], [], 60)[0]
+        assert json.loads(process.stdout.readline()) == {"count": 0}

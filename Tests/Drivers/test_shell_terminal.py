@@ -5,6 +5,7 @@ import fcntl
 import os
 import pty
 import select
+import signal
 import struct
 import subprocess
 import termios
@@ -26,7 +27,7 @@ class Terminal:
 
     def type(self, keys, until=PROMPT):
         """Returns the lines that appear up to the next prompt or question."""
-        os.write(self.screen, keys.encode())
+        os.write(self.screen, keys.encode(errors="surrogateescape"))
         shown = b""
         while not shown.endswith(until.encode()):
             assert select.select([self.screen], [], [], 60)[0], shown
@@ -74,3 +75,20 @@ def test_an_edited_statement_is_run_only_if_it_has_changed(terminal):
     terminal.type("SELECT c01 FROM t LIMIT 1;\n")
     assert " 2222" in terminal.type("EDIT\n")
     assert "The text is unchanged, and was not run." in terminal.type("EDIT\n")
+
+
+def test_pasted_text_is_run_as_it_was_written(terminal, session):
+    def paste(text):
+        return terminal.type(text + "\nprint(6 * 7);\n", f"42\r\ntholos:{session.keyspace}> ")
+
+    paste("SELECT id FROM t;\n--DELETE FROM t WHERE p = 0;\nUPDATE t SET a = 'caf\udce9' WHERE p = 0 AND id = 0;")
+    assert [row.a for row in session.execute("SELECT a FROM t")] == ["café"] + ["é" * 50] * 39
+    assert "other" in paste("if (false) print('one')\nelse print('other')")
+    assert "AB" in paste("'ab'\n// A note.\n  .toUpperCase()")
+
+
+def test_ctrl_c_at_a_pause_stops_the_rest_of_the_line(terminal, session):
+    terminal.type("SELECT id FROM t; DELETE FROM t WHERE p = 0;\n", MORE)
+    terminal.process.send_signal(signal.SIGINT)
+    assert "The remaining statements were not run." in terminal.type("")
+    assert session.execute("SELECT count(*) FROM t").one()[0] == 40

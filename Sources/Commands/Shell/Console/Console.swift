@@ -19,6 +19,8 @@ package protocol Console: AnyObject {
     func readLine(prompt: String, completion: Completion) throws(InputError) -> ConsoleInput
     /// Whether the next line has been pasted already and may continue the last one with `.method(…)`.
     var isContinuationWaiting: Bool { get }
+    /// Whether anything has been pasted behind the last line.
+    var isInputWaiting: Bool { get }
     /// Remembers what a person has entered.
     func remember(_ input: String)
     /// The last entries remembered, at most `count`, oldest first.
@@ -44,6 +46,7 @@ package protocol Console: AnyObject {
 
 extension Console {
     package var isContinuationWaiting: Bool { false }
+    package var isInputWaiting: Bool { false }
     package var height: Int? { nil }
 }
 

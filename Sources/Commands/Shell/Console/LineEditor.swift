@@ -83,6 +83,7 @@ extension LineEditor {
         if isTabNext.exchange(false, ordering: .relaxed) { return Int32(tab) }
         var scalar: UInt32 = 0
         var missing = 0
+        var lead: UInt8 = 0
         while true {
             let byte: UInt8
             switch Interrupts.nextEvent() {
@@ -91,6 +92,12 @@ extension LineEditor {
                 rl_resize_terminal()
                 continue
             case .key(let key): byte = key
+            }
+            if missing == 0 { lead = byte }
+            // Like any other byte that is not UTF-8, it counts as Latin-1.
+            if missing > 0, !UTF8.isContinuation(byte) {
+                Interrupts.giveBack(byte)
+                return Int32(lead)
             }
             // With more behind it, a tab is pasted and no question for names: Ctrl-V has libedit take it as it is.
             if byte == tab, Interrupts.hasKeyWaiting {

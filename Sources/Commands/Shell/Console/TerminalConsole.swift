@@ -44,8 +44,10 @@ package final class TerminalConsole: Console {
     package var isContinuationWaiting: Bool {
         guard Interrupts.hasKeyWaiting, case .key(let key) = Interrupts.nextEvent() else { return false }
         Interrupts.giveBack(key)
-        return " \t.".utf8.contains(key)
+        return " \t./".utf8.contains(key)
     }
+
+    package var isInputWaiting: Bool { Interrupts.hasKeyWaiting }
 
     package func remember(_ input: String) { editor.remember(input) }
     package func history(_ count: Int) -> [String] { editor.history(count) }
@@ -74,8 +76,8 @@ package final class TerminalConsole: Console {
         flush()
         let isEnough: Set<UInt8> = [UInt8(ascii: "q"), UInt8(ascii: "Q"), 3, 4, 27]
         guard let key else { return false }
-        // The next statement has been pasted behind this one.
-        if Unicode.Scalar(key).properties.isAlphabetic, Interrupts.hasKeyWaiting {
+        // The next statement has been pasted behind this one. Without its first signs, a comment would be run.
+        if key > 0x20, Interrupts.hasKeyWaiting {
             Interrupts.giveBack(key)
             return false
         }
@@ -110,9 +112,8 @@ package final class TerminalConsole: Console {
                 while Interrupts.hasKeyWaiting, case .key = Interrupts.nextEvent() {}
                 return UInt8(ascii: " ")
             case .resized: continue
-            case .pressed, .end:
-                _ = Interrupts.takePress()
-                return nil
+            // The press stays noted, so that it also stops what was entered behind the statement.
+            case .pressed, .end: return nil
             }
         }
     }

@@ -62,7 +62,9 @@ final class DocumentSession {
         var place: ScriptPlace? = place
         defer { (passwords, passwordsUsed) = ([], 0) }
         do throws(ShellError) {
-            guard shell.settings.format != .csv else { throw .usage("documents have no CSV form; choose the format table or json") }
+            guard shell.settings.format != .csv || first == "quit" || first == "exit" else {
+                throw .usage("documents have no CSV form; choose the format table or json")
+            }
             if topic == "users" || topic == "roles" {
                 try await perform(topic == "users" ? "db.getUsers().users" : "db.getRoles({showBuiltinRoles: true}).roles")
             } else if isListing {
@@ -379,7 +381,7 @@ extension DocumentSession {
             db.NAME.method(…)    ends with its line, once all brackets are closed
             it                   show the next page of the last result
 
-            session.startTransaction()    the statements that follow are one transaction,
+            session.startTransaction()    the db.… calls that follow are one transaction,
             session.commitTransaction()   until it is committed
             session.abortTransaction()    or aborted
 

@@ -28,6 +28,7 @@ struct StatementScanner {
         "async", "await", "case", "class", "const", "do", "else", "finally", "in", "instanceof", "let", "new", "return", "throw",
         "try", "typeof", "var", "void", "import", "export",
     ])
+    private static let continuations: [String] = [".", ",", ":", "(", "{", "+", "*", "/ ", "%", "&", "|", "^", "=", "!=", "<", ">"]
     private static let backtick: UInt8 = UInt8(ascii: "`")
 
     private var mode: Mode = .plain
@@ -57,13 +58,17 @@ struct StatementScanner {
         isBroken || (mode == .plain && closers.isEmpty && expected == .anything && sequels.isDisjoint(with: ["while", "catch"]))
     }
 
+    /// Whether a word such as `else` may follow.
+    var allowsSequel: Bool { !sequels.isEmpty }
+
     /// Whether the next line belongs to the statement even if that is complete.
     func isContinued(by line: ArraySlice<UInt8>) -> Bool {
         let start: ArraySlice<UInt8> = line.drop { $0 <= 0x20 }
         // The rest of a broken statement's string or comment is unknown.
         if isBroken, start.starts(withAny: ["/*"]) { return false }
         // In the first column, a question mark is HELP.
-        return mayHaveSequel(in: start) || start.starts(withAny: [".", ",", ":", "(", "{", "+", "- ", "*", "/ ", "&&", "||", "="])
+        return mayHaveSequel(in: start) || start.starts(withAny: Self.continuations)
+            || (start.starts(withAny: ["-"]) && !start.starts(withAny: ["--"]))
             || (start.first == UInt8(ascii: "?") && start.startIndex > 0)
     }
 
@@ -133,7 +138,7 @@ struct StatementScanner {
     private mutating func take(_ byte: Unicode.Scalar) {
         var following: Expectation = .operand
         switch byte {
-        case " ", "\t", "\r": return
+        case " ", "\t"..."\r": return
         case "'", "\"", "`": mode = .string(quote: UInt8(ascii: byte))
         case "/" where expected == .operand: mode = .regex(isInClass: false)
         case "=" where closers.isEmpty && !lastWord.isEmpty: names.append(lastWord)

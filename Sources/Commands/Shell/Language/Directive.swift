@@ -133,6 +133,8 @@ extension Directive {
                 } else {
                     current.append(character)
                 }
+            } else if character == "/", rest.first == "*", current.isEmpty {
+                rest = rest[(rest.dropFirst().firstRange(of: "*/")?.upperBound ?? rest.endIndex)...]
             } else if character == "'" || character == "\"" || character.isWhitespace
                 || character == ";" || character == "?"
             {
@@ -145,7 +147,7 @@ extension Directive {
             }
         }
         if !current.isEmpty { words.append(Word(text: current, isQuoted: quote != nil)) }
-        let comments = ["--", "//", "/*"]
+        let comments = ["--", "//"]
         return Array(
             words.prefix { word in
                 word.isQuoted || !comments.contains { word.text.hasPrefix($0) }

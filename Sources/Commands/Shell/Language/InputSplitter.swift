@@ -85,6 +85,9 @@ package struct InputSplitter {
         }
     }
 
+    /// Whether a word such as `else` may continue the statement that has begun.
+    var allowsSequel: Bool { scanner?.allowsSequel == true }
+
     /// The text of the statement that has begun and not ended.
     package var unfinished: String { String(decoding: statement, as: UTF8.self) }
 
@@ -238,7 +241,7 @@ package struct InputSplitter {
             words.takeOther()
             keep(byte)
             return 1
-        case (UInt8(ascii: " "), _), (UInt8(ascii: "\t"), _), (UInt8(ascii: "\r"), _):
+        case (UInt8(ascii: " "), _), (UInt8(ascii: "\t")...UInt8(ascii: "\r"), _):
             keep(byte)
             return 1
         default:

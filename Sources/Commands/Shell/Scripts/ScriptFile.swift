@@ -21,6 +21,11 @@ enum ScriptFile {
         } catch {
             throw .usage(error.description)
         }
+        if let large = found.first(where: \.isTooLarge) {
+            throw .usage(
+                "\(path):\(large.line): the statement is longer than \(InputSplitter.statementSizeMax >> 20) MiB; split it"
+            )
+        }
         return found + [splitter.finishRest()].compactMap(\.self).filter(isWanted)
     }
 

@@ -43,9 +43,10 @@ extension ShellSession {
         } catch {
             return note("Cannot read the trace: \(error)")
         }
-        // A capture is for what the statement yields.
+        // A capture is for what the statement yields, and so is a script's JSON or CSV.
         let captured = capture
-        capture = nil
+        console.flush()
+        capture = settings.format == .table || console.isInteractive ? nil : ("standard error", OutputStream(descriptor: 2))
         defer { capture = captured }
         _ = await writeTrace(condition)
     }

@@ -121,16 +121,15 @@ package final class ShellSession {
         }
         entered.append(text)
         isInterrupted = false
-        let statements = splitter.append(text: text) + (console.isContinuationWaiting ? [] : splitter.release())
+        var statements = splitter.append(text: text)
+        let mayContinue = splitter.allowsSequel ? console.isInputWaiting : console.isContinuationWaiting
+        if !mayContinue { statements += splitter.release() }
         if splitter.pending == .nothing { console.remember(entered.joined(separator: "\n")) }
         for (index, statement) in statements.enumerated() where !isLeaving {
-            if await run(statement, place: nil) { continue }
-            if index < statements.count - 1 { console.writeError("The remaining statements were not run.\n") }
-            break
+            let succeeded = await run(statement, place: nil)
+            guard index < statements.count - 1, !succeeded || takeInterrupt() || isInterrupted else { continue }
+            return console.writeError("The remaining statements were not run.\n")
         }
-        console.flush()
-        // A closed window takes nothing that was captured, and who looks into the file sees it.
-        capture?.stream.flush()
     }
 
     /// Whether Ctrl-C was pressed since this was asked last.
@@ -160,6 +159,7 @@ package final class ShellSession {
     package func runText(_ text: String) async -> Int32 {
         var splitter = InputSplitter()
         var statements = splitter.append(text: text)
+        if case .comment = splitter.pending, let complaint = complaint(about: splitter.pending) { warn(complaint) }
         if let rest = splitter.finishRest() { statements.append(rest) }
         var isRunThrough = true
         scripts.hoisted = { [statements] in statements.filter(\.isFunction) }
@@ -275,6 +275,11 @@ package final class ShellSession {
 
     /// Runs one statement or command; whether it succeeded.
     private func run(_ statement: InputSplitter.Statement, place: ScriptPlace?, echoes: Bool = true) async -> Bool {
+        // A program may wait for the result before it writes more, and a signal must not take it away.
+        defer {
+            console.flush()
+            capture?.stream.flush()
+        }
         if statement.isTooLarge {
             let limit = "\(InputSplitter.statementSizeMax >> 20) MiB"
             return fail((place?.prefix() ?? "") + "the statement is longer than \(limit); split it, or look for an unclosed quote")
@@ -282,6 +287,10 @@ package final class ShellSession {
         if let succeeded = await documents.run(statement, place: place, echoes: echoes) { return succeeded }
         if let directive = Directive.parse(statement.text) {
             return await carryOut(directive, statement: statement.text, place: place)
+        }
+        let verb = InputLanguage.word(statement.text.utf8).uppercased()
+        if documents.transaction != nil, ["INSERT", "UPDATE", "DELETE", "BEGIN", "TRUNCATE"].contains(verb) {
+            warn("CQL is not part of the open transaction; session.abortTransaction() does not undo it")
         }
         return await send(statement.text, place: place)
     }
