@@ -331,3 +331,12 @@ def test_a_snapshot_has_its_own_schema_and_a_missing_file_is_damage(fresh_node):
         moved = (own.data / log).rename(own.data / "moved")
         assert "a readable manifest and metadata log" in sstable("verify", other.parent, code=1).stdout
         moved.rename(own.data / log)
+
+
+def test_a_query_finds_the_nearest_vectors(db):
+    db.write(
+        "CREATE TABLE points (id int PRIMARY KEY, v vector<float, 2>)",
+        "CREATE INDEX ON points (v) USING 'sai'",
+        *(f"INSERT INTO points (id, v) VALUES ({n}, [1, {n}])" for n in range(4)),
+    )
+    assert objects("query", "SELECT id FROM points ORDER BY v ANN OF [0, 1] LIMIT 2", db.folder("points")) == [{"id": 3}, {"id": 2}]

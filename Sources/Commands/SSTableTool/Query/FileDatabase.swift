@@ -18,11 +18,12 @@ final class FileDatabase {
     private let database: Database
     private let keyspace: String
 
-    init(_ table: OpenTable) throws {
+    init(_ table: OpenTable, searchesVectors: Bool) throws {
         keyspace = table.schema.keyspace
         // An index that some file has no postings for would first be built, in memory.
         let indexes: [IndexSchema] = table.schema.indexes.filter { index in
-            table.files.allSatisfy { $0.reader.indexes?.entries.contains { $0.index == index.id } == true }
+            if table.schema.isVectorIndex(index) { return searchesVectors }
+            return table.files.allSatisfy { $0.reader.indexes?.entries.contains { $0.index == index.id } == true }
         }
         let schema: TableSchema = table.schema.changing(indexes: indexes)
         var mounted: [String: any ReadableFile] = [:]

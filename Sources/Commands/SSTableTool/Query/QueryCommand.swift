@@ -34,12 +34,12 @@ struct QueryCommand: ParsableCommand {
     }
 
     func run() throws {
-        let name: QualifiedName = try TableRun.reportingErrors { try tableName() }
+        let select = try TableRun.reportingErrors { try parsedSelect() }
         try TableRun.run(common.paths, isJSON: common.json) { run in
-            let table: OpenTable = run.locator.open(try Self.find(name, in: run.locator))
+            let table: OpenTable = run.locator.open(try Self.find(select.table, in: run.locator))
             guard run.mayMerge(table) else { return }
             var printer: ResultPrinter = ResultPrinter(run.output, isJSON: run.isJSON)
-            let database: FileDatabase = try FileDatabase(table)
+            let database = try FileDatabase(table, searchesVectors: select.orderBy.contains { $0.nearest != nil })
             do throws(CQLError) {
                 try database.select(statement) { printer.add($0) }
             } catch {
@@ -52,7 +52,7 @@ struct QueryCommand: ParsableCommand {
         }
     }
 
-    private func tableName() throws(SSTableLocator.Failure) -> QualifiedName {
+    private func parsedSelect() throws(SSTableLocator.Failure) -> SelectStatement {
         let parsed: Statement
         do throws(SyntaxError) {
             parsed = try CQLParser.parse(statement).statement
@@ -62,7 +62,7 @@ struct QueryCommand: ParsableCommand {
         guard case .select(let select) = parsed else {
             throw SSTableLocator.Failure(description: "query runs only SELECT, not \(parsed.title); it never changes files")
         }
-        return select.table
+        return select
     }
 
     private static func find(_ name: QualifiedName, in locator: TableLocator) throws -> TableSchema {
