@@ -5,8 +5,10 @@ THOLOS_THOROUGH=1 runs more seeds.
 """
 
 import random
+import shutil
 import struct
 from datetime import datetime
+from pathlib import Path
 
 import pytest
 from bson import Binary, CodecOptions, Decimal128, Int64, ObjectId, encode
@@ -158,3 +160,18 @@ def test_a_covered_query_returns_what_keys_cannot_tell(db, node, fields):
     db.c.insert_one(RawBSONDocument(stored))
     node.admin("flush", db.name)
     assert answer(db, {"find": "c", "filter": {"v": "a"}, "projection": {"v": 1}}) == [stored]
+
+
+def test_the_traits_of_a_stored_file_are_read(node, client):
+    db, fixture = client.traits, Path(__file__).parent / "snapshot-traits-1"
+    db.create_collection("other")
+    shutil.copytree(fixture, node.data / "data/traits/c-0/snapshots/kept")
+    node.admin("restoresnapshot", "-t", "kept", db.name)
+    # A file that was written anew would have today's traits.
+    assert [file.read_bytes() for file in node.data.glob("data/traits/c-*/*.sst")] == [next(fixture.glob("*.sst")).read_bytes()]
+    find = {"find": "c", "filter": {"a": {"$gt": 0}}, "projection": {"_id": 0, "a": 1, "b": 1, "c": 1}, "hint": "a_1_b_1_c_1"}
+    assert answer(db, find) == [encode({"b": Int64(2), "a": 1, "c": 3.0}), encode({"b": None, "a": 2})]
+    assert examined(db, find) == 0
+    mixed = {"find": "c", "filter": {"m": {"$gt": 0}}, "projection": {"_id": 0, "m": 1}, "hint": "m_1"}
+    assert answer(db, mixed) == [encode({"m": 1}), encode({"m": 2.0})]
+    client.drop_database(db)
