@@ -4,8 +4,10 @@
 import json
 import os
 import pathlib
+import random
 import re
 import shutil
+import struct
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -38,7 +40,7 @@ def rows(session, table):
 
 class Importer:
     def __init__(self, node, session, folder):
-        self.arguments = [BINARY, "import", "--format", "cassandra", "--port", str(node.port)]
+        self.arguments = [BINARY, "import", "--format", "cassandra", "--host", f"127.0.0.1:{node.port}"]
         self.keyspace = session.keyspace
         self.folder = folder
 
@@ -77,6 +79,67 @@ def test_tombstones_are_kept(session, load):
     for number in (3, 2, 1):
         load("deletions", FIXTURES / f"deletions/me-{number}-big-Data.db")
     assert rows(session, "deletions") == EXPECTED["deletions"]["rows"]
+
+
+def test_range_deletions_cover_empty_descending_keys_as_in_cassandra(session, load, tmp_path):
+    create(session, "deletions")
+    insert = session.prepare("INSERT INTO deletions (k, a, b) VALUES (1, ?, blobAsInt(?)) USING TIMESTAMP -9000000000000000000")
+    generator = random.Random(1)
+    data = struct.pack(">Hiiq", 4, 1, 2**31 - 1, -(2**63))
+    kept = set()
+    is_open = False
+
+    def maybe_bound(is_after, *values):
+        nonlocal data, is_open
+        if generator.random() < 0.3 if values else is_open:
+            kind = 6 * is_after + (not is_open)
+            empty_bits = bytes([4 * (b"" in values)]) if values else b""
+            data += struct.pack(">BBH", 2, kind, len(values)) + empty_bits + b"".join(values) + bytes([3, 0, 0, 0])
+            is_open = not is_open
+
+    for a in range(40):
+        prefix = struct.pack(">i", a)
+        maybe_bound(False, prefix)
+        for b in (2, 1, None):
+            value = struct.pack(">i", b) if b else b""
+            maybe_bound(False, prefix, value)
+            session.execute(insert, (a, value))
+            if not is_open:
+                kept.add((a, b))
+            maybe_bound(True, prefix, value)
+        maybe_bound(True, prefix)
+    maybe_bound(True)
+    (tmp_path / "me-2-big-Data.db").write_bytes(data + bytes([1]))
+    shutil.copy(FIXTURES / "deletions/me-2-big-Statistics.db", tmp_path)
+    load("deletions", tmp_path)
+    assert set(session.execute("SELECT a, b FROM deletions")) == kept
+
+
+def test_a_partial_copy_of_a_snapshot_is_noticed(session, load, tmp_path):
+    create(session, "deletions")
+    folder = shutil.copytree(FIXTURES / "deletions", tmp_path / "node1")
+    files = [".an_index/me-9-big-Data.db", *(file.name for file in folder.glob("*-Data.db"))]
+    (folder / "manifest.json").write_text(json.dumps({"files": files}))
+    (tmp_path / "node2").mkdir()
+    (tmp_path / "node3.tar").touch()
+    output = load("deletions", "node1", "node2", "node3.tar", "--dry-run")
+    assert re.findall("found no SSTable in (.*)", output) == ["node2", "node3.tar"]
+    for file in folder.glob("me-2-*"):
+        file.unlink()
+    assert "me-2-big-Data.db is missing" in load("deletions", folder, code=3)
+    assert not rows(session, "deletions")
+
+
+def test_a_drop_that_only_the_table_has_gets_a_warning(session, load):
+    session.execute("CREATE TABLE t (k text PRIMARY KEY, a int, b text)")
+    session.execute("ALTER TABLE t DROP b")
+    session.execute("ALTER TABLE t ADD b text")
+    assert "create the table again" in load("t", FIXTURES / "compact_static")
+
+
+def test_a_dry_run_refuses_a_table_that_takes_no_sstables(session, load):
+    session.execute("CREATE TABLE t (k text PRIMARY KEY, a int, b text) WITH transactional_mode = 'full'")
+    assert "would bypass transactional_mode" in load("t", FIXTURES / "compact_static", "--dry-run", code=3)
 
 
 def test_counters_go_on_and_an_older_file_changes_nothing(session, load):
@@ -150,15 +213,27 @@ def test_subfolders_are_loaded_only_by_name(session, load, tmp_path):
     assert "version ka is not supported" in load("counters", table, code=2)
 
 
-def test_a_killed_import_resumes(session, load, tmp_path):
-    create(session, "wide")
-    state = tmp_path / "state"
-    with subprocess.Popen(load.command("wide", FIXTURES / "wide", "--rate", 2, "--resume", state)) as process:
+def kill_midway(load, state, *options):
+    with subprocess.Popen(load.command("wide", FIXTURES / "wide", "--rate", 2, "--resume", state, *options)) as process:
         # The third number of the state's second line counts the rows that are written.
         while not state.exists() or state.read_text().split("\n")[1].split()[2] == "0":
             assert process.poll() is None
             time.sleep(0.02)
         process.kill()
+
+
+def test_a_killed_import_starts_over_for_a_new_column(session, load, tmp_path):
+    session.execute("CREATE TABLE wide (k int PRIMARY KEY, c00 int)")
+    kill_midway(load, tmp_path / "state", "--ignore-unknown")
+    session.execute("ALTER TABLE wide ADD c01 int")
+    load("wide", FIXTURES / "wide", "--resume", tmp_path / "state", "--ignore-unknown")
+    assert session.execute("SELECT count(c01) FROM wide").one()[0] == 8
+
+
+def test_a_killed_import_resumes(session, load, tmp_path):
+    create(session, "wide")
+    state = tmp_path / "state"
+    kill_midway(load, state)
     output = load("wide", FIXTURES / "wide", "--resume", state)
     assert "Resuming after" in output and "Imported 10 rows" in output
     assert rows(session, "wide") == EXPECTED["wide"]["rows"]

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
+internal import Client
 internal import ClientOptions
 internal import ToolSupport
 
@@ -14,11 +15,11 @@ package struct ImportCommand: AsyncParsableCommand {
     )
     package var embedded: String?
 
-    @Option(help: "Write through the node at this address.")
+    @Option(help: "Write through the node at this address: HOST or HOST:PORT.")
     package var host: String?
 
-    @Option(help: "The node's CQL port.")
-    package var port: Int = 9042
+    @Option(help: "The node's CQL port. (default: 9042)")
+    package var port: Int?
 
     @Flag(help: "Load documents into DATABASE.COLLECTION, which is created when missing.")
     package var documents = false
@@ -128,7 +129,7 @@ package struct ImportCommand: AsyncParsableCommand {
         guard embedded == nil || host == nil else {
             throw .usage("--embedded and --host exclude each other")
         }
-        guard (1...65_535).contains(port) else { throw .usage("--port: expected 1 to 65535, got \(port)") }
+        if let port, !(1...65_535).contains(port) { throw .usage("--port: expected 1 to 65535, got \(port)") }
         var options = ImportOptions(table: name, files: files)
         try setDocumentOptions(&options)
         try reading.apply(to: &options)
@@ -154,6 +155,17 @@ package struct ImportCommand: AsyncParsableCommand {
         try values.apply(to: &options)
         try writes.apply(to: &options)
         return options
+    }
+
+    /// The node to write through.
+    ///
+    /// As in an export, the port in HOST:PORT is that of the protocol in use, and an option overrides it.
+    func address(forDocuments: Bool) throws(ImportError) -> (host: String, port: Int) {
+        let text = host ?? "127.0.0.1"
+        guard let address = HostAddress(text) else { throw .usage("--host: expected HOST or HOST:PORT, got \"\(text)\"") }
+        let option = forDocuments ? documentPort.map(Int.init) : port
+        let standard = forDocuments ? DocumentClient.defaultPort : 9042
+        return (address.host, option ?? address.port.map(Int.init) ?? standard)
     }
 
     /// The names are taken as they are, and the collection's may have further dots.
@@ -184,7 +196,9 @@ package struct ImportCommand: AsyncParsableCommand {
         }
         guard key == nil, !ignoreUnknown else { throw .usage("--key and --ignore-unknown are for tables, not for --documents") }
         // Otherwise the documents would go to whatever listens on the default port.
-        guard port == 9042 || documentPort != nil else { throw .usage("--port is the CQL port; --documents needs --document-port") }
+        guard (port ?? 9042) == 9042 || documentPort != nil else {
+            throw .usage("--port is the CQL port; --documents needs --document-port")
+        }
         options.isDocuments = true
         for text in types {
             guard let sign = text.lastIndex(of: "="), let type = FieldType(rawValue: String(text[sign...].dropFirst())) else {

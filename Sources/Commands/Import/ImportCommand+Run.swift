@@ -16,7 +16,7 @@ extension ImportCommand {
         do throws(ImportError) {
             if let code = try await migrate(words: CommandLine.arguments, output: Self.output(isQuiet: quiet)) { return code }
             let options = try self.options()
-            if embedded != nil, port != 9042 || documentPort != nil {
+            if embedded != nil, port != nil || documentPort != nil {
                 Self.output(isQuiet: quiet).line("warning: --port and --document-port have no effect with --embedded")
             }
             let security = try loadSecurity(options)
@@ -24,8 +24,9 @@ extension ImportCommand {
             let environment = Environment.system()
             if options.format == .cassandra {
                 let output = ImportCommand.output(isQuiet: options.quiet)
+                let node = try address(forDocuments: false)
                 try await CassandraImport(options: options, environment: environment, output: output, interruption: .bySignal)
-                    .run(embedded: embedded, host: host ?? "127.0.0.1", port: port, security: security)
+                    .run(embedded: embedded, host: node.host, port: node.port, security: security)
                 return ImportExit.complete
             }
             let target = try await connect(options, security, environment)
@@ -72,11 +73,8 @@ extension ImportCommand {
         if let folder = embedded {
             return try await EmbeddedImportTarget(folder: folder, environment: environment)
         }
-        return try await RemoteImportTarget(
-            host: host ?? "127.0.0.1",
-            port: port,
-            security: security
-        )
+        let node = try address(forDocuments: false)
+        return try await RemoteImportTarget(host: node.host, port: node.port, security: security)
     }
 
     /// Nil for rows, and in a dry run.
@@ -87,8 +85,8 @@ extension ImportCommand {
     ) async throws(ImportError) -> (any DocumentEndpoint)? {
         guard options.isDocuments, !options.dryRun else { return nil }
         if let folder = embedded { return try await EmbeddedImportTarget(folder: folder, environment: environment).documents }
-        let port = documentPort.map(Int.init) ?? DocumentClient.defaultPort
-        return DocumentClient(host: host ?? "127.0.0.1", port: port, timeoutSeconds: 120, security: security)
+        let node = try address(forDocuments: true)
+        return DocumentClient(host: node.host, port: node.port, timeoutSeconds: 120, security: security)
     }
 
     /// The result on standard output, the progress on standard error.

@@ -11,6 +11,8 @@ struct CassandraType {
     let isDescending: Bool
     /// The type of the hidden value column of a compact table that has key columns only.
     let isEmptyType: Bool
+    /// Whether `type` only stands in for it, and may sort its values differently.
+    let isCustom: Bool
 
     /// Returns nil for a malformed name.
     ///
@@ -18,12 +20,14 @@ struct CassandraType {
     init?(_ name: String) {
         let reversed = Self.arguments(of: "ReversedType", in: name)
         isDescending = reversed != nil
-        let name = (reversed?.first ?? name).replacing(Self.package + "DateType", with: "TimestampType")
+        let original = reversed?.first ?? name
+        let name = original.replacing(Self.package + "DateType", with: "TimestampType")
             .replacing(Self.package + "LexicalUUIDType", with: "UUIDType")
         let outer = Self.outerClass(of: name)
         isEmptyType = outer == "EmptyType"
         let isComposed = ["ListType", "SetType", "MapType", "UserType", "TupleType", "VectorType", "FrozenType"].contains(outer)
         guard let parsed = TypeClassParser.type(name) ?? (isComposed ? nil : .blob) else { return nil }
+        isCustom = name != original || (parsed == .blob && outer != "BytesType")
         switch parsed {
         case _ where outer == "FrozenType": type = parsed
         case .list(let element, _): type = .list(element, frozen: false)

@@ -9,16 +9,21 @@ package struct LoadDestination: Sendable {
     ///
     /// Cells up to then are skipped, as Cassandra's reads skip them.
     package private(set) var dropTimes: [String: Int64] = [:]
+    /// The columns whose drop Cassandra has recorded, and not only the table.
+    package private(set) var droppedInSource: Set<String> = []
     /// Whether columns that the table lacks are skipped instead of refused.
     package let ignoresUnknown: Bool
 
     package init(table: TableSchema, ignoresUnknown: Bool = false) {
         self.table = table
         self.ignoresUnknown = ignoresUnknown
-        for column in table.droppedColumns { noteDrop(of: column.name, at: column.droppedTime) }
+        dropTimes = Dictionary(table.droppedColumns.map { ($0.name, $0.droppedTime) }, uniquingKeysWith: max)
     }
 
-    package mutating func noteDrop(of column: String, at time: Int64) { dropTimes[column] = max(time, dropTimes[column] ?? .min) }
+    package mutating func noteDrop(of column: String, at time: Int64) {
+        dropTimes[column] = max(time, dropTimes[column] ?? .min)
+        droppedInSource.insert(column)
+    }
 }
 
 /// Where the cells of one column of an SSTable go.

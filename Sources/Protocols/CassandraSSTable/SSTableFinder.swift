@@ -9,18 +9,23 @@ package struct SSTableFinder {
     package private(set) var sstables: [SSTableDescriptor] = []
     /// Subfolders that hold SSTables too, other than those of secondary indexes.
     package private(set) var skippedFolders: [String] = []
+    /// The arguments that are folders.
+    package private(set) var namedFolders: [String] = []
+    /// The arguments that add nothing, such as an empty folder or an archive.
+    package private(set) var unusedPaths: [String] = []
     private let fileSystem: any FileSystem
 
     /// - Parameter paths: folders, or files of single SSTables.
     package init(_ paths: [String], fileSystem: any FileSystem) throws(CassandraError) {
         self.fileSystem = fileSystem
         var found: Set<SSTableDescriptor> = []
+        var otherFiles: [String] = []
         for path in paths {
             switch try kind(path) {
             case nil: throw .mismatch("\(path) does not exist")
             case .file?:
                 // A shell pattern also names the other components.
-                if let sstable = try SSTableDescriptor(path: path) { found.insert(sstable) }
+                if let sstable = try SSTableDescriptor(path: path) { found.insert(sstable) } else { otherFiles.append(path) }
             case .directory?:
                 let own = try list(path).map { (file) throws(CassandraError) in try SSTableDescriptor(path: file) }.compactMap {
                     $0
@@ -32,6 +37,8 @@ package struct SSTableFinder {
                         ["\(path) has no SSTables itself; name the folder of one table or snapshot:"] + below.prefix(20) + more
                     throw .mismatch(lines.joined(separator: "\n  "))
                 }
+                namedFolders.append(path)
+                if own.isEmpty { unusedPaths.append(path) }
                 found.formUnion(own)
                 skippedFolders += below
             }
@@ -44,6 +51,7 @@ package struct SSTableFinder {
         sstables = found.sorted { $0.dataPath < $1.dataPath }
         let loaded = Set(sstables.map(\.folder))
         skippedFolders.removeAll { loaded.contains($0) }
+        unusedPaths += otherFiles.filter { !loaded.contains(FilePath.parent(of: $0) ?? ".") }
     }
 
     private func foldersWithSSTables(below folder: String, depth: Int) throws(CassandraError) -> [String] {

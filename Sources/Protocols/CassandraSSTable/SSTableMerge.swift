@@ -101,9 +101,8 @@ package final class SSTableMerge {
         for scanner in group {
             openRanges.removeAll { $0.scanner === scanner }
             if let deletion = scanner.deletion { openRanges.append((scanner, deletion)) }
-            guard scanner.value.count > 0 else { continue }
-            counts.rangeDeletions += 1
-            emit(scanner.rangeStart.view, scanner.value.view)
+            if !scanner.closedRanges.isEmpty { counts.rangeDeletions += 1 }
+            scanner.emitClosedRanges(emit)
         }
     }
 

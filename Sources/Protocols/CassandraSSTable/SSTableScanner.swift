@@ -18,7 +18,7 @@ package final class SSTableScanner {
         case partition
         /// A row or the static row. `value` is its fragment.
         case row
-        /// A bound of range deletions. `value` is the range that ends here, if any, and `deletion` that of the one that begins.
+        /// A bound of range deletions. `deletion` is that of the range that begins here.
         case marker
     }
 
@@ -28,8 +28,8 @@ package final class SSTableScanner {
     private(set) var key: ByteWriter = ByteWriter()
     private(set) var value: ByteWriter = ByteWriter()
     private(set) var deletion: Deletion?
-    /// The key of the range deletion in `value`.
-    private(set) var rangeStart: ByteWriter = ByteWriter()
+    /// The parts of the range deletion that ends at a marker.
+    private(set) var closedRanges: [(range: ClusteringRange, deletion: Deletion)] = []
     /// Compares as Cassandra orders the entries.
     private(set) var order: ByteWriter = ByteWriter()
     /// The uncompressed offset of the entry; after the last one, the length of the data.
@@ -110,9 +110,21 @@ package final class SSTableScanner {
         // The merge relies on the order, and it exposes damage in files without checksums.
         let comparison = order.view.compare(previousOrder.view)
         guard comparison > 0 || (comparison == 0 && wasMarker) else {
+            if entry != .partition, header.clustering.contains(where: \.isCustom) {
+                throw refusal("a clustering column has a custom type, whose order Tholos lacks; move this table as CSV")
+            }
             throw stream.damaged(at: entryOffset, "keys are out of order")
         }
         return true
+    }
+
+    /// Passes on `closedRanges` as entries of a mutation.
+    func emitClosedRanges(_ emit: (_ key: ByteView, _ value: ByteView) -> Void) {
+        for (range, deletion) in closedRanges {
+            value.removeAll()
+            range.end.withView { RangeDeletion.append(end: $0, deletion: deletion, to: &value) }
+            range.start.withView { emit($0, value.view) }
+        }
     }
 
     /// Checks the digest, after the last entry of a scan from the start.
@@ -193,12 +205,13 @@ package final class SSTableScanner {
         }
         try readClustering(count: count)
         append(kind <= 2 ? Key.endBefore : Key.endAfter)
-        if let openRange, key.view.compare(openRangeStart.view) > 0 {
-            swap(&rangeStart, &openRangeStart)
-            RangeDeletion.append(end: key.view, deletion: openRange, to: &value)
-        }
+        closedRanges.removeAll()
         try readBody { (reader) throws(MalformedBytes) in
-            if closes { _ = try rows.readDeletion(&reader) }
+            if let openRange {
+                _ = try rows.readDeletion(&reader)
+                closedRanges = try ClusteringRange.covering(from: openRangeStart.view, to: key.view, table.clustering)
+                    .map { ($0, openRange) }
+            }
             deletion = opens ? try rows.readDeletion(&reader) : nil
         }
         openRange = deletion
@@ -229,7 +242,7 @@ package final class SSTableScanner {
             Key.appendComponent(component, type: column.type, descending: column.isDescending, to: &key)
             // Cassandra sorts the empty value of a descending column last, and Tholos sorts it first.
             let isLast = column.isDescending && key.view[start] == Key.componentEmpty
-            if isLast { order.append(Key.component + 1) } else { order.append(key.view.dropFirst(start)) }
+            if isLast { order.append(ClusteringRange.emptyLast) } else { order.append(key.view.dropFirst(start)) }
         }
     }
 

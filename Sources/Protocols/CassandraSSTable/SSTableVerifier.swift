@@ -41,7 +41,9 @@ package final class SSTableVerifier {
             rowCount += 1
             return validator.problem(key: scanner.key.view, value: scanner.value.view)
         case .marker:
-            return scanner.value.count == 0 ? nil : validator.problem(key: scanner.rangeStart.view, value: scanner.value.view)
+            var problem: String?
+            scanner.emitClosedRanges { problem = problem ?? validator.problem(key: $0, value: $1) }
+            return problem
         }
     }
 }

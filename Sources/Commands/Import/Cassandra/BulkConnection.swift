@@ -35,6 +35,8 @@ struct BulkConnection: Sendable {
         }
     }
 
+    var name: String { target.name }
+
     func close() async throws(ImportError) { try await target.close() }
 
     func schema() async throws(ImportError) -> TableSchema {
@@ -65,7 +67,7 @@ struct BulkConnection: Sendable {
 
     /// Returns a function that writes a mutation.
     ///
-    /// Writes are idempotent, so it retries when the database is overloaded or slow.
+    /// Writes are idempotent, so it retries when the database is overloaded or slow, or a connection breaks.
     func prepareInsert(at consistency: Consistency) async throws(ImportError) -> Insert {
         let send: DatabaseConnection.Execute
         do { send = try await connection.prepare("BULK INSERT INTO \(table.cql) VALUES (?, ?)") } catch {
@@ -85,8 +87,8 @@ struct BulkConnection: Sendable {
     }
 
     private static func isTransient(_ error: ClientError) -> Bool {
-        switch error.serverError?.kind {
-        case .overloaded?, .writeTimeout?: true
+        switch (error.kind, error.serverError?.kind) {
+        case (.timeout, _), (.connection, _), (_, .overloaded), (_, .writeTimeout): true
         default: false
         }
     }

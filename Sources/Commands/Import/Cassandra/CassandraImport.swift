@@ -29,6 +29,7 @@ struct CassandraImport {
         try refuseOtherOptions()
         let finder = try reading { () throws(CassandraError) in try SSTableFinder(options.files, fileSystem: environment.fileSystem)
         }
+        for folder in finder.namedFolders { try SnapshotFolder.checkManifest(in: folder, environment.fileSystem) }
         let connection = try await BulkConnection(
             to: options.table,
             embedded: embedded,
@@ -62,17 +63,27 @@ struct CassandraImport {
     private func run(_ finder: SSTableFinder, _ connection: BulkConnection) async throws(ImportError) {
         let start = now
         var destination = LoadDestination(table: try await connection.schema(), ignoresUnknown: options.ignoreUnknown)
+        // The node refuses too, but only after all files are verified, and not in a dry run.
+        guard !destination.table.options.isTracked else {
+            throw .failure(
+                "an import into \(options.table) would bypass transactional_mode or cdc; "
+                    + "load the SSTables first, and set the option afterwards"
+            )
+        }
         for folder in Set(finder.sstables.map(\.folder)) {
-            try SnapshotSchema.readDrops(in: folder, environment.fileSystem, into: &destination)
+            try SnapshotFolder.readDrops(in: folder, environment.fileSystem, into: &destination)
         }
         let scanners = try finder.sstables.map { (sstable) throws(ImportError) in try scanner(sstable, destination) }
         let size = scanners.reduce(0) { $0 + $1.size }
         let versions = Set(finder.sstables.map(\.version)).sorted().joined(separator: ", ")
         output.line("Found \(Text.count(scanners.count, "SSTable")) (\(versions)), \(Text.count(size, "byte"))")
         for folder in finder.skippedFolders { output.line("Skipping the subfolder \(folder); name it to load it") }
+        for path in finder.unusedPaths { output.line("Warning: found no SSTable in \(path)") }
+        // A snapshot's schema.cql gives its table the same id in every database.
+        let target = [connection.name] + destination.table.columns.map { "\($0.id) \($0.name)" }
         var checkpoint = CassandraCheckpoint(
             describing: ["\(destination.table.storageID) \(options.ignoreUnknown) \(destination.dropTimes.sorted(by: <))"]
-                + scanners.map { "\($0.sstable.dataPath) \($0.identity)" }
+                + target + scanners.map { "\($0.sstable.dataPath) \($0.identity)" }
         )
         if let saved = try savedCheckpoint(like: checkpoint) {
             checkpoint = saved
@@ -142,6 +153,11 @@ struct CassandraImport {
             }
             let reason = time.map { "was dropped at \($0)" } ?? "is not in the table"
             output.line("Skipping \(Text.count(count, "value")) of the column \(column), which \(reason)")
+            guard destination.table.column(column) != nil, !destination.droppedInSource.contains(column) else { continue }
+            output.line(
+                "Warning: the snapshot does not record that drop. To load these values, create the table again instead of "
+                    + "dropping and adding \(column)"
+            )
         }
     }
 

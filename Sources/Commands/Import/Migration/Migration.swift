@@ -48,10 +48,10 @@ final class Migration {
         let security: ConnectionSecurity
         do { security = try command.security.load() } catch { throw ImportError.usage(error.message) }
         login = security.credentials?.user
-        let port: Int = command.documentPort.map(Int.init) ?? DocumentClient.defaultPort
+        let node = try command.address(forDocuments: true)
         // The build of an index may take hours.
         connections = (0..<Self.connectionCount).map { _ in
-            DocumentClient(host: command.host ?? "127.0.0.1", port: port, timeoutSeconds: 86_400, security: security)
+            DocumentClient(host: node.host, port: node.port, timeoutSeconds: 86_400, security: security)
         }
         // MongoDB has the same default port, and --drop must never reach it.
         guard try await target.require(["buildInfo": 1], in: "admin")["tholos"] != nil else {
