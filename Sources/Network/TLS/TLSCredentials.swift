@@ -72,6 +72,23 @@ package struct TLSCredentials: Sendable {
         return problems.count == authorities.count ? problems.first.map(files.authority.error) : nil
     }
 
+    /// Why the dates of these credentials make them no replacement for `old`.
+    ///
+    /// Some peers may have a newer copy of an expired intermediate certificate, so it counts only while `old` works for all.
+    package func problem(replacing old: TLSCredentials, now: Int64) -> TLSError? {
+        let isOldValid = old.dateProblem(now: now) == nil && old.intermediateProblem(now: now) == nil
+        return dateProblem(now: now) ?? (isOldValid ? intermediateProblem(now: now) : nil)
+    }
+
+    /// Only the direct issuer counts. Further up, a chain may hold an expired cross-signature that peers do not need.
+    private func intermediateProblem(now: Int64) -> TLSError? {
+        guard let own = chain.first.flatMap(Certificate.init) else { return nil }
+        let issuers = (chain + authorities).compactMap(Certificate.init).filter(own.isSigned)
+        let problems = issuers.compactMap { $0.dateProblem(now: now) }
+        guard let problem = problems.first, problems.count == issuers.count else { return nil }
+        return files.certificate.error("is signed by \(own.issuer), which \(problem)")
+    }
+
     /// Those of its own certificate, the intermediate ones and the authorities.
     package var expiries: [CertificateExpiry] {
         [(files.certificate, chain), (files.authority, authorities)].flatMap { file, certificates in

@@ -146,6 +146,13 @@ def test_optional_tls_client_certificates_and_reloading(new_node, tmp_path):
             "Keeping the previous TLS certificates for clients: "
             f"client_certificate: {files['client_certificate']} has an incomplete"
         )
+        middle = Authority(own.folder / "middle")
+        for file in own.issue("middle", dates=EXPIRED):
+            shutil.copy(file, middle.file.with_suffix(file.suffix))
+        chain, key = middle.issue("third")
+        chain.write_bytes(chain.read_bytes() + middle.file.read_bytes())
+        install(chain, key, own.file)
+        logged("is signed by CN=middle, which has expired")
         with connect(node.cql_port, own.context(client)) as connection:
             assert answers_options(connection)
         install(*second, other.file)

@@ -77,9 +77,10 @@ final class InternodeTLS: Sendable {
     func reload() throws -> Bool {
         do throws(TLSError) {
             let contents = try files.read(from: fileSystem)
-            guard contents != contexts.withLock({ $0.credentials.contents }) else { return false }
+            let old = contexts.withLock { $0.credentials }
+            guard contents != old.contents else { return false }
             let fresh = try Contexts(files, contents)
-            if let problem = fresh.credentials.dateProblem(now: clock.secondsSinceEpoch()) { throw problem }
+            if let problem = fresh.credentials.problem(replacing: old, now: clock.secondsSinceEpoch()) { throw problem }
             contexts.withLock { $0 = fresh }
             return true
         } catch {

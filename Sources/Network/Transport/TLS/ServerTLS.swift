@@ -90,7 +90,9 @@ package final class ServerTLS: Sendable {
             return try reloading.withLock { _ throws(TLSError) in
                 let contents: TLSFiles.Contents = try files.read(from: fileSystem)
                 guard contents != current.credentials.contents else { return false }
-                let fresh: Loaded = try Loaded(files, contents, now: clock.secondsSinceEpoch())
+                let now = clock.secondsSinceEpoch()
+                let fresh: Loaded = try Loaded(files, contents, now: now)
+                if let problem = fresh.credentials.problem(replacing: current.credentials, now: now) { throw problem }
                 state.withLock { $0 = fresh }
                 LogLevel.info.write("Reloaded the TLS certificates for clients", to: notice)
                 return true
