@@ -153,8 +153,9 @@ import Testing
     }
 
     @Test func contradictionIsRefusedOnTheLineOfEither() {
+        #expect(problem("native_transport_max_frame_size: 64KiB\n") == "accepted")
         #expect(
-            problem("rack: r\nnative_transport_max_frame_size: 64KiB\n")
+            problem("rack: r\ncql_statement_size_max: 16MiB\nnative_transport_max_frame_size: 64KiB\n")
                 == "t.yaml:2: cql_statement_size_max (16MiB) is larger than "
                 + "native_transport_max_frame_size (64KiB)"
         )

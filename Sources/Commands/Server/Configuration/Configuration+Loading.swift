@@ -114,7 +114,7 @@ extension Configuration {
             )
         }
         try require(
-            statementSizeMax <= nativeTransportFrameSizeMax,
+            statementSizeMax <= nativeTransportFrameSizeMax || origins.byName["cql_statement_size_max"] == nil,
             "cql_statement_size_max",
             "is larger than",
             "native_transport_max_frame_size"
