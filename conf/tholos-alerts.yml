@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-# Prometheus alert rules for Tholos. Add this file to rule_files, and name the scrape job "tholos".
+# Prometheus alert rules for Tholos. Add this file to rule_files, and put "tholos" into the name of each cluster's scrape job.
 # `tholos admin doctor` on the alert's instance describes most of these problems in more detail.
 groups:
   - name: tholos
     rules:
       - alert: TholosNodeDown
-        expr: up{job="tholos"} == 0
+        expr: up{job=~".*tholos.*"} == 0
         for: 2m
         labels:
           severity: critical

@@ -7,6 +7,8 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'up{job="tholos", instance="bad"}', values: 0x90}
+      - {series: 'up{job="tholos-eu", instance="bad"}', values: 0x90}
+      - {series: 'up{job="web", instance="good"}', values: 0x90}
       - {series: 'up{job="tholos", instance="good"}', values: 1x90}
       - {series: 'tholos_peer_up{instance="good", peer="bad"}', values: 0x90}
       - {series: 'tholos_peer_up{instance="bad", peer="good"}', values: 1x90}
@@ -37,7 +39,7 @@ tests:
       - expr: count by (alertname, instance, peer) (ALERTS{alertstate="firing"})
         eval_time: 80m
         exp_samples:
-          - {labels: '{alertname="TholosNodeDown", instance="bad"}', value: 1}
+          - {labels: '{alertname="TholosNodeDown", instance="bad"}', value: 2}
           - {labels: '{alertname="TholosPeerDown", peer="bad"}', value: 1}
           - {labels: '{alertname="TholosDiskFilling", instance="bad"}', value: 1}
           - {labels: '{alertname="TholosDiskFilling", instance="growing"}', value: 1}
