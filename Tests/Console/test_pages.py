@@ -121,13 +121,38 @@ def test_explain_is_a_tree_and_slow_queries_are_listed(page, nodes):
     assert page.texts(".plan > li > .step b") == ["Select"] and page.texts(".plan li li .step")
     page.run("db.people.find({_id: {$gt: 5}}).sort({big: 1})", "#explain")
     assert page.texts(".plan > li > .step b") == ["SORT"] and page.texts(".plan li li .step")
-    for statement in ["EXPLAIN ANALYZE DELETE FROM orders WHERE customer = 'ada'", "db.people.deleteMany({})"]:
+    delete = "DELETE FROM orders WHERE customer = 'ada'"
+    for statement in [f"EXPLAIN ANALYZE {delete}", f"EXPLAIN /* é */ ANALYZE {delete}", "db.people.deleteMany({})"]:
         page.run(statement, "#explain")
         assert page.texts(".plan .step")
     assert nodes.execute("SELECT count(*) FROM shop.orders")["rows"] == [[130]]
     assert nodes.execute("db.people.countDocuments()", keyspace="shop")["value"] == 130
     page.run("SELECT count(*) FROM orders")
     page.shows("#slow td", "orders")
+
+
+def test_a_document_statement_in_the_cql_editor_uses_the_keyspace_on_the_screen(page):
+    page.open("query")
+    page.fill("input[name=keyspace]", "shop")
+    page.fill("textarea", "db.getName()")
+    page.click("#run")
+    assert page.shows("#result .value") == ['"shop"']
+    page.fill("textarea", " show collections")
+    page.click("#run")
+    page.shows("#result .value", "people")
+
+
+def test_a_cursor_that_never_ends_shows_what_it_has(page, nodes):
+    nodes.execute("db.createCollection('log')", keyspace="feed")
+    page.open("query")
+    page.run("db.getSiblingDB('feed').log.aggregate([{$changeStream: {}}])")
+    nodes.execute("db.log.insertOne({_id: 'news'})", keyspace="feed")
+
+    def has_event():
+        page.click("#next")
+        return "news" in page.shows("#result .body")[0]
+
+    page.until(has_event)
 
 
 def test_markup_in_values_and_names_stays_text(page):

@@ -33,6 +33,8 @@ class Result {
       this.next = page.get("next");
       this.records = this.records.concat(page.get("rows") ?? page.get("documents") ?? []);
       for (const warning of page.get("warnings") ?? []) this.warnings.add(warning);
+      // A change stream or a tailable cursor never ends. Next asks it again.
+      if (page !== this.first && page.get("documents")?.length === 0) break;
     }
   }
 
@@ -83,7 +85,7 @@ export function resultView(signal, title = "Result") {
         h("h2", title),
         note(views.table && view !== "plan" && `${amount} · `, latency(result.milliseconds * 1000)),
         h("div.tools",
-          isPaged && [turn("previous", "Previous", start - pageSize, start === 0), turn("next", "Next", end, end === total && !result.next)],
+          isPaged && [turn("previous", "Previous", Math.max(start - pageSize, 0), start === 0), turn("next", "Next", end, end === total && !result.next)],
           names.length > 1 && choice(names.map((name) => [name, labels[name]]), view, choose))),
       [...result.warnings].map((warning) => h("p.warning", warning)),
       h("div.body", views[view]()));
@@ -115,8 +117,8 @@ export function resultView(signal, title = "Result") {
 
 /** The statements of mongosh that are not methods of `db`. */
 function documentStatement(statement) {
-  if (/^show\s+(dbs|databases)$/.test(statement)) return "db.adminCommand({ listDatabases: 1 }).databases";
-  return /^show\s+(collections|tables)$/.test(statement) ? "db.getCollectionNames()" : statement;
+  if (/^\s*show\s+(dbs|databases)$/.test(statement)) return "db.adminCommand({ listDatabases: 1 }).databases";
+  return /^\s*show\s+(collections|tables)$/.test(statement) ? "db.getCollectionNames()" : statement;
 }
 
 function editor(results, afterRun) {
@@ -144,6 +146,8 @@ function editor(results, afterRun) {
     if (buttons[0].disabled || !text.value.trim()) return;
     if (chosen.language === "cql" && /^\s*db\s*[.[]/.test(text.value)) {
       drafts.documents.statement = text.value;
+      // The statement is meant for the keyspace on the screen.
+      if (keyspace.value) drafts.documents.keyspace = keyspace.value;
       show("documents");
     }
     const { language } = chosen;
@@ -152,7 +156,7 @@ function editor(results, afterRun) {
       const [, used] = statement.match(/^\s*use\s+(\S+)$/) ?? [];
       if (used) keyspace.value = draft().keyspace = used;
       statement = used ? "db.getName()" : documentStatement(statement);
-    } else if (explain) statement = statement.replace(/^\s*(explain\s+)?(analyze\s+)?/i, "");
+    }
     for (const button of buttons) button.disabled = true;
     const first = await results.run({ language, statement, explain, keyspace: keyspace.value || undefined, consistency: chosen.consistency });
     for (const button of buttons) button.disabled = false;

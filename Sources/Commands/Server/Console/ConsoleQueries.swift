@@ -95,7 +95,8 @@ struct ConsoleQueries: Sendable {
             parameters.pagingState = state
         }
         try admit(caller)
-        let statement: String = (arguments.flag("explain", default: false) ? "EXPLAIN " : "") + (arguments.text("statement") ?? "")
+        let text = arguments.text("statement") ?? ""
+        let statement = arguments.flag("explain", default: false) ? StatementText.explaining(text) : text
         let origin = StatementOrigin(keyspace: arguments.text("keyspace"), shard: shard, caller: caller)
         let outcome: StatementOutcome = await withCheckedContinuation { [parameters] continuation in
             shard.run { _ in

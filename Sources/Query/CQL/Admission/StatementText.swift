@@ -51,6 +51,17 @@ package enum StatementText {
         }
     }
 
+    /// The statement that returns the plan of `text` without running it, even if `text` has `EXPLAIN` or `ANALYZE`.
+    package static func explaining(_ text: String) -> String {
+        var text = text
+        return text.withUTF8 { bytes in
+            var lexer = Lexer(ByteView(UnsafeRawBufferPointer(bytes)))
+            var start = 0
+            while let token = try? lexer.next(), token.keyword == .explain || token.keyword == .analyze { start = token.end }
+            return "EXPLAIN " + String(decoding: bytes[start...], as: UTF8.self)
+        }
+    }
+
     /// A cheap test that every statement passes for which `isDriverQuery` holds.
     package static func mayBeDriverQuery(_ text: String) -> Bool {
         guard text.utf8.count <= 1024 else { return false }
