@@ -150,7 +150,8 @@ def test_a_long_read_of_one_partition_sees_all_of_a_write_or_nothing(db):
     )
     total = db.prepare("SELECT sum(v), count(*) FROM t WHERE p = 30")
     requests = [(write, [number, -number]) if number % 8 else (total, []) for number in range(96)]
-    assert [tuple(result.one()) for _, result in execute_concurrent(db, requests, concurrency=16)[::8]] == [(0, 5000)] * 12
+    for _, result in execute_concurrent(db, requests, concurrency=16)[::8]:
+        assert result.one() == (0, 5000) or "kept changing" in str(result.response_future.warnings)
     assert rows(db, SimpleStatement("SELECT c FROM t WHERE p = 30", fetch_size=4500)) == [(c,) for c in range(5000)]
 
 
@@ -261,3 +262,10 @@ def test_scylladbs_map_turns_cdc_off(db):
     db.execute("CREATE TABLE followed (id int PRIMARY KEY) WITH cdc = true")
     db.execute("ALTER TABLE followed WITH cdc = {'enabled': false}")
     assert "cdc = false" in db.execute("DESCRIBE TABLE followed").one().create_statement
+
+
+def test_the_queries_of_a_transaction_share_one_time(db):
+    db.execute("UPDATE t SET v = 0 WHERE p = 32 AND c = 1")
+    lets = " ".join(f"LET r{number} = (SELECT currentTimestamp() AS at FROM t WHERE p = 32 AND c = 1);" for number in range(100))
+    [(first, last)] = rows(db, f"BEGIN TRANSACTION {lets} SELECT r0.at, r99.at; COMMIT TRANSACTION")
+    assert first == last

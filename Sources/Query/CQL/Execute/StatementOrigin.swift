@@ -27,6 +27,8 @@ package struct StatementOrigin: Sendable {
     var memory: StatementMemory?
     /// If true, a read fails with `CQLError.notAtomic` before it takes a second step, which could see later writes than the first.
     var readsAtomically: Bool = false
+    /// The time of a read's functions if its keys were evaluated before, in microseconds since 1970.
+    var functionTime: Int64?
 
     package init(
         keyspace: String? = nil,

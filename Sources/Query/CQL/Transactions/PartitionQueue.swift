@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Environment
 internal import Model
+internal import Node
 import Synchronization
 
 /// Runs a node's transactions one after the other where they share a partition, since they would only abort each other.
@@ -12,34 +14,60 @@ final class PartitionQueue: Sendable {
         let partition: [UInt8]
     }
 
-    private final class Waiter {
-        let continuation: UnsafeContinuation<Void, Never>
+    private final class Waiter: @unchecked Sendable {  // Owner: whoever has locked `lines`.
+        let keys: [Key]
+        let continuation: UnsafeContinuation<Bool, Never>
         /// In how many lines it is not the first.
         var count: Int = 0
 
-        init(_ continuation: UnsafeContinuation<Void, Never>) { self.continuation = continuation }
+        init(_ keys: [Key], _ continuation: UnsafeContinuation<Bool, Never>) {
+            self.keys = keys
+            self.continuation = continuation
+        }
     }
 
     /// A partition has an entry while a transaction is first in its line; the entry lists the others.
     private let lines: Mutex<[Key: ArraySlice<Waiter>]> = Mutex([:])
 
-    /// Waits for the turn of a transaction with these different partitions. It must `leave` afterwards.
-    func enter(_ keys: [Key]) async {
-        await withUnsafeContinuation { (continuation: UnsafeContinuation<Void, Never>) in
+    /// Waits for the turn of a transaction with these different partitions, which must then `leave`; false if the time is up first.
+    func enter(_ keys: [Key], within nanoseconds: UInt64, on shard: Shard) async -> Bool {
+        await withUnsafeContinuation { (continuation: UnsafeContinuation<Bool, Never>) in
+            let waiter = Waiter(keys, continuation)
             let isFirst: Bool = lines.withLock { lines in
-                let waiter: Waiter = Waiter(continuation)
                 for key in keys {
                     if lines[key]?.append(waiter) == nil { lines[key] = [] } else { waiter.count += 1 }
                 }
                 return waiter.count == 0
             }
-            if isFirst { continuation.resume() }
+            if isFirst { return continuation.resume(returning: true) }
+            shard.executor.schedule(after: nanoseconds) { [self, weak waiter] in
+                if let waiter { expire(waiter) }
+            }
         }
     }
 
+    /// Takes a transaction out of all its lines, unless its turn has come.
+    private func expire(_ waiter: Waiter) {
+        let held: [Key]? = lines.withLock { lines in
+            guard waiter.count > 0 else { return nil }
+            var held: [Key] = []
+            for key in waiter.keys {
+                if let place = lines[key]?.firstIndex(where: { $0 === waiter }) {
+                    lines[key]?.remove(at: place)
+                } else {
+                    held.append(key)
+                }
+            }
+            return held
+        }
+        guard let held else { return }
+        leave(held)
+        waiter.continuation.resume(returning: false)
+    }
+
     func leave(_ keys: [Key]) {
-        let ready: [UnsafeContinuation<Void, Never>] = lines.withLock { lines in
-            var ready: [UnsafeContinuation<Void, Never>] = []
+        let ready: [UnsafeContinuation<Bool, Never>] = lines.withLock { lines in
+            var ready: [UnsafeContinuation<Bool, Never>] = []
             for key in keys {
                 guard let next = lines[key]?.popFirst() else {
                     lines[key] = nil
@@ -50,6 +78,6 @@ final class PartitionQueue: Sendable {
             }
             return ready
         }
-        for continuation in ready { continuation.resume() }
+        for continuation in ready { continuation.resume(returning: true) }
     }
 }

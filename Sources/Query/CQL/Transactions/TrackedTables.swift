@@ -20,8 +20,10 @@ extension QueryProcessor {
             return try transact(TransactionPlan(select: plan), statement, parameters, origin, completion)
         }
         let shard: Shard = origin.shard ?? node.shards[0]
+        let time = clock.next()
         try compute(origin, completion) { [self] (_) throws(CQLError) in
-            try bind(statement, parameters) { (bindings) throws(CQLError) in try plan.restrictions.partitions(plan.table, bindings)
+            try bind(statement, parameters, time: time) { (bindings) throws(CQLError) in
+                try plan.restrictions.partitions(plan.table, bindings)
             }
         } then: { [self] keys in
             Task(executorPreference: shard.executor) { [self] in
@@ -32,7 +34,7 @@ extension QueryProcessor {
                 }
                 shard.run { [self] _ in
                     do throws(CQLError) {
-                        try selectAtomically(plan, statement, parameters, origin, completion)
+                        try selectAtomically(plan, statement, parameters, at: time, origin, completion)
                     } catch {
                         completion(StatementOutcome(.failure(error)))
                     }
@@ -46,6 +48,7 @@ extension QueryProcessor {
         _ plan: SelectPlan,
         _ statement: PreparedStatement,
         _ parameters: QueryParameters,
+        at time: Int64,
         _ origin: StatementOrigin,
         _ completion: @escaping Completion
     ) throws(CQLError) {
@@ -53,6 +56,7 @@ extension QueryProcessor {
         serial.consistency = .serial
         var atomic = origin
         atomic.readsAtomically = true
+        atomic.functionTime = time
         try selectRows(plan, statement, serial, atomic) { [self] outcome in
             guard case .failure(let error) = outcome.result, error == .notAtomic else { return completion(outcome) }
             (origin.shard ?? node.shards[0]).executor.execute { [self] in

@@ -60,6 +60,8 @@ struct TransactionBody: Sendable {
     private let timestamp: Int64?
     /// The time of each write's functions: the same in every attempt, since a key may depend on it.
     private let times: [Int64]
+    /// The same for its queries.
+    let readTime: Int64?
 
     /// `BEGIN TRANSACTION`, or a plain `SELECT`.
     init(
@@ -72,6 +74,7 @@ struct TransactionBody: Sendable {
         (consistency, nowInSeconds, timestamp) = (parameters.consistency, parameters.nowInSeconds, nil)
         let copied: CopiedValues = try processor.bind(statement, parameters) { CopiedValues($0.values) }
         writes = plan.writes.map { SpreadWrites.Part(plan: $0, statement: statement, values: parameters.values, copied: copied) }
+        readTime = processor.clock.next()
         times = writes.map { _ in processor.clock.next() }
     }
 
@@ -92,7 +95,14 @@ struct TransactionBody: Sendable {
         }
         (processor, plan, request, writes) = (spread.processor, TransactionPlan(), nil, parts)
         (consistency, nowInSeconds, timestamp) = (spread.consistency, spread.nowInSeconds, spread.timestamp)
+        readTime = nil
         times = parts.map { _ in spread.processor.clock.next() }
+    }
+
+    /// Whether it is a plain `SELECT` of one partition, which has only the limits of a read.
+    var isPartitionRead: Bool {
+        guard case .select(let select)? = request?.statement.plan else { return false }
+        return select.restrictions.namesOnePartition
     }
 
     /// All that it may read or write.
@@ -112,7 +122,7 @@ struct TransactionBody: Sendable {
             return partitions.count - 1
         }
         if let request {
-            try processor.bind(request.statement, request.parameters) { (bindings) throws(CQLError) in
+            try processor.bind(request.statement, request.parameters, time: readTime) { (bindings) throws(CQLError) in
                 for select in plan.rows where !select.givesOneRow {
                     let limit: Int32? = try select.limit?.evaluate(bindings).withView { $0.flatMap { Int32(cql: $0) } }
                     guard limit == 1 else { throw TransactionPlan.notOneRow("LET assignment") }

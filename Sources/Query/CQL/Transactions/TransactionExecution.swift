@@ -16,8 +16,8 @@ struct TransactionExecution: Sendable {
     /// The time for all attempts, and the most that `USING TIMEOUT` can make of it, in nanoseconds.
     private static let timeLimit: UInt64 = 10_000_000_000
     private static let timeLimitMax: UInt64 = 60_000_000_000
-    /// After so many attempts it announces its intent.
-    private static let quietAttempts: Int = 2
+    /// For so long a plain read of one partition starts over, in nanoseconds. No intent holds writes back for longer.
+    private static let rereadTimeMax: UInt64 = 2_000_000_000
 
     private let body: TransactionBody
     private let origin: StatementOrigin
@@ -25,6 +25,7 @@ struct TransactionExecution: Sendable {
     private let completion: QueryProcessor.Completion
     private let seniority: Seniority
     private let limit: UInt64
+    private let startTime: UInt64
     private let proxy: StorageProxy
 
     init(_ body: TransactionBody, _ origin: StatementOrigin, _ completion: @escaping QueryProcessor.Completion) {
@@ -33,19 +34,23 @@ struct TransactionExecution: Sendable {
         shard = origin.shard ?? node.shards[0]
         // With a meter, queries are not shared with other requests of the same statement.
         (origin.meter, origin.shard) = (meter, shard)
+        origin.functionTime = body.readTime
         (self.body, self.origin, self.completion) = (body, origin, meter.reporting(to: completion))
         seniority = Seniority(node)
         limit = min(origin.running?.timeout ?? Self.timeLimit, Self.timeLimitMax)
         var proxy: StorageProxy = node.proxy
-        proxy.deadline = node.environment.clock.monotonicNanoseconds() + limit
+        startTime = node.environment.clock.monotonicNanoseconds()
+        proxy.deadline = startTime + limit
         self.proxy = proxy
     }
 
     private var processor: QueryProcessor { body.processor }
     private var memory: StatementMemory { processor.memory(for: origin) }
-    private var isOver: Bool {
-        processor.node.environment.clock.monotonicNanoseconds() >= proxy.deadline || origin.running?.isOver() == true
-    }
+    private var kind: StatementKind { body.writes.isEmpty ? .serialRead : body.request == nil ? .write : .conditionalWrite }
+    private var elapsed: UInt64 { processor.node.environment.clock.monotonicNanoseconds() - startTime }
+    private var isOver: Bool { elapsed >= limit || origin.running?.isOver() == true }
+    /// After so many attempts it announces its intent.
+    private var quietAttempts: Int { body.isPartitionRead ? 1 : 2 }
 
     func start() {
         Task(executorPreference: shard.executor) {
@@ -58,13 +63,15 @@ struct TransactionExecution: Sendable {
     }
 
     private func run(_ partitions: [TransactionBody.Partition]) async throws(CQLError) {
-        let keys: [PartitionQueue.Key] = partitions.map(\.key)
+        let keys: [PartitionQueue.Key] = body.isPartitionRead ? [] : partitions.map(\.key)
         let size: Int = partitions.reduce(0) { $1.rows.reduce($0 + 1024 + 4 * $1.key.partition.count) { $0 + 2 * $1.count + 64 } }
         let rangeSize = partitions.lazy.flatMap(\.writtenRanges).reduce(0) { (sum: Int, range: KeyBounds) in
             sum + 2 * range.upper.count
         }
         let reservation: MemoryReservation? = try memory.reserve(size + rangeSize, for: .plans)
-        await processor.transactionQueue.enter(keys)
+        guard await processor.transactionQueue.enter(keys, within: limit - min(elapsed, limit), on: shard) else {
+            return completion(StatementOutcome(.failure(timeout(attempts: 0)), kind: kind))
+        }
         defer { withExtendedLifetime(reservation) { processor.transactionQueue.leave(keys) } }
         var (outcome, attempts): (StatementOutcome?, Int) = (nil, 0)
         do throws(CQLError) {
@@ -72,15 +79,15 @@ struct TransactionExecution: Sendable {
                 if attempts > 0 { await proxy.backOff(attempt: min(attempts, 3)) }
                 guard !isOver else { throw timeout(attempts: attempts) }
                 attempts += 1
-                outcome = try await attempt(partitions, announces: attempts > Self.quietAttempts)
+                outcome = try await attempt(partitions, announces: attempts > quietAttempts)
             }
         } catch {
             outcome = StatementOutcome(.failure(error))
         }
-        outcome?.kind = body.writes.isEmpty ? .serialRead : body.request == nil ? .write : .conditionalWrite
+        outcome?.kind = kind
         if let outcome { completion(outcome) }
         // Intents also expire.
-        guard attempts > Self.quietAttempts, let targets = try? targets(partitions) else { return }
+        guard attempts > quietAttempts, let targets = try? targets(partitions) else { return }
         _ = try? await proxy.states(of: targets, for: seniority, yields: false, intent: .withdraw)
     }
 
@@ -110,7 +117,8 @@ struct TransactionExecution: Sendable {
         var timestamps: [Int64] = []
         do throws(ProxyError) {
             targets = try self.targets(partitions)
-            states = try await proxy.states(of: targets, for: seniority, yields: true, intent: announces ? .announce : .keep) {
+            let yields = announces || !body.isPartitionRead
+            states = try await proxy.states(of: targets, for: seniority, yields: yields, intent: announces ? .announce : .keep) {
                 [memory] in try memory.reserve(rows: $0)
             }
             for (target, state) in zip(targets, states) {
@@ -139,7 +147,7 @@ struct TransactionExecution: Sendable {
             throw error
         }
         guard evaluated.mutations.contains(where: { !$0.isEmpty }) else {
-            return await isUnchanged(targets, since: states) ? evaluated.outcome : nil
+            return await isUnchanged(targets, since: states) ? evaluated.outcome : unconfirmed(evaluated.outcome)
         }
         let reservation: MemoryReservation? = try memory.reserve(rows: evaluated.mutations.reduce(0) { $0 + 3 * $1.count })
         defer { withExtendedLifetime(reservation) {} }
@@ -167,7 +175,19 @@ struct TransactionExecution: Sendable {
     }
 
     private func isUnchanged(_ targets: [VersionedPartition], since states: [VersionedPartition.State]) async -> Bool {
-        (try? await proxy.states(of: targets, for: seniority, yields: false))?.map(\.version) == states.map(\.version)
+        let proxy = body.isPartitionRead ? processor.proxy : self.proxy
+        return (try? await proxy.states(of: targets, for: seniority, yields: false))?.map(\.version) == states.map(\.version)
+    }
+
+    /// The answer of a read that has met a write; nil if it is to be repeated. A plain read of one partition warns rather than fails.
+    private func unconfirmed(_ outcome: StatementOutcome) -> StatementOutcome? {
+        guard body.isPartitionRead, elapsed >= min(Self.rereadTimeMax, limit / 2) else { return nil }
+        var outcome = outcome
+        outcome.warnings.append(
+            "The partition kept changing during this long read, which may show a part of a write;"
+                + " read fewer rows, or use BEGIN TRANSACTION, which fails instead"
+        )
+        return outcome
     }
 
     /// Throws unless another attempt may succeed. Nothing was written, whatever the error says of its own step.

@@ -258,7 +258,7 @@ extension QueryProcessor {
         let request = try bind(
             statement,
             parameters,
-            time: clock.now(),
+            time: origin.functionTime ?? clock.now(),
             scratch: builder
         ) { (bindings) throws(CQLError) in
             try builder.makeKey(plan, bindings)

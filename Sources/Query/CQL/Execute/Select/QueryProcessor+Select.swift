@@ -65,7 +65,7 @@ extension QueryProcessor {
             return try readPoint(plan, statement, parameters, origin, remote, completion)
         }
         try compute(origin, completion) { [self] (_) throws(CQLError) in
-            try bind(statement, parameters) { (bindings) throws(CQLError) in
+            try bind(statement, parameters, time: origin.functionTime) { (bindings) throws(CQLError) in
                 try SelectRequest(plan, bindings, parameters, node.shardMap, remote?.map, memory(for: origin))
             }
         } then: { [self] (request) throws(CQLError) in
