@@ -575,6 +575,18 @@ def test_an_administrator_of_all_users_manages_custom_roles_but_gains_no_root(db
     assert code(manager, "dropRole", "clerk") == 0
 
 
+def test_a_reader_resumes_before_a_database_but_not_after_its_keyspace(cql, db, user):
+    watched = user({"role": "readAnyDatabase", "db": "admin"}).c
+    with watched.watch() as stream:
+        token = stream.resume_token
+    with watched.watch(resume_after=token, max_await_time_ms=50) as stream:
+        db.c.insert_one({"_id": 1})
+        token = wait_for(stream.try_next, "the first write")["_id"]
+    cql.execute(f'DROP KEYSPACE "{db.name}"')
+    with pytest.raises(OperationFailure, match="cannot resume"):
+        watched.watch(resume_after=token)
+
+
 def test_a_reader_watches_a_missing_database_without_creating_it(cql, db, user):
     with user("read").c.watch(max_await_time_ms=50) as stream:
         assert stream.try_next() is None

@@ -93,12 +93,16 @@ struct ChangeLog: Sendable {
     }
 
     /// Refuses to resume if there is no history, since starting one could not help and would make all writes dearer.
-    func requireHistory(_ operation: Operation) async throws(DocumentError) {
+    func requireHistory(from token: ResumeToken, _ operation: Operation) async throws(DocumentError) {
         let (node, name): (Node, String) = (operation.service.node, database ?? Self.markDatabase)
         guard History(name, in: node.schema) == nil else { return }
+        if token.isBeforeDatabase, mustAwaitDatabase(operation) { return }
         try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.catchUpWithMajority() }
         let schema: Schema = node.schema
-        if History(name, in: schema) == nil, !Catalog.needsTrackingFromCreation(name, in: schema) { throw Self.noHistory(name) }
+        guard History(name, in: schema) == nil else { return }
+        guard Catalog.needsTrackingFromCreation(name, in: schema), let cluster = History(Self.markDatabase, in: schema),
+            token.time > cluster.horizon
+        else { throw Self.noHistory(name) }
     }
 
     /// Closes a time that no acknowledged write is above, and returns it.

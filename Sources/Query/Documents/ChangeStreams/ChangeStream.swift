@@ -66,7 +66,7 @@ final class ChangeStream: DocumentStream {
         let (running, now): (RunningRequests, UInt64) =
             (invocation.service.admissionControl.running, invocation.service.clock.monotonicNanoseconds())
         ticket = running.add(ListedStream(invocation), shard: invocation.connection.id, now: now, timeLimit: nil)
-        token = request.value(of: start)
+        token = request.value(of: closed == nil ? start.beforeDatabase : start)
         if case .fragment(let index) = start.kind { resumedFragment = (start.position, index) }
         resumedAt = start.kind == .catalogEvent || resumedFragment != nil ? start.position : nil
         position = resumedAt == nil ? start.position : History.position(after: start.time - 1)
@@ -82,8 +82,8 @@ final class ChangeStream: DocumentStream {
         let request = try await invocation.parse { () throws(DocumentError) in try ChangeStreamRequest(invocation) }
         let (log, operation): (ChangeLog, Operation) = (ChangeLog(database: request.database), invocation.operation)
         var closed: Int64?
+        if case .token(let token) = request.start { try await log.requireHistory(from: token, operation) }
         if !log.mustAwaitDatabase(operation) {
-            if case .token = request.start { try await log.requireHistory(operation) }
             try await log.start(operation)
             let closes: Bool = !invocation.service.planted.contains(.watchWithoutClose)
             closed = closes ? try await log.closePresent(operation) : invocation.service.node.clock.now()

@@ -69,6 +69,11 @@ struct ResumeToken {
         self.init(withUnsafeBytes(of: time.bigEndian, Array.init) + bytes.dropFirst(9).dropLast(3), Kind(bytes[bytes.count - 3]))
     }
 
+    /// The same place for a stream whose database does not exist yet. No record has a position of that length.
+    var beforeDatabase: ResumeToken { position.count == HistoryRecord.orderSize ? ResumeToken(position + [0], kind) : self }
+
+    var isBeforeDatabase: Bool { position.count == HistoryRecord.orderSize + 1 }
+
     var time: Int64 { position.withView { $0.loadBigEndian(0, as: Int64.self) } }
 
     /// - Parameter tellsTime: false while the cluster may have nodes that read only the first version.
