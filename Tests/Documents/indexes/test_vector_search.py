@@ -341,3 +341,12 @@ def test_rows_beyond_the_memory_budget_are_refused(new_node):
         with pytest.raises(InvalidRequest, match="raise the setting memory"):
             session.execute(query + "100")
         assert column(session, query + "5") == list(range(5))
+
+
+def test_out_keeps_the_search_indexes_of_its_target(db):
+    db.c.insert_one({"_id": "old", "v": [1, 0]})
+    db.c.create_search_index(vector_index(similarity="euclidean"))
+    db.source.insert_many({"_id": i, "v": [1, i]} for i in range(5))
+    db.source.aggregate([{"$out": "c"}])
+    assert ids(search(db.c, limit=3)) == [0, 1, 2]
+    wait_for(lambda: [index["status"] for index in db.c.list_search_indexes()] == ["READY"], "the index")

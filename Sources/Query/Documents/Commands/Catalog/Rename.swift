@@ -71,7 +71,9 @@ struct Rename: Sendable {
             guard current.options == result.options, indexes == result.indexes else {
                 throw DocumentError(125, "the indexes or options of \(target) were changed during $out; run it again")
             }
-            return edits
+            guard case .putTable(let renamed)? = edits.last else { return edits }
+            // Search indexes refuse no document and answer while they are built, so they can come last.
+            return edits.dropLast() + [.putTable(current.searchIndexes.reduce(renamed) { $1.index.added(to: $0) })]
         }
     }
 
