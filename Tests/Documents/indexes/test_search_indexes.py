@@ -123,3 +123,31 @@ def test_a_score_belongs_to_the_match(db):
     assert scores(text("cat -dog"), {"$unionWith": {"coll": "c", "pipeline": [{"$match": text("dog")}]}}) == [1.1, 0.75]
     updated = db.c.find_one_and_update(text("dog"), {"$set": {"note": "bird"}}, {"score": SCORE}, return_document=True)
     assert updated == {"_id": 2, "note": "bird", "score": 0.75}
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_a_cursor_gives_each_document_once_while_its_array_changes(request, is_cluster):
+    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
+    queries = [
+        ({"a": {"$gte": 1}}, None),
+        ({"a": {"$gte": 1}}, [("a", -1)]),
+        ({"a": {"$in": [1, 3, 5]}}, None),
+        ({"$or": [{"_id": 0}, {"a": {"$gte": 1}}]}, None),
+        ({"at": {"$geoWithin": {"$centerSphere": [[3, 3], 0.2]}}}, None),
+    ]
+
+    def fields(*values):
+        return {"a": values, "at": [{"type": "Point", "coordinates": [value, value]} for value in values]}
+
+    with node.connect() as client:
+        collection = client.changing_arrays.c
+        collection.create_index("a")
+        collection.create_index([("at", "2dsphere")])
+        collection.insert_many({"_id": id, **fields(1, 3, 5)} for id in range(8))
+        for query, sort in queries:
+            for values in [(3,), (1, 3, 5)]:
+                cursor = collection.find(query, sort=sort, batch_size=2)
+                found = [next(cursor)["_id"] for _ in range(3)]
+                collection.update_many({}, {"$set": fields(*values)})
+                assert sorted(found + ids(cursor)) == list(range(8)), (query, sort, values)
+        client.drop_database("changing_arrays")

@@ -46,6 +46,11 @@ final class IndexStream: PlanStream {
     var skipCount: Int = 0
     /// Between how many streams the bytes of a page are divided.
     var share: Int = 1
+    /// Whether it keeps a `MultikeyProgress` if the index turns out to need one.
+    var remembersRows: Bool = false
+    private var progress: MultikeyProgress?
+    /// How many rows the last request has added to those wanted, so that a run of repeats takes few pages.
+    private var spareCount: Int = 0
 
     /// - Parameter keys: the conditions to test on terms.
     init(_ request: OrderedScan, _ scan: ScanContext, appliesFilter: Bool = true, keys: KeyFilter? = nil) {
@@ -72,6 +77,8 @@ final class IndexStream: PlanStream {
         request.skipCount = skipCount
         request.rowsMax =
             skipCount > 0 ? min(min(skipCount, 4096) + min(max(wanted - skipCount, 0), 128), 4096) : min(max(wanted, 1), 1024)
+        spareCount = min(2 * (progress?.repeatCount ?? 0), 1024)
+        request.rowsMax += spareCount
         request.bytesMax = scan.operation.pageSize / share
         return request
     }
@@ -80,6 +87,8 @@ final class IndexStream: PlanStream {
     func take(_ result: OrderedScanResult, of asked: OrderedScan) async throws(DocumentError) -> IndexRefusal? {
         guard case .page(var page) = result else { return IndexRefusal(result, of: asked) }
         if asked.isInterleaved { dropRepeats(from: &page) }
+        if remembersRows, asked.after == nil, skipCount == 0 { progress = MultikeyProgress(after: page, of: asked, scan) }
+        progress?.keepNewRows(of: &page, count: asked.rowsMax - spareCount)
         let skipped: Int = min(skipCount, page.rows.count)
         skipCount -= skipped
         page.rows.removeFirst(skipped)
@@ -90,6 +99,7 @@ final class IndexStream: PlanStream {
         self.page = documents
         guard let next = page.next else {
             request = nil
+            progress = nil
             return nil
         }
         scan.operation.notePage(size: documents.reduce(0) { $0 + $1.size })
@@ -108,6 +118,7 @@ final class IndexStream: PlanStream {
     }
 
     func start(wanted: Int) async throws(DocumentError) -> IndexRefusal? {
+        if let progress, let request { self.request = await progress.resuming(request) }
         guard let request = nextRequest(wanted: wanted) else { return nil }
         return try await take(scan.read(request), of: request)
     }

@@ -60,12 +60,6 @@ struct PlanOpener {
             whole.grouped = nil
             return GroupScan(request, groups, scan, whole: QueryStream(whole, on: .collection(collection), operation))
         }
-        if access.ranges.count > 1, fold == nil, operation.snapshot == nil, access.index.isText {
-            // A document that loses one word meanwhile would come again for another.
-            let words = union(of: [IndexStream(request, scan, keys: access.keyFilter)], isReversed: false, for: plan, scan)
-            words.appliesFilter = false
-            return words
-        }
         return stream(of: request, access, for: plan, scan)
     }
 
@@ -92,8 +86,12 @@ struct PlanOpener {
         if plan.isSorted { request.coveredFields = coveredFields(of: access, appliesFilter: !access.provesFilter) }
         let stream: IndexStream = IndexStream(request, scan, appliesFilter: !access.provesFilter, keys: access.keyFilter)
         if skips, access.provingFields != nil { stream.skipCount = query.skip }
+        stream.remembersRows = remembersRows
         return stream
     }
+
+    /// Whether a write between two pages could repeat or hide a document with several terms.
+    private var remembersRows: Bool { fold == nil && operation.snapshot == nil && !query.allowsRepeats }
 
     /// `OrderedScan.coveredFields`. A snapshot compares whole documents, and `IDOrderScan` weighs them.
     func coveredFields(of access: DocumentQuery.IndexScan, appliesFilter: Bool) -> UInt32 {
@@ -138,7 +136,9 @@ struct PlanOpener {
         for branch in plan.scans {
             if case .ids(let ids) = branch.access { streams.append(IDLookup(ids, scan)) }
             guard case .index(let access) = branch.access else { continue }
-            streams.append(IndexStream(try await request(for: access), scan, appliesFilter: false, keys: access.keyFilter))
+            let stream = IndexStream(try await request(for: access), scan, appliesFilter: false, keys: access.keyFilter)
+            stream.remembersRows = remembersRows
+            streams.append(stream)
             isReversed = access.isReversed
         }
         return union(of: streams, isReversed: isReversed, for: plan, scan)

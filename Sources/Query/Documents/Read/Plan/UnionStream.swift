@@ -172,10 +172,8 @@ final class UnionStream: PlanStream {
             given.removeAll(keepingCapacity: given.count < 64)
             lastKey = match.key
         }
-        let hash: UInt128 = match.id.withView {
-            UInt128(Checksum.xxh3($0, seed: seed)) << 64 | UInt128(Checksum.xxh3($0, seed: ~seed))
-        }
-        // The last scan repeats none of its own documents, unless it searches for several words.
-        return isAtEnd && order == nil && !scan.filter.needsIndex ? !given.contains(hash) : given.insert(hash).inserted
+        let hash = match.id.withView { UInt128(hashing: $0, seed: seed) }
+        // The last scan repeats none of its own documents.
+        return isAtEnd && order == nil ? !given.contains(hash) : given.insert(hash).inserted
     }
 }
