@@ -234,6 +234,21 @@ def test_no_stream_skips_a_deleted_history(cql, db, client, node, way):
             take(source.watch(resume_after=token), 1)
 
 
+@pytest.mark.parametrize("had_cdc", [False, True])
+def test_dropping_a_keyspace_fails_streams_only_if_it_had_events(cql, db, client, had_cdc):
+    cql(f"CREATE TABLE t (k int PRIMARY KEY) WITH transactional_mode = 'full' AND cdc = {had_cdc}")
+    with client.watch() as stream:
+        token = stream.resume_token
+    cql("INSERT INTO t (k) VALUES (1)", "ALTER TABLE t WITH cdc = false", f"DROP KEYSPACE {db.name}")
+    db.c.insert_one({"_id": 2})
+    if had_cdc:
+        with pytest.raises(OperationFailure, match="cannot resume"):
+            client.watch(resume_after=token)
+    else:
+        with client.watch(resume_after=token) as stream:
+            assert summary(take(stream, 1)) == [("insert", 2)]
+
+
 def test_no_stream_starts_before_a_drop_without_history(db, client, node):
     db.c.insert_one({})
     node.admin("disablehistory", db.name)

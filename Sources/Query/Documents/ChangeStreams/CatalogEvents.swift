@@ -183,7 +183,7 @@ struct CatalogEvents: Sendable {
             ($0.name, $0.value)
         }
         let list: [(String, Value)] = pending.isEmpty ? [] : [("pending", .array(pending.map { .document($0.stored) }))]
-        return .putTable(locks.changing(collection: Document(others + list).array))
+        return .putTable(locks.marking(noCatalogEvents: false).changing(collection: Document(others + list).array))
     }
 
     // MARK: Finishing
@@ -263,6 +263,19 @@ struct CatalogEvents: Sendable {
             failures += 1
             guard error.isWorthRepeating(failures: failures) else { throw error }
         }
+    }
+}
+
+extension TableSchema {
+    private static let noCatalogEventsKey: String = "noCatalogEvents"
+
+    /// Of `$locks`: whether it is known that no collection or table with `cdc` has come or gone since the history began.
+    var hasNoCatalogEvents: Bool { options.extensions[Self.noCatalogEventsKey] != nil }
+
+    func marking(noCatalogEvents: Bool) -> TableSchema {
+        var options = options
+        options.extensions[Self.noCatalogEventsKey] = noCatalogEvents ? "" : nil
+        return changing(options: options)
     }
 }
 

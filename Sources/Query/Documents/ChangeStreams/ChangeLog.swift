@@ -79,7 +79,13 @@ struct ChangeLog: Sendable {
     /// A database without collections counts as complete since the horizon of `admin`, so that horizon must not outlast the change.
     static func losingEvents(of database: String, in schema: Schema) -> [SchemaEdit] {
         guard History(markDatabase, in: schema) != nil, databases(in: schema).contains(database) else { return [] }
-        return schema.restartingHistories(of: [markDatabase])
+        return mayHaveEvents(database, in: schema) ? schema.restartingHistories(of: [markDatabase]) : []
+    }
+
+    /// False for a keyspace that has its history only for CQL transactions, or because it was watched.
+    private static func mayHaveEvents(_ database: String, in schema: Schema) -> Bool {
+        TrackedKeyspace(database, in: schema)?.locks.hasNoCatalogEvents != true
+            || schema.keyspaces[database]?.tables.values.contains { $0.isVisibleCollection || $0.options.cdc } == true
     }
 
     /// Starts the histories that are missing.

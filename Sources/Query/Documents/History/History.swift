@@ -148,8 +148,9 @@ extension Catalog {
         guard TrackedKeyspace(database, in: schema) == nil, !keyspace.contains(where: \.putsLocks) else { return keyspace }
         var history = CollectionTables.history(of: database, id: newID())
         if node.proxy.isEnabled(.historyDeltas) { history = CollectionTables.keepingDeltas(history) }
-        return keyspace + [.putTable(history), .putTable(CollectionTables.locks(of: database, id: newID()))]
-            + Self.fencingWrites(to: database, in: schema)
+        // Earlier releases would not remove the mark.
+        let locks = CollectionTables.locks(of: database, id: newID()).marking(noCatalogEvents: history.keepsDeltas)
+        return keyspace + [.putTable(history), .putTable(locks)] + Self.fencingWrites(to: database, in: schema)
     }
 
     /// Makes the histories of version 1 go on in version 2, once all nodes can read that.
