@@ -129,11 +129,13 @@ def test_a_batch_that_its_size_has_cut_leaves_no_old_versions(large, read):
     assert rest == [(key, "y") for key in range(last + 3, 6 if read == "limit" else 7)] != []
 
 
-def test_a_scan_in_place_of_an_index_gives_current_versions(db):
+def test_a_scan_in_place_of_an_index_gives_current_versions(db, node):
     db.c.create_index("n")
-    db.c.insert_many({"_id": key, "n": key, "isNew": key >= 23_990} for key in range(24_000))
+    db.c.insert_many({"_id": key, "n": key, "isNew": key >= 13_990} for key in range(14_000))
+    node.admin("flush", db.name)
     cursor = db.c.find({"n": {"$gte": 0}, "isNew": True}, batch_size=2)
-    assert [each["n"] for each in itertools.islice(cursor, 2)] == [23_990, 23_991]
-    db.c.update_one({"_id": 23_992}, {"$set": {"isNew": False}})
-    db.c.delete_one({"_id": 23_999})
-    assert [each["n"] for each in cursor] == list(range(23_993, 23_999))
+    assert cursor.explain()["queryPlanner"]["winningPlan"]["stage"] == "SORT"
+    assert [each["n"] for each in itertools.islice(cursor, 2)] == [13_990, 13_991]
+    db.c.update_one({"_id": 13_992}, {"$set": {"isNew": False}})
+    db.c.delete_one({"_id": 13_999})
+    assert [each["n"] for each in cursor] == list(range(13_993, 13_999))
