@@ -115,6 +115,13 @@ import Testing
         for _ in 0..<3 { fixture.test.advance(seconds: 1) }
         #expect(outcome.value?.isUnknown == true)
         #expect(try fixture.numbers(at: fixture.keys()) == [1, 1])
+        let refusal = Box<ProxyError?>(nil)
+        let update = CompareAndSet([RowKey(CommitFixture.table, fixture.keys()[0])]) { _, _ in .write([], 0) }
+        fixture.node.proxy.compareAndSet([update]) { if case .failure(let error) = $0[0] { refusal.value = error } }
+        let hasWaited = fixture.start { (try? await $0.awaitLatches(in: "k")) != nil }
+        fixture.test.advance(seconds: 1)
+        #expect(refusal.value?.kind == .diskFull && refusal.value?.mayHaveWritten == false)
+        #expect(hasWaited.value == false)
         fixture.disk.plan = .none
         let asked = fixture.start { await $0.outcome(of: [2], home: "k") }
         for _ in 0..<3 { fixture.test.advance(seconds: 1) }

@@ -53,6 +53,7 @@ package indirect enum ProxyError: Error, Sendable, CustomStringConvertible {
         case .tableDropped, .write(.unknownTable): .tableDropped
         case .write(.closed), .write(.drained), .write(.commitLog(.closed)): .shuttingDown
         case .write(let error): Self.kind(of: RequestFailure(error))
+        case .storage(.commitLog(.noRoom)): .diskFull
         case .storage, .replicaRead(.malformed), .caller: .failure
         case .replicaRead(.outcome(let outcome)), .replicaWrite(let outcome): Self.kind(of: outcome)
         case .paxos(.unavailable): .unavailable

@@ -194,7 +194,8 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
                 }
                 if shard.latches.covers(update), !proxy.node.environment.planted.contains(.writeThroughLock) {
                     proxy.noteContention(at: update.partition)
-                    throw update.failure(.locked)
+                    let holder = update.partition.withView { shard.latches.holder(of: $0, in: update.table) }
+                    throw update.failure(proxy.node.commits.doubt(of: holder) ?? .locked)
                 }
                 if let tracked {
                     let ordered: Int64? = heldClock.flatMap { held in order?.timestamp(of: index).map { max($0, held + 1) } }

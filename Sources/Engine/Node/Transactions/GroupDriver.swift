@@ -66,7 +66,7 @@ extension StorageProxy {
     /// The outcome of a group, through any node. It completes a committed group, and aborts one that is not decided.
     package func outcome(of id: [UInt8], home: String) async -> GroupOutcome {
         // If the group's own commit outlasts the wait, its latch of the home leaves the outcome unknown.
-        try? await awaitLatches(in: home)
+        try? await awaitLatches(in: home, failsInDoubt: false)
         var driver: GroupDriver = GroupDriver(header(id: id, home: home, age: 0), self)
         return await driver.run(GroupMachine(resolving: []))
     }

@@ -252,8 +252,8 @@ extension Node {
         clock.raise(to: time) { [self] failure in
             if let failure { return done(.clock(failure)) }
             let awaited: Int64 = environment.planted.contains(.releaseWithLock) ? 0 : wanted == 0 ? .max : time
-            commits.wait(in: keyspace, upTo: awaited, deadline: deadline) { [self] hasEnded in
-                guard hasEnded else { return done(.closeTimeout) }
+            commits.wait(in: keyspace, upTo: awaited, deadline: deadline, failsInDoubt: true) { [self] error in
+                if let error { return done(error) }
                 closeShards(time, in: keyspace, isDrain: wanted == 0, deadline: deadline, done: done)
             }
         }

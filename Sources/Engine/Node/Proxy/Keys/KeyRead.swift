@@ -140,20 +140,23 @@ final class KeyRead: Sendable {
     func readLocally(_ indices: ArraySlice<Int>, on shard: Shard, _ batch: ShardedBatch<Row>) {
         guard proxy.awaitsLatchedRows, shard.latches.count > 0 else { return readStored(indices, on: shard, batch) }
         let deadline = proxy.node.environment.clock.monotonicNanoseconds() + proxy.limit(StorageProxy.lockTimeout)
-        awaitLatches(of: indices, on: shard, deadline: deadline) { [self] hasEnded in
-            if hasEnded { readStored(indices, on: shard, batch) } else { batch.finish(indices) { _ in .failure(.locked) } }
+        awaitLatches(of: indices, on: shard, deadline: deadline) { [self] error in
+            if let error { batch.finish(indices) { _ in .failure(error) } } else { readStored(indices, on: shard, batch) }
         }
     }
 
-    /// Calls back with true once each row has been seen without a latch, or with false after the deadline.
+    /// Calls back once each row has been seen without a latch. It fails after the deadline, or at a commit in doubt.
     private func awaitLatches(
         of indices: ArraySlice<Int>,
         on shard: Shard,
         deadline: UInt64,
-        done: @escaping @Sendable (Bool) -> Void
+        done: @escaping @Sendable (ProxyError?) -> Void
     ) {
         let rest = indices.drop { index in !keys[index].withView { shard.latches.covers($0, of: table) } }
-        guard !rest.isEmpty, proxy.node.environment.clock.monotonicNanoseconds() < deadline else { return done(rest.isEmpty) }
+        guard let first = rest.first else { return done(nil) }
+        let holder = keys[first].withView { shard.latches.holder(of: $0, in: table) }
+        if let cause = proxy.node.commits.doubt(of: holder) { return done(cause) }
+        guard proxy.node.environment.clock.monotonicNanoseconds() < deadline else { return done(.locked) }
         shard.executor.schedule(after: Self.latchInterval) {
             self.awaitLatches(of: rest, on: shard, deadline: deadline, done: done)
         }

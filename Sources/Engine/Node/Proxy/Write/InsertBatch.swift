@@ -180,7 +180,7 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
         switch await LocalCommit.run(Leading(count, of: self, from: source), as: .leading, options: options, on: proxy.node) {
         case .committed(let written, _): outcome.isInserted = Array(repeating: true, count: written)
         case .unknown(let error): outcome.failures = [error]
-        case .conflict, .busy, .declined: break
+        case .conflict, .busy, .blocked, .declined: break
         }
         return outcome
     }

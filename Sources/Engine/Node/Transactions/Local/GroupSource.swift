@@ -182,7 +182,7 @@ extension StorageProxy {
         switch await LocalCommit.run(source, as: .whole, options: options, on: node) {
         case .committed(_, let time): return .committed(at: time)
         case .unknown(let error): return .unknown(error)
-        case .conflict, .busy, .declined: return .aborted(nil)
+        case .conflict, .busy, .blocked, .declined: return .aborted(nil)
         }
     }
 
@@ -196,6 +196,7 @@ extension StorageProxy {
             case .committed(_, let time): return .committed(at: time)
             case .unknown(let error): return .unknown(error)
             case .declined: return nil
+            case .blocked(let cause): return .aborted(cause)
             case .busy where node.environment.clock.monotonicNanoseconds() < deadline: await backOff(attempt: attempt)
             case .busy, .conflict: return .aborted(nil)
             }
@@ -204,11 +205,11 @@ extension StorageProxy {
     }
 
     /// Waits until the commits that have latches in a keyspace now are applied or aborted.
-    package func awaitLatches(in keyspace: String) async throws(ProxyError) {
+    package func awaitLatches(in keyspace: String, failsInDoubt: Bool = true) async throws(ProxyError) {
         let deadline = node.environment.clock.monotonicNanoseconds() + limit(Self.closeTimeout)
-        let hasEnded = await withUnsafeContinuation { continuation in
-            node.commits.wait(in: keyspace, deadline: deadline) { continuation.resume(returning: $0) }
+        let error: ProxyError? = await withUnsafeContinuation { continuation in
+            node.commits.wait(in: keyspace, deadline: deadline, failsInDoubt: failsInDoubt) { continuation.resume(returning: $0) }
         }
-        guard hasEnded else { throw .closeTimeout }
+        if let error { throw error }
     }
 }

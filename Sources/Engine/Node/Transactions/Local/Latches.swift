@@ -26,8 +26,10 @@ struct Latches {
     private let multiplier: UInt64 = UInt64(truncatingIfNeeded: 0.hashValue) | 1
     private(set) var count: Int = 0
 
-    func covers(_ key: ByteView, of table: TableSchema) -> Bool {
-        count > 0 && slots[slot(of: Name(table: table.storageID, token: Key.token(of: key)))] != nil
+    func covers(_ key: ByteView, of table: TableSchema) -> Bool { count > 0 && holder(of: key, in: table) != nil }
+
+    func holder(of key: ByteView, in table: TableSchema) -> Holder? {
+        slots[slot(of: Name(table: table.storageID, token: Key.token(of: key)))]?.holder
     }
 
     func covers(_ update: some PartitionUpdate) -> Bool {

@@ -28,6 +28,8 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         case conflict
         /// A younger commit has a latch.
         case busy
+        /// A commit that is in doubt has a latch.
+        case blocked(ProxyError)
         /// Nothing was written. Compare-and-sets must do it, or tell why they cannot.
         case declined
         /// It may be applied later, or by the next start.
@@ -177,6 +179,8 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
             }
             if case .leading = kind {
                 share.findings.firstFailure = position
+            } else if let cause = node.commits.doubt(of: other) {
+                share.failure = .blocked(cause)
             } else {
                 share.failure = other == holder ? .declined : holder < other ? .busy : .conflict
             }
@@ -263,8 +267,10 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
             guard completion != nil else { return }
             if node.environment.planted.contains(.unlatchInDoubt) { return abort(.unknown(.write(error))) }
             // The record may be durable, so the latches stay until a later sync or the next start decides.
+            let cause: ProxyError = if case .commitLog(let failure) = error { .storage(.commitLog(failure)) } else { .write(error) }
+            node.commits.noteDoubt(of: holder.number, cause: cause)
             completion.take()?.resume(returning: .unknown(.write(error)))
-            return node.commits.noteDoubt(of: holder.number)
+            return
         }
         if case .transaction = kind {
             let number = node.transactions.begin(at: .max)

@@ -8,11 +8,14 @@ final class LocalCommits: Sendable {
     /// How often deadlines are checked, in nanoseconds.
     private static let sweepInterval: UInt64 = 100_000_000
 
+    typealias Completion = @Sendable (ProxyError?) -> Void
+
     private struct Commit {
         let keyspaces: Set<String>
         /// Its first timestamp, once it has one.
         var time: Int64 = .max
-        var isInDoubt: Bool = false
+        /// Why its sync has failed. Requests that depend on it fail with this, because a wait could last until a restart.
+        var doubt: ProxyError?
     }
 
     private struct Waiter {
@@ -21,7 +24,8 @@ final class LocalCommits: Sendable {
         let test: @Sendable (Commit) -> Bool
         var count: Int
         let deadline: UInt64
-        let done: @Sendable (Bool) -> Void
+        let failsInDoubt: Bool
+        let done: Completion
     }
 
     private struct State {
@@ -68,7 +72,20 @@ final class LocalCommits: Sendable {
         }
     }
 
-    func noteDoubt(of number: UInt64) { update(number) { $0?.isInDoubt = true } }
+    func noteDoubt(of number: UInt64, cause: ProxyError) {
+        update(number) { $0?.doubt = cause }
+        let failed: [Waiter] = state.withLock { state in
+            guard let commit = state.commits[number] else { return [] }
+            return state.takeWaiters { $0.failsInDoubt && number <= $0.lastNumber && $0.test(commit) }
+        }
+        for waiter in failed { waiter.done(cause) }
+    }
+
+    /// Nil unless the holder of a latch is in doubt.
+    func doubt(of holder: Latches.Holder?) -> ProxyError? {
+        guard let holder else { return nil }
+        return state.withLock { $0.commits[holder.number]?.doubt }
+    }
 
     func end(_ number: UInt64) { update(number) { $0 = nil } }
 
@@ -84,32 +101,61 @@ final class LocalCommits: Sendable {
             }
             return state.takeWaiters { $0.count == 0 }
         }
-        for waiter in ended { waiter.done(true) }
+        for waiter in ended { waiter.done(nil) }
     }
 
-    /// Calls back with true when the commits that are running now have ended, or with false after the deadline.
+    /// Calls back when the commits that are running now have ended, or with an error after the deadline.
     ///
     /// - Parameters:
     ///   - keyspace: nil for all.
     ///   - time: leaves out the commits with later timestamps. The hybrid clock must have reached it.
-    func wait(in keyspace: String?, upTo time: Int64 = .max, deadline: UInt64 = .max, done: @escaping @Sendable (Bool) -> Void) {
-        wait(for: { $0.time <= time && keyspace.map($0.keyspaces.contains) != false }, deadline: deadline, done: done)
+    func wait(
+        in keyspace: String?,
+        upTo time: Int64 = .max,
+        deadline: UInt64 = .max,
+        failsInDoubt: Bool = false,
+        done: @escaping Completion
+    ) {
+        wait(
+            for: { $0.time <= time && keyspace.map($0.keyspaces.contains) != false },
+            deadline: deadline,
+            failsInDoubt: failsInDoubt,
+            done: done
+        )
     }
 
     /// Refuses new commits, and calls back when the others have ended or are in doubt.
     func stop(done: @escaping @Sendable () -> Void) {
         state.withLock { $0.isStopped = true }
-        wait(for: { !$0.isInDoubt }, deadline: .max, done: { _ in done() })
+        wait(for: { $0.doubt == nil }, deadline: .max, failsInDoubt: false, done: { _ in done() })
     }
 
-    private func wait(for test: @escaping @Sendable (Commit) -> Bool, deadline: UInt64, done: @escaping @Sendable (Bool) -> Void) {
+    private func wait(
+        for test: @escaping @Sendable (Commit) -> Bool,
+        deadline: UInt64,
+        failsInDoubt: Bool,
+        done: @escaping Completion
+    ) {
+        var doubt: ProxyError?
         let count = state.withLock { state in
+            if failsInDoubt {
+                doubt = state.commits.filter { $0.value.doubt != nil && test($0.value) }.min { $0.key < $1.key }?.value.doubt
+            }
             let count = state.commits.values.count(where: test)
-            guard count > 0 else { return 0 }
-            state.waiters.append(Waiter(lastNumber: state.lastNumber, test: test, count: count, deadline: deadline, done: done))
+            guard count > 0, doubt == nil else { return 0 }
+            state.waiters.append(
+                Waiter(
+                    lastNumber: state.lastNumber,
+                    test: test,
+                    count: count,
+                    deadline: deadline,
+                    failsInDoubt: failsInDoubt,
+                    done: done
+                )
+            )
             return count
         }
-        if count == 0 { done(true) } else { sweepLater() }
+        if count == 0 { done(doubt) } else { sweepLater() }
     }
 
     private func sweepLater() {
@@ -123,7 +169,7 @@ final class LocalCommits: Sendable {
                 state.isSweeping = false
                 return state.takeWaiters { $0.deadline <= now }
             }
-            for waiter in late { waiter.done(false) }
+            for waiter in late { waiter.done(.closeTimeout) }
             sweepLater()
         }
     }
