@@ -32,7 +32,7 @@ class Terminal:
         while not shown.endswith(until.encode()):
             assert select.select([self.screen], [], [], 60)[0], shown
             shown += os.read(self.screen, 65536)
-        lines = shown.decode().split("\r\n")
+        lines = shown.decode(errors="surrogateescape").split("\r\n")
         # The terminal echoes the keys too if they come before the shell has taken it over.
         return lines[1:] if lines[1:2] == lines[:1] else lines
 
