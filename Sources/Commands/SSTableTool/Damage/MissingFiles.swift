@@ -31,13 +31,11 @@ struct MissingFiles {
     }
 
     private mutating func visit(_ folder: String) throws {
-        // `SSTableLocator` reports a folder that cannot be read.
-        guard let names = try? fileSystem.list(folder) else { return }
         let root = DataFolders.resolved(folder)
         try check(root: root, within: root)
         try check(snapshot: folder)
         // A snapshot has that ending while a node makes or deletes it.
-        for name in names where !name.hasSuffix(".tmp") {
+        for name in (try? fileSystem.list(folder)) ?? [] where !name.hasSuffix(".tmp") {
             let path = FilePath.join(folder, name)
             if try fileSystem.kind(path) == .directory { try visit(path) }
         }

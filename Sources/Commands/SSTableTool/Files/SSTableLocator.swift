@@ -63,8 +63,6 @@ package enum SSTableLocator {
             let path = FilePath.join(folder, name)
             switch try fileSystem.kind(path) {
             case .directory:
-                // A data folder that is a mount point has this one, which only root may read.
-                if name == "lost+found", (try? fileSystem.list(path)) == nil { continue }
                 if !withSnapshots, name == "snapshots", try !isKeyspace(path, fileSystem) { continue }
                 files += try below(path, fileSystem, withSnapshots)
             case .file: if name.hasSuffix(".sst") { files.append(path) }
