@@ -56,7 +56,7 @@ def shell(node, statements):
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
-def test_truncate_needs_a_replica_that_has_missed_the_raise(tmp_path):
+def test_the_level_waits_for_a_node_that_is_away(tmp_path):
     with ExitStack() as stack:
         nodes = [stack.enter_context(Node(tmp_path / name, num_shards=1, num_tokens=4, **PATIENT)) for name in "abc"]
         holder, witness, absent = nodes
@@ -72,8 +72,10 @@ def test_truncate_needs_a_replica_that_has_missed_the_raise(tmp_path):
         holder.terminate()
         holder.settings["feature_level"] = None
         holder.start()
+        wait_for(lambda: "a quorum of its replicas does not answer" in shell(holder, "TRUNCATE k.t").stderr, "the refusal")
+        assert facts(holder)["level"] == 4
+        absent.start()
         wait_for(lambda: facts(holder)["level"] == 5, "the level to rise")
-        assert "while a quorum of its replicas does not answer" in shell(holder, "TRUNCATE k.t").stderr
 
 
 def test_a_tool_obeys_the_variable_and_raises_no_folder_without_it(node, monkeypatch):

@@ -58,6 +58,8 @@ extension ClusterMember {
         guard group.metadata.featureLevel < .current, !membership.isBusy else { return }
         let level = allowedLevel
         guard level >= .replicationChanges, level > group.metadata.featureLevel else { return }
+        // A node behind a partition would go on at the old level, while the others rely on the new one.
+        guard group.metadata.members.allSatisfy({ $0.id == id || coordinator.isReachable($0.id) }) else { return }
         step(.raiseFeatureLevel(level, supporters: group.metadata.members.map(\.id)))
     }
 

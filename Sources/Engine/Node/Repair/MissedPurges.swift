@@ -152,7 +152,8 @@ extension ClusterMember {
 
     /// Finds the peers for which an earlier release has purged too much. Undelivered hints tell since when a peer is away.
     func checkEarlierPurges() {
-        guard !absences.hadFile else { return }
+        // At a held level, an earlier release may have run since the file was written.
+        guard absences.trackedUntil == nil || group.metadata.featureLevel < .safeguards else { return }
         for peer in coordinator.view.replicaPeers {
             let kept = hints.oldestHints(for: peer)
             let samples = stride(from: 0, to: kept.count, by: kept.count / Self.hintSamplesMax + 1).map { kept[$0] }
@@ -163,6 +164,7 @@ extension ClusterMember {
                 let beforeStart: Int64 = absences.startedAt / 1_000_000 - 3600
                 let creations: [Int64] = files.map { $0.createdAt / 1_000_000 }
                 let ranUntil = creations.filter { $0 < beforeStart }.max() ?? 0
+                if let tracked = absences.trackedUntil, ranUntil <= tracked / 1_000_000 { return }
                 for hint in samples {
                     guard let table = await tablePurged(since: hint, ranUntil: ranUntil) else { continue }
                     return note(peer, hasMissed: hint.since * 1_000_000, of: table)
