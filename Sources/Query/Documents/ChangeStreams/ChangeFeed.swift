@@ -154,7 +154,7 @@ final class ChangeFeed: Sendable {
         }
         let end: [UInt8] = History.position(after: closed)
         guard position.lexicographicallyPrecedes(end) else {
-            if let failure, !failure.error.isTransient || now - failure.since > Self.patience { throw failure.error }
+            if let failure, !failure.error.isResumable || now - failure.since > Self.patience { throw failure.error }
             return nil
         }
         if let known { return ChangeLog.Page(entries: known, end: end) }

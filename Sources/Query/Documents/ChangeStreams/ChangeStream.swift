@@ -335,9 +335,12 @@ final class ChangeStream: DocumentStream {
 }
 
 extension DocumentError {
+    /// A stream also outlasts a full disk, on which a commit in doubt holds it up.
+    var isResumable: Bool { isTransient || code == .outOfDiskSpace }
+
     /// The same error of a change stream's `getMore`, with the label on which drivers resume if another attempt may succeed.
     var labelledForResuming: DocumentError {
-        guard isTransient, details["errorLabels"] == nil else { return self }
+        guard isResumable, details["errorLabels"] == nil else { return self }
         return DocumentError(code, message, details: PlanReport.joined(details, ["errorLabels": ["ResumableChangeStreamError"]]))
     }
 }
