@@ -127,6 +127,7 @@ def test_a_partial_copy_of_a_snapshot_is_noticed(session, load, tmp_path):
     for file in folder.glob("me-2-*"):
         file.unlink()
     assert "me-2-big-Data.db is missing" in load("deletions", folder, code=3)
+    assert "me-2-big-Data.db is missing" in load("deletions", *folder.iterdir(), code=3)
     assert not rows(session, "deletions")
 
 

@@ -29,7 +29,9 @@ struct CassandraImport {
         try refuseOtherOptions()
         let finder = try reading { () throws(CassandraError) in try SSTableFinder(options.files, fileSystem: environment.fileSystem)
         }
-        for folder in finder.namedFolders { try SnapshotFolder.checkManifest(in: folder, environment.fileSystem) }
+        // A shell pattern such as move/* names the manifest instead of its folder.
+        let listed = options.files.filter { FilePath.name(of: $0) == "manifest.json" }.map { FilePath.parent(of: $0) ?? "." }
+        for folder in finder.namedFolders + listed { try SnapshotFolder.checkManifest(in: folder, environment.fileSystem) }
         let connection = try await BulkConnection(
             to: options.table,
             embedded: embedded,
@@ -79,7 +81,7 @@ struct CassandraImport {
         output.line("Found \(Text.count(scanners.count, "SSTable")) (\(versions)), \(Text.count(size, "byte"))")
         for folder in finder.skippedFolders { output.line("Skipping the subfolder \(folder); name it to load it") }
         for path in finder.unusedPaths { output.line("Warning: found no SSTable in \(path)") }
-        // A snapshot's schema.cql gives its table the same id in every database.
+        // The storage id is new for each table, even WITH ID, but a copy of a data folder has the same one.
         let target = [connection.name] + destination.table.columns.map { "\($0.id) \($0.name)" }
         var checkpoint = CassandraCheckpoint(
             describing: ["\(destination.table.storageID) \(options.ignoreUnknown) \(destination.dropTimes.sorted(by: <))"]
