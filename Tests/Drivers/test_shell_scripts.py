@@ -186,3 +186,9 @@ def test_a_result_arrives_before_the_script_ends(command):
         process.stdin.write(b"SELECT count(*) FROM texts;\n")
         assert select.select([process.stdout], [], [], 60)[0]
         assert json.loads(process.stdout.readline()) == {"count": 0}
+
+
+def test_subscripts_and_operators_continue_a_statement(shell):
+    values = ["[5, 6]\n  [1]", "String.raw\n  `x`", "10\n/2", "'a'\nin {a: 1}", "true\n? 1 : 2", "null\n?? 3"]
+    script = "".join(f"var v = {value}\nprint(v)\n" for value in values) + "[7].forEach(n => print(n))\n"
+    assert shell(script).split() == ["6", "x", "5", "true", "1", "3", "7"]

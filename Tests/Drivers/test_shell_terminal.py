@@ -85,6 +85,7 @@ def test_pasted_text_is_run_as_it_was_written(terminal, session):
     assert [row.a for row in session.execute("SELECT a FROM t")] == ["café"] + ["é" * 50] * 39
     assert "other" in paste("if (false) print('one')\nelse print('other')")
     assert "AB" in paste("'ab'\n// A note.\n  .toUpperCase()")
+    assert "abcd" in paste("'ab'\n+ 'cd'")
 
 
 def test_ctrl_c_at_a_pause_stops_the_rest_of_the_line(terminal, session):
@@ -92,3 +93,12 @@ def test_ctrl_c_at_a_pause_stops_the_rest_of_the_line(terminal, session):
     terminal.process.send_signal(signal.SIGINT)
     assert "The remaining statements were not run." in terminal.type("")
     assert session.execute("SELECT count(*) FROM t").one()[0] == 40
+
+
+def test_ctrl_d_runs_a_statement_that_waits_for_its_else(terminal):
+    terminal.type("if (true) print(6 * 7)\n\x04", "42\r\n")
+
+
+def test_tab_completes_behind_comments_and_conditions(terminal):
+    terminal.type("SELECT /* it's */ id FROM t WHE\t", "WHERE ")
+    terminal.type("p = 0; ALTER KEYSPACE IF EXISTS system_sch\t", "system_schema ")

@@ -17,7 +17,7 @@ package protocol Console: AnyObject {
 
     /// Reads a line, without its newline; an entry that is recalled may have several.
     func readLine(prompt: String, completion: Completion) throws(InputError) -> ConsoleInput
-    /// Whether the next line has been pasted already and may continue the last one with `.method(…)`.
+    /// Whether the next line has been pasted already and may continue the last one with `.method(…)` or an operator.
     var isContinuationWaiting: Bool { get }
     /// Whether anything has been pasted behind the last line.
     var isInputWaiting: Bool { get }

@@ -44,7 +44,7 @@ package final class TerminalConsole: Console {
     package var isContinuationWaiting: Bool {
         guard Interrupts.hasKeyWaiting, case .key(let key) = Interrupts.nextEvent() else { return false }
         Interrupts.giveBack(key)
-        return " \t./".utf8.contains(key)
+        return " \t./,:?+-*%&|^=<>".utf8.contains(key)
     }
 
     package var isInputWaiting: Bool { Interrupts.hasKeyWaiting }

@@ -41,13 +41,18 @@ struct StatementScanner {
     /// Whether no further input can make the statement valid.
     private var isBroken: Bool = false
     private let isFunction: Bool
+    /// The number of blanks that begin the statement's first line.
+    private let indentation: Int
     /// Whether a block comment has begun a line behind a complete statement, so that what follows it decides.
     private var isBehindComment: Bool = false
     private var lastWord: String = ""
     /// The variables and functions that the statement declares or assigns outside of brackets.
     private(set) var names: [String] = []
 
-    init(startingWith bytes: ArraySlice<UInt8>) { isFunction = Self.declaresFunction(bytes) }
+    init(startingWith bytes: ArraySlice<UInt8>, indentation: Int) {
+        isFunction = Self.declaresFunction(bytes)
+        self.indentation = indentation
+    }
 
     static func declaresFunction(_ bytes: some Collection<UInt8>) -> Bool {
         bytes.starts(withAny: ["function ", "function*", "async function"])
@@ -66,10 +71,18 @@ struct StatementScanner {
         let start: ArraySlice<UInt8> = line.drop { $0 <= 0x20 }
         // The rest of a broken statement's string or comment is unknown.
         if isBroken, start.starts(withAny: ["/*"]) { return false }
-        // In the first column, a question mark is HELP.
-        return mayHaveSequel(in: start) || start.starts(withAny: Self.continuations)
-            || (start.starts(withAny: ["-"]) && !start.starts(withAny: ["--"]))
-            || (start.first == UInt8(ascii: "?") && start.startIndex > 0)
+        if mayHaveSequel(in: start) || start.starts(withAny: Self.continuations) { return true }
+        let rest = start.dropFirst()
+        switch Unicode.Scalar(start[start.startIndex]) {
+        case "-": return !rest.starts(withAny: ["-"])
+        // A regular expression would end in this line.
+        case "/": return !rest.contains(UInt8(ascii: "/"))
+        // In the first column, a question mark is HELP, whose topics have none of these signs.
+        case "?": return start.startIndex > 0 || rest.contains { ".?:([{".utf8.contains($0) }
+        // Scripts for earlier releases begin statements with these.
+        case "[", "`": return line.count - start.count > indentation
+        default: return ["in", "instanceof"].contains(InputLanguage.word(start))
+        }
     }
 
     private func mayHaveSequel(in rest: ArraySlice<UInt8>) -> Bool {

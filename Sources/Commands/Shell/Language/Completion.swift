@@ -154,7 +154,7 @@ package struct Completion: Sendable {
         guard let name = names.tables.keys.first(where: { $0 == match || CQLIdentifier.quoted($0) == match })
         else { return false }
         let own = keyspace.flatMap { names.tables[$0] } ?? []
-        let last = before.split { !$0.isLetter }.last?.uppercased()
+        let last = before.uppercased().split { !$0.isLetter }.last { !["IF", "NOT", "EXISTS"].contains($0) }
         return !own.contains(name) && last != "USE" && last != "KEYSPACE"
     }
 
@@ -170,17 +170,21 @@ package struct Completion: Sendable {
 
     /// Divides what stands before a word at the quote that is still open there, if one is.
     private static func divide(_ before: String) -> (before: String, quotes: Quotes?) {
-        var open: (quote: Character, index: String.Index)?
-        for index in before.indices where before[index] == "\"" || before[index] == "'" {
-            if let quote = open?.quote {
-                if quote == before[index] { open = nil }
-            } else {
-                open = (before[index], index)
+        let enclosures = ["'": "'", "\"": "\"", "$$": "$$", "/*": "*/", "--": "\n", "//": "\n"]
+        var rest = before[...]
+        while let first = rest.first {
+            guard let (start, end) = enclosures.first(where: { rest.hasPrefix($0.key) }) else {
+                rest.removeFirst()
+                continue
             }
+            let inside = rest.dropFirst(start.count)
+            guard let closing = inside.firstRange(of: end) else {
+                guard first == "'" || first == "\"" else { break }
+                return (String(before[..<rest.startIndex]), Quotes(mark: first, text: String(inside)))
+            }
+            rest = inside[closing.upperBound...]
         }
-        guard let open else { return (before, nil) }
-        let quotes = Quotes(mark: open.quote, text: String(before[open.index...].dropFirst()))
-        return (String(before[..<open.index]), quotes)
+        return (before, nil)
     }
 
     /// The columns of the table that is named last before `index`, or else first behind it. Without one, those of the keyspace.

@@ -113,12 +113,13 @@ package struct InputSplitter {
         if scanner?.isComplete == true, scanner?.isContinued(by: bytes[...]) == false { found = release() }
         let isQuoted = ![.plain, .blockComment].contains(mode)
         if !statement.isEmpty { statement.append(followsReturn && isQuoted ? 0x0D : 0x0A) }
+        let indentation = bytes.firstIndex { $0 > 0x20 } ?? 0
         var index = 0
         while index < bytes.count {
             if mode == .plain, !hasBegun, bytes[index] > 0x20 { language = InputLanguage(bytes[index...], names: names) }
             if !hasBegun, language == .javaScript {
                 begin()
-                scanner = StatementScanner(startingWith: bytes[index...])
+                scanner = StatementScanner(startingWith: bytes[index...], indentation: indentation)
             }
             index += scanner == nil ? take(bytes, index, &found) : scan(bytes, index, &found)
             guard statement.count <= sizeMax else { return found + [refuse()] }

@@ -101,7 +101,9 @@ package final class ShellSession {
                 return ExitCode.unusable
             }
             switch input {
-            case .end: return ExitCode.success
+            case .end:
+                for statement in splitter.release() { _ = await run(statement, place: nil) }
+                return ExitCode.success
             case .interrupted: splitter.cancel()
             case .line(let text): await enter(text, &splitter)
             }
