@@ -174,11 +174,16 @@ def test_comments_and_line_breaks_change_no_meaning(shell):
 
 def test_remarks_traces_and_warnings_stay_out_of_json(command):
     script = """session.startTransaction(); INSERT INTO texts (id) VALUES (1); session.abortTransaction();
-        SHOW VERSION; SHOW HOST; TRACING ON; SELECT id FROM texts; /* open"""
+        TRACING ON; SELECT id FROM texts; /* open"""
     done = subprocess.run([*command, "--format", "json", "-e", script], capture_output=True, text=True, timeout=60, check=True)
     assert done.stdout == '{"id": 1}\n'
-    for remark in ("not part of the open transaction", "Connected to", "Tracing session", "line 2 has no end"):
+    for remark in ("not part of the open transaction", "Tracing session", "line 2 has no end"):
         assert remark in done.stderr
+
+
+def test_show_answers_on_standard_output_in_any_format(command):
+    shown = subprocess.check_output([*command, "--format", "json", "-e", "SHOW VERSION; SHOW HOST"], text=True, timeout=60)
+    assert "tholos shell" in shown and "Connected to" in shown
 
 
 def test_a_result_arrives_before_the_script_ends(command):

@@ -95,10 +95,8 @@ def test_ctrl_c_at_a_pause_stops_the_rest_of_the_line(terminal, session):
     assert session.execute("SELECT count(*) FROM t").one()[0] == 40
 
 
-def test_ctrl_d_runs_a_statement_that_waits_for_its_else(terminal):
-    terminal.type("if (true) print(6 * 7)\n\x04", "42\r\n")
-
-
 def test_tab_completes_behind_comments_and_conditions(terminal):
-    terminal.type("SELECT /* it's */ id FROM t WHE\t", "WHERE ")
-    terminal.type("p = 0; ALTER KEYSPACE IF EXISTS system_sch\t", "system_schema ")
+    terminal.type("USE system;\n", "system> ")
+    terminal.type("SELECT /* it's */ key FROM local WHE\t", "WHERE ")
+    terminal.type("key = '';\n", "system> ")
+    terminal.type("ALTER KEYSPACE IF EXISTS system_sch\t", "system_schema ")

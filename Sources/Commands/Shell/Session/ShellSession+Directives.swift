@@ -130,8 +130,8 @@ extension ShellSession {
 
     private func show(_ topic: Directive.ShowTopic) async -> Bool {
         switch topic {
-        case .version: answer(await versions())
-        case .host: answer(await connection(isPainted: false))
+        case .version: console.write(await versions() + "\n")
+        case .host: console.write(await connection() + "\n")
         case .session(let id): return await showTrace(id)
         }
         return true
@@ -172,14 +172,14 @@ extension ShellSession {
 
     /// Greets a person: where the shell is connected, and what with.
     func showBanner() async {
-        console.write(await connection(isPainted: console.usesColour) + "\n" + versions() + "\n")
+        console.write(await connection() + "\n" + versions() + "\n")
         console.write("Type HELP for help. CQL ends with a semicolon; db.NAME.find() needs none.\n")
         console.flush()
     }
 
-    private func connection(isPainted: Bool) async -> String {
+    private func connection() async -> String {
         let name = ValueText.escaped(await local()["cluster_name"] ?? "Tholos")
-        let shown = isPainted ? Style.heading.paint(name) : name
+        let shown = console.usesColour ? Style.heading.paint(name) : name
         return "Connected to \(shown) at \(ValueText.escaped(backend.place))"
     }
 
