@@ -87,9 +87,13 @@ struct ExportRun {
     }
 
     /// What tells a table or view from one of the same name in another database.
+    /// The storage id, which unlike the table's id is new after TRUNCATE and after CREATE TABLE … WITH ID.
     private static func id(of name: TableName, _ fetch: RowExport.Fetch) async throws(ExportError) -> String {
         for kind in ["table", "view"] {
-            if let id = try await property("id", of: name, in: kind, fetch) { return id.withView(CQLType.uuid.display) }
+            guard let id = try await property("id", of: name, in: kind, fetch) else { continue }
+            let query = "SELECT truncated_at[\(id.withView(CQLType.uuid.display))] FROM system.local"
+            let storageID = try await fetch(query, 1, nil).arrays.first?.first ?? nil
+            return (storageID ?? id).withView(CQLType.uuid.display)
         }
         return "-"
     }

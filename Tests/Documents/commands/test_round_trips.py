@@ -180,7 +180,7 @@ def test_a_changed_file_is_not_resumed_and_rejects_are_kept(remote, tmp_path, pa
 
 def test_parts_are_completed_only_from_their_own_database(remote, embedded, tmp_path):
     for place in (remote, embedded):
-        place.cql("CREATE TABLE t (id int PRIMARY KEY)")
+        place.cql("CREATE TABLE t (id int PRIMARY KEY) WITH id = 5a1c395e-b41f-11e5-9f22-ba0be0483c18")
     remote("export", "--parts", "2", "@.t", "out")
     (tmp_path / "out/_SUCCESS").unlink()
     assert b"another database" in embedded("export", "--parts", "2", "@.t", "out", code=2)
@@ -190,12 +190,14 @@ def test_parts_are_completed_only_from_their_own_database(remote, embedded, tmp_
 def test_the_manifest_of_each_version_is_resumed(embedded, tmp_path):
     embedded.cql(
         "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};"
-        "CREATE TABLE k.t (id int PRIMARY KEY, v text) WITH id = 969fb6c8-ef69-4def-98ad-f2b8355ab4cb"
+        "CREATE TABLE k.t (id int PRIMARY KEY, v text)"
     )
+    table = json.loads(embedded.cql("SELECT id FROM system_schema.tables WHERE keyspace_name = 'k'"))["id"]
     for name in ("manifest-1", "manifest-2"):
         folder = tmp_path / name
         folder.mkdir()
-        (folder / ".tholos-export").write_bytes((ROOT / "Tests/Documents/exports" / name).read_bytes())
+        manifest = (ROOT / "Tests/Documents/exports" / name).read_text()
+        (folder / ".tholos-export").write_text(manifest.replace("969fb6c8-ef69-4def-98ad-f2b8355ab4cb", table))
         (folder / "part-00000.csv").write_text("id,v\n1,kept\n")
         embedded("export", "--parts", "2", "k.t", name)
         assert [part.read_text() for part in sorted(folder.glob("part-*"))] == ["id,v\n1,kept\n", "id,v\n"]
