@@ -137,7 +137,7 @@ def test_a_cursor_gives_each_document_once_while_its_array_changes(request, is_c
     ]
 
     def fields(*values):
-        return {"a": values, "at": [{"type": "Point", "coordinates": [value, value]} for value in values]}
+        return {"a": values, "at": {"type": "MultiPoint", "coordinates": [[value, value] for value in values]}}
 
     with node.connect() as client:
         collection = client.changing_arrays.c

@@ -234,7 +234,7 @@ def test_no_stream_skips_a_deleted_history(cql, db, client, node, way):
             take(source.watch(resume_after=token), 1)
 
 
-@pytest.mark.parametrize("had_cdc", [False, True])
+@pytest.mark.parametrize("had_cdc", [False, True], ids=["quiet", "cdc"])
 def test_dropping_a_keyspace_fails_streams_only_if_it_had_events(cql, db, client, had_cdc):
     cql(f"CREATE TABLE t (k int PRIMARY KEY) WITH transactional_mode = 'full' AND cdc = {had_cdc}")
     with client.watch() as stream:
