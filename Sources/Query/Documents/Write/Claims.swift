@@ -207,6 +207,8 @@ struct Claims {
     func release(_ requests: [Request]) {
         let service: DocumentService = operation.service
         service.releasedClaims.add(requests.compactMap(Self.releasing), on: service.node) { all in
+            // Otherwise a power loss could bring a document back without its claim.
+            do { try await service.catalog.syncWrites() } catch { return }
             for (_, updates) in Dictionary(grouping: all, by: \.row.table.keyspace).sorted(by: { $0.key < $1.key }) {
                 for start in stride(from: 0, to: updates.count, by: Self.batchMax) {
                     _ = try? await Operation(service, isWrite: true).perform(Array(updates[start...].prefix(Self.batchMax)))

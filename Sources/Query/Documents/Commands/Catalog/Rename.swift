@@ -54,6 +54,7 @@ struct Rename: Sendable {
 
     func run() async throws(DocumentError) -> Document {
         guard capping == nil, source.database.utf8.elementsEqual(target.database.utf8) else { return try await runByCopying() }
+        if dropsTarget { try await catalog.syncWrites() }
         try await invocation.changeSchema { (schema) throws(DocumentError) in
             try Self.renaming(source, to: target, dropsTarget: dropsTarget, in: schema)
         }
@@ -62,6 +63,7 @@ struct Rename: Sendable {
 
     /// The last step of `$out`, which must not undo a change that another client has made to the target meanwhile.
     func run(publishing result: OutputResult) async throws(DocumentError) {
+        try await catalog.syncWrites()
         try await invocation.changeSchema { (schema) throws(DocumentError) in
             let edits: [SchemaEdit] = try Self.renaming(source, to: target, dropsTarget: dropsTarget, in: schema)
             guard Catalog.table(source, in: schema)?.uuid == result.uuid else { throw Self.interrupted(source) }
@@ -132,6 +134,7 @@ struct Rename: Sendable {
             try await invocation.operation.settleWrites(to: copied.table)
             if copied.history != nil { try await invocation.operation.awaitGroups(in: source.database) }
             try await fill(copy, from: copied)
+            try await catalog.syncWrites()
             let copyID: UUID? = Catalog.table(copy, in: schema)?.id
             try await invocation.changeSchema { (schema) throws(DocumentError) in
                 guard Catalog.table(copy, in: schema)?.id == copyID else { throw Self.interrupted(copy) }
