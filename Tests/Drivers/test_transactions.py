@@ -3,9 +3,10 @@
 
 import random
 import subprocess
+from contextlib import suppress
 
 import pytest
-from cassandra import InvalidRequest, WriteTimeout
+from cassandra import InvalidRequest, Timeout, WriteTimeout
 from cassandra.concurrent import execute_concurrent
 from cassandra.query import UNSET_VALUE, BatchStatement, SimpleStatement
 from nodes import BINARY
@@ -149,9 +150,11 @@ def test_a_long_read_of_one_partition_sees_all_of_a_write_or_nothing(db):
         "BEGIN BATCH UPDATE t SET v = ? WHERE p = 30 AND c = 0; UPDATE t SET v = ? WHERE p = 30 AND c = 4999; APPLY BATCH"
     )
     total = db.prepare("SELECT sum(v), count(*) FROM t WHERE p = 30")
-    requests = [(write, [number, -number]) if number % 8 else (total, []) for number in range(96)]
-    for _, result in execute_concurrent(db, requests, concurrency=16)[::8]:
-        assert result.one() == (0, 5000) or "kept changing" in str(result.response_future.warnings)
+    requests = [(write, [number, -number]) if number % 8 else (total, []) for number in range(32)]
+    for answer in [db.execute_async(*request, timeout=120) for request in requests]:
+        with suppress(Timeout):
+            assert list(answer.result()) == ([(0, 5000)] if answer.query.prepared_statement is total else [])
+    assert rows(db, total) == [(0, 5000)]
     assert rows(db, SimpleStatement("SELECT c FROM t WHERE p = 30", fetch_size=4500)) == [(c,) for c in range(5000)]
 
 

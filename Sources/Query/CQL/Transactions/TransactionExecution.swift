@@ -16,8 +16,6 @@ struct TransactionExecution: Sendable {
     /// The time for all attempts, and the most that `USING TIMEOUT` can make of it, in nanoseconds.
     private static let timeLimit: UInt64 = 10_000_000_000
     private static let timeLimitMax: UInt64 = 60_000_000_000
-    /// For so long a plain read of one partition starts over, in nanoseconds. No intent holds writes back for longer.
-    private static let rereadTimeMax: UInt64 = 2_000_000_000
 
     private let body: TransactionBody
     private let origin: StatementOrigin
@@ -147,7 +145,7 @@ struct TransactionExecution: Sendable {
             throw error
         }
         guard evaluated.mutations.contains(where: { !$0.isEmpty }) else {
-            return await isUnchanged(targets, since: states) ? evaluated.outcome : unconfirmed(evaluated.outcome)
+            return await isUnchanged(targets, since: states) ? evaluated.outcome : nil
         }
         let reservation: MemoryReservation? = try memory.reserve(rows: evaluated.mutations.reduce(0) { $0 + 3 * $1.count })
         defer { withExtendedLifetime(reservation) {} }
@@ -177,17 +175,6 @@ struct TransactionExecution: Sendable {
     private func isUnchanged(_ targets: [VersionedPartition], since states: [VersionedPartition.State]) async -> Bool {
         let proxy = body.isPartitionRead ? processor.proxy : self.proxy
         return (try? await proxy.states(of: targets, for: seniority, yields: false))?.map(\.version) == states.map(\.version)
-    }
-
-    /// The answer of a read that has met a write; nil if it is to be repeated. A plain read of one partition warns rather than fails.
-    private func unconfirmed(_ outcome: StatementOutcome) -> StatementOutcome? {
-        guard body.isPartitionRead, elapsed >= min(Self.rereadTimeMax, limit / 2) else { return nil }
-        var outcome = outcome
-        outcome.warnings.append(
-            "The partition kept changing during this long read, which may show a part of a write;"
-                + " read fewer rows, or use BEGIN TRANSACTION, which fails instead"
-        )
-        return outcome
     }
 
     /// Throws unless another attempt may succeed. Nothing was written, whatever the error says of its own step.
