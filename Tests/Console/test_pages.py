@@ -142,6 +142,21 @@ def test_a_document_statement_in_the_cql_editor_uses_the_keyspace_on_the_screen(
     page.shows("#result .value", "people")
 
 
+def test_use_takes_a_name_with_or_without_quotes(page):
+    page.open("query")
+    page.run("db.getName()")
+    for name, statement in {"a": "use a", "b": 'use "b";', "c": "use 'c'", "d": 'use("d")'}.items():
+        page.fill("textarea", statement)
+        page.click("#run")
+        assert page.shows("#result .value", name) == [f'"{name}"']
+    page.fill("textarea", "use e")
+    page.click("#explain")
+    page.shows("#result .body, #result .error")
+    page.fill("textarea", "db.getName()")
+    page.click("#run")
+    assert page.shows("#result .value") == ['"d"']
+
+
 def test_a_cursor_that_never_ends_shows_what_it_has(page, nodes):
     nodes.execute("db.createCollection('log')", keyspace="feed")
     page.open("query")

@@ -115,6 +115,12 @@ export function resultView(signal, title = "Result") {
   return { element, run };
 }
 
+/** The name in `use NAME`, `use "NAME"` or `use("NAME")`. */
+function usedDatabase(statement) {
+  const match = statement.match(/^\s*use\s*\(\s*(["'])([^\s"']+)\1\s*\)$/) ?? statement.match(/^\s*use\s+(["']?)([^\s"']+)\1$/);
+  return match?.[2];
+}
+
 /** The statements of mongosh that are not methods of `db`. */
 function documentStatement(statement) {
   if (/^\s*show\s+(dbs|databases)$/.test(statement)) return "db.adminCommand({ listDatabases: 1 }).databases";
@@ -153,8 +159,8 @@ function editor(results, afterRun) {
     const { language } = chosen;
     let statement = text.value.replace(/[\s;]+$/, "");
     if (language === "documents") {
-      const [, used] = statement.match(/^\s*use\s+(\S+)$/) ?? [];
-      if (used) keyspace.value = draft().keyspace = used;
+      const used = usedDatabase(statement);
+      if (used && !explain) keyspace.value = draft().keyspace = used;
       statement = used ? "db.getName()" : documentStatement(statement);
     }
     for (const button of buttons) button.disabled = true;
