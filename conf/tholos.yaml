@@ -210,8 +210,8 @@
 # Values: a size from 0MiB to 64TiB.
 # document_spill_limit: 64GiB
 
-# When a database starts its history: at its first transaction or change stream, or at its
-# creation. Give all nodes the same value.
+# When a database starts its history: when a feature first needs it, or at its creation. Give all
+# nodes the same value.
 # Values: one of on_demand, always.
 # document_history: on_demand
 

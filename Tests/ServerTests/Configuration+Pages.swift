@@ -47,7 +47,7 @@ extension Configuration {
             - Sizes take B, KiB, MiB, GiB or TiB, and durations ms, s, m, h or d. `null` selects `auto`, `none` or the default.
             - Unknown names and invalid values stop the start, and are all reported with their lines.
             - Names are Cassandra's where the meaning is the same. For its other names, the error says what to use instead.
-            - Requests share a quarter of `memory`: responses, cursors, prepared statements, plans, sorts, groups and large values.
+            - Requests share a quarter of `memory`, plus an [overflow](overload.md#memory) of another quarter for CQL.
               When it is short, pages end early, caches evict, stages spill and requests wait; [only then are they refused](overload.md).
             - Each connection and SSTable needs a little memory beyond the settings. `tholos admin info` shows where the memory is.
             - With less than 2GiB, MongoDB drivers are told to send smaller batches, and get smaller ones.

@@ -319,7 +319,7 @@ extension Setting {
                 .choice(
                     "document_history",
                     \.documentHistory,
-                    "When a database starts its history: at its first transaction or change stream, or at its creation. Give all"
+                    "When a database starts its history: when a feature first needs it, or at its creation. Give all"
                         + " nodes the same value."
                 ),
                 .duration(
