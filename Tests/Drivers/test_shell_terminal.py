@@ -97,6 +97,6 @@ def test_ctrl_c_at_a_pause_stops_the_rest_of_the_line(terminal, session):
 
 def test_tab_completes_behind_comments_and_conditions(terminal):
     terminal.type("USE system;\n", "system> ")
-    terminal.type("SELECT /* it's */ key FROM local WHE\t", "WHERE ")
+    terminal.type("SELECT /* it's */ key FROM local WHE\t", "RE ")
     terminal.type("key = '';\n", "system> ")
-    terminal.type("ALTER KEYSPACE IF EXISTS system_sch\t", "system_schema ")
+    terminal.type("ALTER KEYSPACE IF EXISTS system_sch\t", "ema ")
