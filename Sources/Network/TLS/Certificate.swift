@@ -75,6 +75,12 @@ final class Certificate {
         return "cannot be used by a TLS \(role): its extended key usage \(has)lacks \(name)"
     }
 
+    /// Nil for another type of key.
+    var rsaBits: Int32? {
+        guard let key = X509_get0_pubkey(handle), EVP_PKEY_get_base_id(key) == EVP_PKEY_RSA else { return nil }
+        return EVP_PKEY_get_bits(key)
+    }
+
     var keyProblem: String? {
         let advice: String = "use an ECDSA P-256, P-384 or RSA key"
         guard let key = X509_get0_pubkey(handle) else { return "has a key of an unknown type; \(advice)" }

@@ -153,6 +153,8 @@ def test_optional_tls_client_certificates_and_reloading(new_node, tmp_path):
         chain.write_bytes(chain.read_bytes() + middle.file.read_bytes())
         install(chain, key, own.file)
         logged("is signed by CN=middle, which has expired")
+        install(*own.issue("short", key="rsa:512"), own.file)
+        logged("has an RSA key of 512 bits")
         with connect(node.cql_port, own.context(client)) as connection:
             assert answers_options(connection)
         install(*second, other.file)
