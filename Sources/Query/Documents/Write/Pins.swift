@@ -50,7 +50,8 @@ final class Pins {
         in collection: Collection,
         _ operation: Operation
     ) async throws(DocumentError) -> [Outcome] {
-        let found: [Found] = try await operation.perform(choices.map { $0.pins.pinning($0.id, in: collection) })
+        // A power loss must not take a pin and leave its write, which may be in another log.
+        let found: [Found] = try await operation.perform(choices.map { $0.pins.pinning($0.id, in: collection) }, needsSync: true)
         let stops: [RowUpdate<StatementRunner.Outcome?>] = zip(choices, found).compactMap { choice, found in
             guard case .earlier(let id, let generation, _) = found else { return nil }
             return choice.pins.stopping(generation, at: id, in: collection)
@@ -119,7 +120,7 @@ final class Pins {
     /// The ObjectId from which an insert's documents without `_id` count up: `proposed`, unless an earlier attempt chose one.
     func firstID(proposing proposed: ObjectID, in collection: Collection) async throws(DocumentError) -> ObjectID {
         let attempt = attempt
-        return try await operation.perform(
+        let update =
             RowUpdate<ObjectID>(row: Self.row(attempt, collection), lifetime: Attempt.lifetime) { (row, _) throws(DocumentError) in
                 if let pin = row.document, try attempt.isSame(as: pin["txn"]?.asExactInt64 ?? 0),
                     case .objectID(let id)? = pin["id"]
@@ -128,7 +129,7 @@ final class Pins {
                 }
                 return (.put(["txn": .int64(attempt.id.number), "id": .objectID(proposed)]), proposed)
             }
-        )
+        return try await operation.perform([update], needsSync: true)[0]
     }
 
     /// Its value is the result if the attempt has left one at the document; otherwise it will never be applied.
