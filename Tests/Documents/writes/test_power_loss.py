@@ -6,6 +6,7 @@ import subprocess
 import time
 
 import pytest
+from bson import Int64
 from nodes import Node
 from pymongo import WriteConcern
 
@@ -93,3 +94,24 @@ def test_a_copy_is_durable_before_it_replaces_the_original(periodic, way):
     with periodic.connect() as client:
         copy = {"move": client.moved.items, "drop": client.moved.rest}.get(way, client[way].items)
         assert copy.distinct("_id") == list(range(20))
+
+
+def test_a_retried_delete_takes_no_second_document(periodic):
+    with periodic.connect() as client:
+        jobs = client.queue.jobs.with_options(write_concern=JOURNALED)
+        jobs.insert_many({"_id": key, "group": key // 2} for key in range(60))
+        sessions = [client.start_session() for _ in range(30)]
+
+        def delete_one_of_each_group():
+            for group, session in enumerate(sessions):
+                deletes = [{"q": {"group": group}, "limit": 1}]
+                client.queue.command("delete", "jobs", deletes=deletes, txnNumber=Int64(1), session=session)
+
+        delete_one_of_each_group()
+        # This syncs one shard's log.
+        jobs.insert_one({"_id": 60, "group": 30})
+        lose_power(periodic)
+        # The driver retries a read, and so replaces its broken connection without spoiling a session.
+        assert jobs.find_one({"_id": 60})
+        delete_one_of_each_group()
+        assert sorted(job["group"] for job in jobs.find()) == list(range(31))
