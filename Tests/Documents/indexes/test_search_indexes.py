@@ -151,3 +151,19 @@ def test_a_cursor_gives_each_document_once_while_its_array_changes(request, is_c
                 collection.update_many({}, {"$set": fields(*values)})
                 assert sorted(found + ids(cursor)) == list(range(8)), (query, sort, values)
         client.drop_database("changing_arrays")
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_a_cursor_gives_each_document_once_after_a_long_skip(request, is_cluster):
+    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
+    with node.connect() as client:
+        collection = client.skipped_arrays.c
+        collection.create_index("a")
+        collection.insert_many({"_id": id, "a": [id, id + 200]} for id in range(100))
+        cursor = collection.find({"a": {"$gte": 0}}, skip=70, batch_size=10, hint="a_1")
+        found = [next(cursor)["_id"]]
+        # One was skipped, one was given, and one is still to come.
+        collection.update_many({"_id": {"$in": [5, 70]}}, {"$pop": {"a": -1}})
+        collection.update_one({"_id": 95}, {"$push": {"a": 1}})
+        assert sorted(found + ids(cursor)) == list(range(70, 100))
+        client.drop_database("skipped_arrays")

@@ -87,7 +87,7 @@ final class IndexStream: PlanStream {
     func take(_ result: OrderedScanResult, of asked: OrderedScan) async throws(DocumentError) -> IndexRefusal? {
         guard case .page(var page) = result else { return IndexRefusal(result, of: asked) }
         if asked.isInterleaved { dropRepeats(from: &page) }
-        if remembersRows, asked.after == nil, skipCount == 0 { progress = MultikeyProgress(after: page, of: asked, scan) }
+        if remembersRows, asked.after == nil { progress = MultikeyProgress(after: page, of: asked, scan) }
         progress?.keepNewRows(of: &page, count: asked.rowsMax - spareCount)
         let skipped: Int = min(skipCount, page.rows.count)
         skipCount -= skipped
