@@ -206,7 +206,12 @@ package final class Node: Sendable {
         let completed = { @Sendable [predecessors] (schema: Schema) throws(Failure) -> [SchemaEdit] in
             predecessors.completing(try plan(schema), of: schema, isEnabled: hasLineage)
         }
-        if let member { return member.changeSchema(completed, done: done) }
+        // A power loss must not keep a drop and take the copy before it. A failed sync stops no drop, since the disk may be full.
+        func afterSync(_ change: @escaping @Sendable () -> Void) {
+            guard options.commitLog.sync != .group else { return change() }
+            onEachShard({ shard, finish in shard.store.whenDurable(finish) }, done: { (_: StorageError?) in change() })
+        }
+        if let member { return afterSync { member.changeSchema(completed, done: done) } }
         guard !isSchemaKept else {
             let text = "a cluster manages the schema of the data folder \(options.dataDirectory): the node would undo this"
                 + " change at its next start, and drop new tables with their rows; start it and make the change there"
@@ -214,7 +219,7 @@ package final class Node: Sendable {
         }
         let random = environment.random
         let version = UUID(random: random.next(), random.next())
-        changeHere(completed, version: version, isDecided: false, done: done)
+        afterSync { [self] in changeHere(completed, version: version, isDecided: false, done: done) }
     }
 
     /// The keyspaces and tables that aren't the system's, as edits of an empty schema.

@@ -7,7 +7,7 @@ import time
 
 import pytest
 from bson import Int64
-from nodes import Node
+from nodes import BINARY, Node
 from pymongo import WriteConcern
 
 # Until a file is synced, a link in the folder UNSYNCED leads from its inode to the offset of its first new byte.
@@ -115,3 +115,17 @@ def test_a_retried_delete_takes_no_second_document(periodic):
         assert jobs.find_one({"_id": 60})
         delete_one_of_each_group()
         assert sorted(job["group"] for job in jobs.find()) == list(range(31))
+
+
+def test_copied_rows_are_durable_before_their_table_is_dropped(periodic):
+    statements = [
+        "CREATE KEYSPACE tables WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+        *(f"CREATE TABLE tables.{name} (k int PRIMARY KEY)" for name in ("old", "new")),
+        *(f"INSERT INTO tables.new (k) VALUES ({key})" for key in range(20)),
+        "DROP TABLE tables.old",
+    ]
+    ports = ["--port", str(periodic.cql_port), "--document-port", str(periodic.port)]
+    subprocess.run([BINARY, "shell", "--host", "127.0.0.1", *ports, "-e", ";".join(statements)], check=True)
+    lose_power(periodic)
+    with periodic.connect() as client:
+        assert client.tables.new.count_documents({}) == 20

@@ -200,8 +200,6 @@ final class Catalog: Sendable {
     /// Makes exactly the edits of a plan.
     @discardableResult
     func commit(_ plan: @escaping @Sendable (Schema) throws(DocumentError) -> [SchemaEdit]) async throws(DocumentError) -> Schema {
-        // A client may drop what it has just copied. But a drop must also work on a full disk.
-        try? await syncWrites()
         let result: Result<Schema, SchemaChangeError<DocumentError>> = await withUnsafeContinuation { continuation in
             node.changeSchema(plan) { continuation.resume(returning: $0) }
         }
