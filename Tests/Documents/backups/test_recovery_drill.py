@@ -26,7 +26,7 @@ class Page:
 
     def __init__(self, folder):
         self.folder = folder
-        self.commands = re.findall(r"^    \$ tholos admin (.*)", (ROOT / "docs/recovery.md").read_text(), re.MULTILINE)
+        self.commands = re.findall(r"^ *\$ tholos admin (.*)", (ROOT / "docs/recovery.md").read_text(), re.MULTILINE)
 
     def next(self, second=0):
         command = re.sub(r"2026-\S+", text_of(second * 1_000_000), self.commands.pop(0))
