@@ -72,19 +72,15 @@ package struct TLSCredentials: Sendable {
         return problems.count == authorities.count ? problems.first.map(files.authority.error) : nil
     }
 
-    /// Why the key or the dates of these credentials make them no replacement for `old`.
+    /// Why most peers refuse these credentials.
     ///
-    /// Some peers may have a newer copy of an expired intermediate certificate, so it counts only while `old` works for all.
-    package func problem(replacing old: TLSCredentials, now: Int64) -> TLSError? {
-        // Some peers still accept 1,024 bits, and those that accept the old key accept another of its size.
-        if let bits = rsaBits, bits < min(old.rsaBits ?? .max, 1024) {
-            return files.certificate.error("has an RSA key of \(bits) bits, which peers refuse; use at least 2048")
+    /// Those that verify nothing, accept short keys or have a newer copy of an intermediate certificate can still connect.
+    package func peerProblem(now: Int64) -> TLSError? {
+        if let bits = chain.first.flatMap(Certificate.init)?.rsaBits, bits < 2048 {
+            return files.certificate.error("has an RSA key of \(bits) bits; use at least 2048")
         }
-        let isOldValid = old.dateProblem(now: now) == nil && old.intermediateProblem(now: now) == nil
-        return dateProblem(now: now) ?? (isOldValid ? intermediateProblem(now: now) : nil)
+        return intermediateProblem(now: now)
     }
-
-    private var rsaBits: Int32? { chain.first.flatMap(Certificate.init)?.rsaBits }
 
     /// Only the direct issuer counts. Further up, a chain may hold an expired cross-signature that peers do not need.
     private func intermediateProblem(now: Int64) -> TLSError? {

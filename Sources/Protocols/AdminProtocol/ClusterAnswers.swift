@@ -192,6 +192,8 @@ package struct PendingHints: Codable, Sendable, Equatable {
 package struct CertificateFacts: Codable, Sendable, Equatable {
     /// Whether the files had changed since they were last read.
     package var areNew: Bool
+    /// Why peers may refuse the certificates in use; nil if there is no reason.
+    package var warnings: [String]?
 
     package init(areNew: Bool) { self.areNew = areNew }
 }

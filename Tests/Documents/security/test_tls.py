@@ -146,17 +146,27 @@ def test_optional_tls_client_certificates_and_reloading(new_node, tmp_path):
             "Keeping the previous TLS certificates for clients: "
             f"client_certificate: {files['client_certificate']} has an incomplete"
         )
+        with connect(node.cql_port, own.context(client)) as connection:
+            assert answers_options(connection)
+        # Only some clients accept the next two certificates, so they are loaded with a warning.
         middle = Authority(own.folder / "middle")
         for file in own.issue("middle", dates=EXPIRED):
             shutil.copy(file, middle.file.with_suffix(file.suffix))
         chain, key = middle.issue("third")
         chain.write_bytes(chain.read_bytes() + middle.file.read_bytes())
-        install(chain, key, own.file)
-        logged("is signed by CN=middle, which has expired")
-        install(*own.issue("short", key="rsa:512"), own.file)
-        logged("has an RSA key of 512 bits")
-        with connect(node.cql_port, own.context(client)) as connection:
-            assert answers_options(connection)
+        lenient = own.context(client)
+        lenient.check_hostname = False
+        lenient.verify_mode = ssl.CERT_NONE
+        for (certificate, its_key), reason in [
+            ((chain, key), "is signed by CN=middle, which has expired"),
+            (own.issue("short", key="rsa:768"), "has an RSA key of 768 bits"),
+        ]:
+            install(certificate, its_key)
+            assert reason in node.admin("reloadssl")
+            logged(f"TLS clients may refuse this node: client_certificate: {files['client_certificate']} {reason}")
+            with connect(node.cql_port, lenient) as connection:
+                assert answers_options(connection)
+                assert ssl.DER_cert_to_PEM_cert(connection.getpeercert(binary_form=True)) in certificate.read_text()
         install(*second, other.file)
         context = other.context(other.issue("client"))
 

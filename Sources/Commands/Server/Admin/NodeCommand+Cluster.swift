@@ -115,7 +115,10 @@ extension NodeCommand {
                 "this node has no certificates: client_encryption is none, and there is no TLS to other nodes"
             )
         }
-        return CertificateFacts(areNew: changes.contains(true))
+        var facts = CertificateFacts(areNew: changes.contains(true))
+        let warnings = [context.tls?.warning, context.cluster?.network.certificateWarning].compactMap { $0 }
+        if !warnings.isEmpty { facts.warnings = warnings }
+        return facts
     }
 
     private static func hostID(_ arguments: AdminArguments) throws(AdminFailure) -> UUID {

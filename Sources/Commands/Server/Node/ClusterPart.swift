@@ -121,6 +121,7 @@ final class ClusterPart: Sendable {
     private func takeCertificates() throws -> Bool? {
         let isNew = try network.reloadCertificates()
         if isNew == true { LogLevel.info.write("Reloaded the certificates; new internode connections use them", to: notice) }
+        if isNew == true, let warning = network.certificateWarning { notice(warning) }
         return isNew
     }
 

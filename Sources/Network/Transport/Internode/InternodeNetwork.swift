@@ -72,7 +72,7 @@ package final class InternodeNetwork: Network {
         address = settings.address
         self.settings = settings
         tls = try settings.certificates.map { try InternodeTLS($0, fileSystem) }
-        if let warning = tls?.warning { notice("Other nodes may refuse this one: \(warning)") }
+        if let warning = tls?.warning { notice(warning) }
         notices = RareNotices(notice)
         peers = loops.executors.map { PeerTable($0.eventLoop) }
         listener = Mutex(nil)
@@ -201,6 +201,9 @@ package final class InternodeNetwork: Network {
 
     /// Those of the certificates and authorities in use.
     package var certificateExpiries: [CertificateExpiry] { tls?.expiries ?? [] }
+
+    /// Why other nodes are likely to refuse the certificate in use.
+    package var certificateWarning: String? { tls?.warning }
 
     /// Takes the files of certificates as they are by now for the connections that are made from now on; those that there
     /// are stay. Waits for the disk.

@@ -65,9 +65,11 @@ final class InternodeTLS: Sendable {
     var expiries: [CertificateExpiry] { contexts.withLock { $0.credentials }.expiries }
 
     /// Why other nodes are likely to refuse this one. It may pass, or their authority may differ, so the node starts anyway.
-    var warning: TLSError? {
+    var warning: String? {
         let credentials = contexts.withLock { $0.credentials }
-        return credentials.dateProblem(now: clock.secondsSinceEpoch()) ?? credentials.issuerProblem
+        let now = clock.secondsSinceEpoch()
+        let problem = credentials.dateProblem(now: now) ?? credentials.issuerProblem ?? credentials.peerProblem(now: now)
+        return problem.map { "Other nodes may refuse this one: \($0)" }
     }
 
     /// Takes the files as they are by now for the connections that are made from now on.
@@ -77,10 +79,9 @@ final class InternodeTLS: Sendable {
     func reload() throws -> Bool {
         do throws(TLSError) {
             let contents = try files.read(from: fileSystem)
-            let old = contexts.withLock { $0.credentials }
-            guard contents != old.contents else { return false }
+            guard contents != contexts.withLock({ $0.credentials.contents }) else { return false }
             let fresh = try Contexts(files, contents)
-            if let problem = fresh.credentials.problem(replacing: old, now: clock.secondsSinceEpoch()) { throw problem }
+            if let problem = fresh.credentials.dateProblem(now: clock.secondsSinceEpoch()) { throw problem }
             contexts.withLock { $0 = fresh }
             return true
         } catch {

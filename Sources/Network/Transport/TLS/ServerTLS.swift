@@ -74,6 +74,12 @@ package final class ServerTLS: Sendable {
         } catch {
             throw TransportError("\(error)")
         }
+        if let warning { notice(warning) }
+    }
+
+    /// Why most clients refuse the certificate in use.
+    package var warning: String? {
+        current.credentials.peerProblem(now: clock.secondsSinceEpoch()).map { "TLS clients may refuse this node: \($0)" }
     }
 
     /// For the next connection.
@@ -90,11 +96,10 @@ package final class ServerTLS: Sendable {
             return try reloading.withLock { _ throws(TLSError) in
                 let contents: TLSFiles.Contents = try files.read(from: fileSystem)
                 guard contents != current.credentials.contents else { return false }
-                let now = clock.secondsSinceEpoch()
-                let fresh: Loaded = try Loaded(files, contents, now: now)
-                if let problem = fresh.credentials.problem(replacing: current.credentials, now: now) { throw problem }
+                let fresh: Loaded = try Loaded(files, contents, now: clock.secondsSinceEpoch())
                 state.withLock { $0 = fresh }
                 LogLevel.info.write("Reloaded the TLS certificates for clients", to: notice)
+                if let warning { notice(warning) }
                 return true
             }
         } catch {
