@@ -113,6 +113,33 @@ def test_values_are_as_in_statements_without_javascript(remote_tools, monkeypatc
     assert plain == computed and plain[2] == {"$numberDouble": "1.0"}
 
 
+def test_a_changed_document_keeps_its_numbers_and_an_undefined_id_is_replaced(remote_tools):
+    script = """x = db.c.insertOne({_id: null, v: [1, Double(2), 3]}); let d = db.c.findOne({_id: null}); x = d.v.shift()
+        d._id = undefined
+        x = [db.c.insertOne(d), db.c.insertMany([d]), db.c.initializeOrderedBulkOp().insert(d).execute()]
+        x = db.c.bulkWrite([{insertOne: {document: d}}, {deleteOne: {filter: {$expr: {$eq: ['$_id', '$$n']}}}}], {let: {n: null}})
+        db.c.aggregate([{$replaceWith: {types: {$map: {input: {$concatArrays: [['$_id'], '$v']}, in: {$type: '$$this'}}}}}])"""
+    assert remote_tools.query(script) == [{"types": ["objectId", "double", "int"]}] * 4
+
+
+def test_values_are_stored_and_shown_as_they_are_or_refused(remote_tools):
+    script = """use NAME
+        db.c.insertOne({_id: new Date('1-2-24')}).insertedId
+        print(Date.parse('1-2-24') === +new Date(2024, 0, 2), Timestamp(1, 9) < Timestamp(1, 10), Int32(255).toString(16))
+        print(Binary(new Uint8Array([1]).buffer).hex(), BinData(2, 'YWI=').length(), DBRef('c', 1, null, {a: 2}).a)
+        print(HexData(0, '61ff').toString(), HexData(0, 'ff').equals(HexData(0, 'fe')))
+        console.log('%d %i 5%%', Long('9007199254740993'), 9007199254740993n)
+        for (const f of [() => ISODate('1-2-24'), () => Binary('12'), () => db.c.insertOne({b: new ArrayBuffer(1)}),
+          () => db.c.deleteMany(new Number(1))]) try { print(f()) } catch {}
+        process.exitCode = 3
+        db.c.countDocuments()"""
+    assert run(remote_tools, script, code=3).stdout.splitlines() == [
+        *["ISODate('2024-01-02T00:00:00.000Z')", "true true ff", "01 2 2", "a\ufffd false"],
+        *["9007199254740993 9007199254740993 5%", "1"],
+    ]
+    run(remote_tools, "process.exitCode = 0\nnothing()", code=1)
+
+
 def test_an_insert_may_exceed_the_size_of_a_command(remote_tools):
     script = "r = db.c.insertMany([1, 2, 3].map(_id => ({_id, s: 'x'.repeat(6e6)}))); db.c.countDocuments(); r.insertedIds"
     assert remote_tools.query(script) == [3, {"0": 1, "1": 2, "2": 3}]

@@ -40,7 +40,7 @@
       return this.#write(this.#operations, writeConcern && { writeConcern });
     }
 
-    insert(document) { return this.#add("insertOne", { document }); }
+    insert(document) { return this.#add("insertOne", { document: shell.identified(document) }); }
     get length() { return this.#operations.length; }
     get [shell.label]() { return `[Bulk of ${this.length}]`; }
   }

@@ -2,7 +2,7 @@
 
 // `db`, cursors and sessions. They record the steps of a call such as db.c.find().limit(1); MethodChain.swift gives it meaning.
 (shell) => {
-  const { ask, label } = shell;
+  const { ask, identified, label } = shell;
   const targets = new WeakMap();
   const extended = (target, name, values) => ({ ...target, steps: [...target.steps, { name, values }] });
   const request = (action, target) => ask(action, { ...target, session: target.session?.number });
@@ -184,9 +184,14 @@
     }
   }
 
+  const withID = (entry) =>
+    entry?.insertOne ? { ...entry, insertOne: { ...entry.insertOne, document: identified(entry.insertOne.document) } } : entry;
+
   function call(owner, name, values) {
     if (name in navigation) return navigation[name](owner, ...values);
     if (name === "watch") return new ChangeStream(owner, ...values);
+    if (name.startsWith("insert") && values.length > 0) values[0] = identified(values[0]);
+    if (name === "bulkWrite" && Array.isArray(values[0])) values[0] = values[0].map(withID);
     const target = extended(owner, name, values);
     if (values.at(-1)?.session instanceof Session) {
       const { session, ...options } = values.pop();

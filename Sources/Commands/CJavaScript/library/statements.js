@@ -4,7 +4,11 @@
 ({ ask, display, decode, reports, wellFormed, Cursor, follow }, evaluate) => {
   const plain = (value) => (value instanceof Cursor ? value.toArray() : value);
   const text = (value) => (Object(value) === value ? display("render", plain(value)) : String(value));
-  const formats = { s: text, o: text, O: text, d: Number, i: Number.parseInt, f: Number.parseFloat, j: JSON.stringify };
+  // A number would round a long.
+  const exactly = (convert) => (value) => (typeof value === "bigint" || value?._bsontype === "Long" ? `${value}` : convert(value));
+  const formats = {
+    s: text, o: text, O: text, d: exactly(Number), i: exactly(Number.parseInt), f: Number.parseFloat, j: JSON.stringify,
+  };
 
   function write(action, values) {
     ask(action, { text: wellFormed(values.map(text).join(" ")) });
@@ -12,8 +16,9 @@
 
   function formatted(values) {
     const [first, ...rest] = values;
-    if (typeof first !== "string") return values;
-    return [first.replace(/%([soOdifj])/g, (sign, letter) => (rest.length > 0 ? formats[letter](rest.shift()) : sign)), ...rest];
+    if (typeof first !== "string" || rest.length === 0) return values;
+    const replace = (sign, letter) => (letter === "%" ? "%" : rest.length > 0 ? formats[letter](rest.shift()) : sign);
+    return [first.replace(/%([soOdifj%])/g, replace), ...rest];
   }
 
   // As in mongosh, a top-level name may be declared again, and `const db = db.getSiblingDB(...)` works.
@@ -105,12 +110,14 @@
   }
 
   const fs = { readFileSync, existsSync: (name) => ask("exists", { name }) };
-  const quit = (code) => ask("quit", { value: code });
+  const exitCode = () => process.exitCode & 0xff;
+  const quit = (code) => ask("quit", { value: code ?? (exitCode() || null) });
   const log = (...values) => write("print", formatted(values));
   const warn = (...values) => write("warn", formatted(values));
   const environment = {};
+  const process = { env: environment, exit: quit };
   Object.assign(globalThis, {
-    load, fs, quit, exit: quit, cat: readFileSync, global: globalThis,
+    load, fs, process, quit, exit: quit, cat: readFileSync, global: globalThis,
     print: (...values) => write("print", values),
     // An array's forEach passes the index and the array too.
     printjson: (value) => write("print", [value]),
@@ -119,7 +126,6 @@
     sleep: (milliseconds) => ask("sleep", { value: milliseconds }),
     console: { log, info: log, debug: log, warn, error: warn, table, time, timeLog, timeEnd },
     version: () => ask("version"),
-    process: { env: environment, exit: quit },
     _getEnv: (name) => environment[name] ?? "",
     assert(condition, message = "assertion failed") {
       if (!condition) throw new Error(message);
@@ -163,7 +169,8 @@
   }
 
   function finish() {
-    ask("done", { values: ["it", "session"].filter((name) => evaluate(`typeof ${name}`, "", 1) !== "undefined") });
+    const values = ["it", "session"].filter((name) => evaluate(`typeof ${name}`, "", 1) !== "undefined");
+    ask("done", { values, value: exitCode() });
   }
 
   return [run, (_, reason) => fail(reason)];

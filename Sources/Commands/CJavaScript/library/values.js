@@ -47,11 +47,14 @@
     if (value instanceof Uint8Array) return wires.get(fromHex(Array.from(value, hexByte).join("")));
     const layout = layouts.get(value);
     const path = [...parents, value];
-    const member = (item, key) =>
-      typeof item === "number" && layout?.doubles.has(key) ? double(item) : encode(item, isShown, path);
+    const isDouble = (item, key) => typeof item === "number" && (layout?.wholes?.get(item) ?? layout?.doubles.has(key));
+    const member = (item, key) => (isDouble(item, key) ? double(item) : encode(item, isShown, path));
     if (Array.isArray(value) || value instanceof Set) return ["array"].concat(Array.from(value, member));
     const keys = [...new Set([...(layout?.keys ?? []), ...Object.keys(value)])].filter((key) => Object.hasOwn(value, key));
     const entries = value instanceof Map ? [...value] : keys.map((key) => [key, value[key]]);
+    // The content of an ArrayBuffer, an iterator or a boxed number is not in fields, and {} is the filter for all documents.
+    const kind = Object.prototype.toString.call(value);
+    if (entries.length === 0 && kind !== "[object Object]" && kind !== "[object Map]") return refuse(kind);
     const name = (key) => (isShown ? wellFormed(key).replaceAll("\0", "\ufffd") : key);
     return ["document"].concat(entries.flatMap(([key, item]) => [name(String(key)), member(item, key)]));
   }
@@ -64,8 +67,28 @@
     for (let index = 1; index < wire.length; index++) entries.push([isArray ? index - 1 : wire[index++], wire[index]]);
     const value = isArray ? wire.slice(1).map(decode) : Object.fromEntries(entries.map(([key, item]) => [key, decode(item)]));
     const doubles = new Set(entries.filter(([, item]) => item?.$numberDouble).map(([key]) => key));
-    layouts.set(value, { keys: isArray ? [] : entries.map(([key]) => key), doubles });
+    const wholes = isArray && doubles.size > 0 ? wholeNumbers(value, doubles) : undefined;
+    layouts.set(value, { keys: isArray ? [] : entries.map(([key]) => key), doubles, wholes });
     return value;
+  }
+
+  // Whether each whole number of an array is a double, by value, since elements move. It is null for a value of both types.
+  function wholeNumbers(array, doubles) {
+    const wholes = new Map();
+    array.forEach((item, index) => {
+      if (typeof item !== "number" || !isInt32(item)) return;
+      wholes.set(item, wholes.has(item) && wholes.get(item) !== doubles.has(index) ? null : doubles.has(index));
+    });
+    return wholes;
+  }
+
+  // As in mongosh, a document to insert whose _id is undefined gets a new one.
+  function identified(value) {
+    if (Array.isArray(value)) return value.map(identified);
+    if (value?._id !== undefined || !Object.hasOwn(Object(value), "_id")) return value;
+    const copy = { ...value, _id: types.ObjectId() };
+    layouts.set(copy, layouts.get(value));
+    return copy;
   }
 
   const typeNames = {
@@ -172,17 +195,23 @@
   });
   Object.assign(types.Long, { fromString: types.Long, fromNumber: types.Long, fromInt: types.Long, fromBigInt: types.Long });
   define("Decimal128", { toString: String }).fromString = types.Decimal128;
-  const numeric = { valueOf: Number, toJSON: Number, toString: (digits) => String(Number(digits)) };
+  const numeric = { valueOf: Number, toJSON: Number, toString: (digits, radix) => Number(digits).toString(radix) };
   define("Double", numeric, { value: Number }, (value) => wrap("Double", double(construct("Double", value))));
   define("Int32", numeric, { value: Number }, (value) => wrap("Int32", { $numberInt: String(construct("Int32", value)) }));
 
-  const hex = (body) => ask("hex", { value: wrap("Binary", { $binary: body }) });
+  // The subtype 2 would add its length to the bytes.
+  const decoded = (action) => (body) => ask(action, { value: wrap("Binary", { $binary: { ...body, subType: "00" } }) });
+  const hex = decoded("hex");
+  const utf8 = decoded("utf8");
   const base64 = (body) => body.base64;
   const dashed = (body) => hex(body).replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
   const text = (fallback) => (body, encoding) => (({ hex, base64 })[encoding] ?? fallback)(body);
-  const utf8 = (body) => decodeURIComponent(hex(body).replace(/../g, "%$&"));
-  const binary = { hex, base64, length: (body) => hex(body).length / 2, toString: text(utf8), toJSON: base64 };
-  const makeBinary = (bytes, subtype) => fromHex(Array.from(bytes, hexByte).join(""), subtype);
+  const equals = (body, other) => (other instanceof types.Binary ? body.base64 === other.base64() : utf8(body) === String(other));
+  const binary = { hex, base64, length: (body) => hex(body).length / 2, toString: text(utf8), toJSON: base64, equals };
+  function makeBinary(bytes, subtype) {
+    if (Object(bytes) !== bytes) throw new TypeError("Binary takes an array of bytes; for a string, use BinData or HexData");
+    return fromHex(Array.from(new Uint8Array(bytes), hexByte).join(""), subtype);
+  }
   Object.assign(define("Binary", binary, { sub_type: (body) => Number.parseInt(body.subType, 16) }, makeBinary), {
     createFromBase64: (...values) => construct("Binary.createFromBase64", ...values),
     createFromHexString: fromHex,
@@ -190,6 +219,10 @@
   define("UUID", { toString: text(dashed), toHexString: dashed, toJSON: dashed });
   Object.setPrototypeOf(types.UUID.prototype, types.Binary.prototype);
   define("Timestamp", {}, { t: (body) => body.t, i: (body) => body.i });
+  // Compared as text, the increment 9 would come after 10.
+  types.Timestamp.prototype[Symbol.toPrimitive] = function (hint) {
+    return hint === "number" ? (BigInt(this.t) << 32n) + BigInt(this.i) : this.toString();
+  };
   define("BSONRegExp", {}, { pattern: (body) => body.pattern, options: (body) => body.options });
   define("Code", {}, { code: String }, (code, ...scope) => {
     if (scope.length > 0) throw new TypeError("Code takes no scope");
@@ -198,7 +231,14 @@
   remember(define("MinKey"), { $minKey: 1 });
   remember(define("MaxKey"), { $maxKey: 1 });
   for (const name of ["BSONValue", "ISODate", "BinData", "HexData", "passwordPrompt"]) define(name);
-  define("DBRef", {}, {}, ($ref, $id, $db) => ({ $ref, $id, ...($db && { $db }) }));
+  define("DBRef", {}, {}, ($ref, $id, $db, fields) => ({ $ref, $id, ...($db && { $db }), ...fields }));
+
+  // mongosh reads '1-2-24' as January 2, 2024. This engine does so only with slashes, and would take the year 1.
+  const slashed = (value) => (typeof value === "string" ? value.replace(/^(\s*\d\d?)-(\d\d?)-/, "$1/$2/") : value);
+  const parseDate = Date.parse;
+  Date.parse = (value) => parseDate(slashed(value));
+  globalThis.Date = new Proxy(Date, { construct: (type, values, target) => Reflect.construct(type, values.map(slashed), target) });
+  Date.prototype.constructor = Date;
 
   const json = (value, options) => ask("json", { value, isCanonical: options?.relaxed === false });
   const EJSON = {
@@ -218,5 +258,5 @@
   const aliases = { NumberInt: types.Int32, NumberLong: types.Long, NumberDecimal: types.Decimal128, ObjectID: types.ObjectId };
   Object.assign(globalThis, types, aliases, { EJSON, bsonsize: (value) => ask("size", { value }) });
   const snapshot = (value) => remember({}, encode(value));
-  return { ask, display, decode, label, reports, snapshot, wellFormed };
+  return { ask, display, decode, identified, label, reports, snapshot, wellFormed };
 };

@@ -226,7 +226,11 @@ struct DumpCell {
         var line = name
         if let path { line += "[" + path.value.withView { path.type.literal($0) } + "]" }
         if flags.contains(.collectionDeletion) { line += " all elements" }
-        if let value { line += " = " + (document ?? value.value.withView { value.type.literal($0) }) }
+        if let value {
+            let literal = document ?? value.value.withView { value.type.literal($0) }
+            // A value of no bytes is stored, so it must not look like a missing one.
+            line += " = " + (literal == "null" ? "''" : literal)
+        }
         if !flags.hasValue { line += flags.contains(.expiring) ? "  expired" : "  deleted" }
         if timestamp != rowTimestamp || !flags.hasValue {
             line += "  \(Text.time(microseconds: timestamp))"

@@ -84,6 +84,7 @@ final class ScriptEngine {
             return .string(Text.table(values.map { ($0.asArray ?? []).compactMap(\.asString) }, right: []).joined(separator: "\n"))
         case "size": return value.asDocument.map { .integer($0.size) } ?? .null
         case "hex": if case .binary(_, let bytes) = value { return .string(TextDigits.hexadecimal(bytes)) }
+        case "utf8": if case .binary(_, let bytes) = value { return .string(String(decoding: bytes, as: UTF8.self)) }
         case "show": shell.documents.show(value)
         case "warn": shell.note(text)
         case "print":
@@ -99,7 +100,10 @@ final class ScriptEngine {
             guard value.isNullish || value.asExactInt64 != nil else { throw .usage("quit: expected a whole number") }
             (shell.hasQuit, shell.chosenExitCode) = (true, value.asExactInt64.map { Int32($0 & 0xFF) })
         case "fail": failure = failure ?? Self.failure(request, of: statement, at: place)
-        case "done": (isDone, variables) = (true, values.compactMap(\.asString))
+        case "done":
+            (isDone, variables) = (true, values.compactMap(\.asString))
+            // A `process.exitCode` of 0 must not hide a failure.
+            shell.chosenExitCode = value.asExactInt64.flatMap { $0 == 0 ? nil : Int32($0) }
         case let action: return try await database.answer(action, request)
         }
         return .undefined

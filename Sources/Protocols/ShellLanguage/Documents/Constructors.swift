@@ -88,7 +88,11 @@ package final class Constructors {
         guard let value = arguments.values.first else { return .date(owner.now) }
         if value.type == .date { return value }
         // Digits alone, such as '2024', would be taken for milliseconds.
-        let parsed = value.asString.flatMap { Int64($0) == nil ? TimestampText.parse(Array($0.utf8)[...]) : nil }
+        let parsed = value.asString.flatMap { text -> Int64? in
+            // In JavaScript, '1-2-24' begins with a month, not with the year 1.
+            let hasShortStart = (1...2).contains(text.prefix(while: \.isNumber).count)
+            return Int64(text) == nil && !hasShortStart ? TimestampText.parse(Array(text.utf8)[...]) : nil
+        }
         guard let milliseconds = parsed ?? value.asExactInt64 else {
             throw arguments.mismatch(0, expected: "a date such as '2024-02-29' or '2024-02-29T12:00:00Z', or milliseconds")
         }

@@ -168,7 +168,8 @@ enum WriteMethods {
             guard Array(entry).count == 1, let field = entry.first, let names = parameters[field.name],
                 let body = field.value.asDocument, let method = all.first(where: { $0.name == field.name })
             else { throw .usage("bulkWrite: each operation is one of \(parameters.keys.sorted().joined(separator: ", "))") }
-            let values = names.map { body[$0] ?? .null } + [.document(body.removing(names).merging(options))]
+            let shared = field.name == "insertOne" ? options.removing(["let"]) : options
+            let values = names.map { body[$0] ?? .null } + [.document(body.removing(names).merging(shared))]
             commands += try method.build(call.with(Arguments(method: field.name, values: values))).commands
         }
         let total = { [commands] (replies: [Document]) -> Value in
