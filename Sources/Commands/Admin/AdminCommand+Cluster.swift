@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import ArgumentParser
+internal import ClientOptions
 
 /// How the nodes of the cluster are, and what is done to them.
 extension AdminCommand {
@@ -107,7 +108,8 @@ extension AdminCommand {
         var request: AdminRequest { AdminRequest(command: "reloadssl") }
 
         func text(_ answer: CertificateFacts) -> String {
-            answer.areNew ? "Reloaded the certificates; new connections use them\n" : "The certificates haven't changed\n"
+            (answer.areNew ? "Reloaded the certificates; new connections use them\n" : "The certificates haven't changed\n")
+                + (answer.warnings ?? []).map { "Warning: \($0)\n" }.joined()
         }
     }
 
@@ -259,15 +261,12 @@ extension AdminCommand {
             if let startToken { request.arguments["start_token"] = .text(startToken) }
             if let endToken { request.arguments["end_token"] = .text(endToken) }
             if isLocal { request.arguments["local"] = .flag(true) }
-            if !dataCenters.isEmpty { request.arguments["data_centers"] = .texts(Self.names(dataCenters)) }
-            if !hosts.isEmpty { request.arguments["hosts"] = .texts(Self.names(hosts)) }
+            if !dataCenters.isEmpty { request.arguments["data_centers"] = .texts(ListOption.names(dataCenters)) }
+            if !hosts.isEmpty { request.arguments["hosts"] = .texts(ListOption.names(hosts)) }
             return request
         }
 
-        /// As nodetool takes them: each by itself, or several with commas.
-        private static func names(_ lists: [String]) -> [String] {
-            lists.flatMap { $0.split(separator: ",").map { String($0) } }
-        }
+        var warnings: [String] { ListOption.warnings("-dc", dataCenters) + ListOption.warnings("-hosts", hosts) }
 
         func text(_ answer: RepairFacts) -> String { AnswerText.repair(answer) }
 

@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import ArgumentParser
+internal import ClientOptions
 
 /// How much the node has to do, and how long that takes.
 extension AdminCommand {
@@ -22,6 +23,8 @@ extension AdminCommand {
         @ParentCommand var parent: AdminCommand
 
         var request: AdminRequest { AdminRequest(command: "tpstats") }
+
+        var warnings: [String] { jsonWarnings(["--format": format != nil]) }
 
         func text(_ answer: PoolStatistics) -> String {
             format == .json ? AnswerText.tpstatsJSON(answer) : AnswerText.tpstats(answer)
@@ -75,6 +78,8 @@ extension AdminCommand {
         @ParentCommand var parent: AdminCommand
 
         var request: AdminRequest { .tables("tablehistograms", named: name, [table].compactMap(\.self)) }
+
+        var warnings: [String] { name == "" ? ListOption.warnings("the keyspace", [""]) : [] }
 
         func text(_ answer: TablePercentiles) -> String { AnswerText.tablehistograms(answer) }
     }

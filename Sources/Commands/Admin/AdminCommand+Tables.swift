@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import ArgumentParser
+internal import ClientOptions
 
 /// What is done to tables, and how they are.
 extension AdminCommand {
@@ -188,6 +189,11 @@ extension AdminCommand {
         var request: AdminRequest {
             guard names.count > 1 else { return .tables("tablestats", named: names.first) }
             return AdminRequest(command: "tablestats", arguments: ["names": .texts(names)])
+        }
+
+        var warnings: [String] {
+            (names == [""] ? ListOption.warnings("the keyspace", names) : [])
+                + jsonWarnings(["--format": format != nil, "--sort": sort != nil, "--top": top != nil])
         }
 
         func text(_ answer: TableStatistics) -> String {

@@ -137,6 +137,8 @@ protocol AdminSubcommand: ConnectedCommand {
 
     /// Its name at the admin port, and what is asked.
     var request: AdminRequest { get }
+    /// The arguments that are accepted but have no effect, for standard error.
+    var warnings: [String] { get }
 
     /// What is printed.
     func text(_ answer: Answer) -> String
@@ -192,11 +194,19 @@ extension ConnectedCommand {
 }
 
 extension AdminSubcommand {
+    var warnings: [String] { [] }
+
+    /// For options that change only the text, which `--json` replaces with the node's whole answer.
+    func jsonWarnings(_ options: KeyValuePairs<String, Bool>) -> [String] {
+        options.filter { isJSON && $0.value }.map { "\($0.key) has no effect with --json, which prints the node's whole answer" }
+    }
+
     func isWell(_ answer: Answer) -> Bool { true }
 
     func progress(_ client: AdminClient) async -> String? { nil }
 
     func run() async throws {
+        for warning in warnings { Terminal.write("Warning: \(TerminalText.escaped(warning))\n", toError: true) }
         let client = try connect()
         // Its options don't change any more.
         nonisolated(unsafe) let command = self

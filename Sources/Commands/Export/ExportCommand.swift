@@ -138,7 +138,10 @@ package struct ExportCommand: AsyncParsableCommand {
 
     package init() {}
 
-    package func run() async throws { throw ExitCode(await follow ? FollowRun.start(self) : ExportRun.start(self)) }
+    package func run() async throws {
+        for warning in ListOption.warnings("--columns", columns.map { [$0] } ?? []) { ExportRun.say("Warning: \(warning).") }
+        throw ExitCode(await follow ? FollowRun.start(self) : ExportRun.start(self))
+    }
 
     /// Whether the rows are those of `--query`.
     ///
@@ -151,7 +154,7 @@ package struct ExportCommand: AsyncParsableCommand {
     /// The format that the file's name selects.
     var namedFormat: FormatName? { NamedFormat(path: path ?? "").format }
 
-    var columnNames: [String] { (columns?.split(separator: ",") ?? []).map { $0.split(separator: " ").joined(separator: " ") } }
+    var columnNames: [String] { ListOption.names([columns ?? ""]).map { $0.split(separator: " ").joined(separator: " ") } }
 
     package func validate() throws {
         try validateFollow()

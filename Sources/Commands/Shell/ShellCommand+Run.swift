@@ -87,6 +87,9 @@ extension ShellCommand {
     /// Opens the database that the arguments name.
     private func connect() async throws(ShellError) -> any ShellBackend {
         if let embedded {
+            if requestTimeout != Self.defaultTimeout {
+                ShellCommand.say("Warning: --request-timeout has no effect with --embedded; use USING TIMEOUT or maxTimeMS.")
+            }
             let isNew = !EmbeddedDatabase.exists(in: embedded)
             let backend = try await EmbeddedBackend(folder: embedded)
             if isNew { ShellCommand.say("Created a new database in \(embedded)") }

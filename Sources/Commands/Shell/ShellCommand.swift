@@ -91,7 +91,8 @@ package struct ShellCommand: AsyncParsableCommand {
     var address: DocumentAddress? { addressText.flatMap { try? DocumentAddress($0) } }
 
     @Option(help: ArgumentHelp("How long to wait for each statement.", valueName: "seconds"))
-    var requestTimeout: Int = 30
+    var requestTimeout: Int = ShellCommand.defaultTimeout
+    static let defaultTimeout: Int = 30
 
     @OptionGroup(title: SecurityArguments.title) var security: SecurityArguments
 

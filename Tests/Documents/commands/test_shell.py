@@ -4,6 +4,8 @@
 import json
 import socket
 
+from nodes import BINARY
+
 KEYSPACE = "CREATE KEYSPACE {} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}};"
 
 
@@ -95,3 +97,25 @@ def test_cql_needs_no_document_port(remote_tools):
         closed = ["--document-port", str(unused.getsockname()[1])]
         remote_tools.shell(*closed, "-e", "use system; SELECT key FROM local")
         assert "--document-port" in remote_tools.shell(*closed, "-e", "show dbs", code=2).stderr
+
+
+def test_arguments_without_effect_get_a_warning(remote_tools, node):
+    remote_tools.query("db.c.insertOne({a: 1})")
+    name = remote_tools.database
+    admin = ["admin", "--port", str(node.admin_port)]
+    for arguments, warning in [
+        ([*admin, "repair", "-hosts", ",", name], '-hosts "," names nothing'),
+        ([*admin, "repair", "-dc", "datacenter1", "-dc", "", name], '-dc "datacenter1," has an empty name'),
+        ([*admin, "toppartitions", "-a", "largest,", name], '-a "largest," has an empty name'),
+        ([*admin, "tablehistograms", ""], 'the keyspace "" names nothing'),
+        ([*admin, "--json", "tablestats", "--sort", "space_used_live", "--top", "1", name], "--top has no effect with --json"),
+        (["export", *remote_tools.import_place, "--documents", "--columns", ",", f"{name}.c"], '--columns "," names nothing'),
+        (["shell", "--embedded", "data", "--request-timeout", "1", "-e", "db"], "--request-timeout has no effect"),
+    ]:
+        assert f"Warning: {warning}" in remote_tools.run([BINARY, *arguments]).stderr
+
+
+def test_a_dump_tells_an_empty_value_from_null(remote_tools):
+    script = "CREATE TABLE k.t (p int PRIMARY KEY, v int); INSERT INTO k.t (p, v) VALUES (1, blobAsInt(0x))"
+    remote_tools.run([BINARY, "shell", "--embedded", "data", "-e", KEYSPACE.format("k") + script])
+    assert "v = ''" in remote_tools.run([BINARY, "sstable", "dump", "data/data/k"]).stdout

@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import ArgumentParser
+internal import ClientOptions
 internal import TextFormat
 
 /// `tholos admin toppartitions`, with nodetool's arguments.
@@ -50,7 +51,7 @@ struct TopPartitions: AdminSubcommand {
     @ParentCommand var parent: AdminCommand
 
     private var samplerNames: [String] {
-        samplers?.split(separator: ",").map { $0.uppercased() } ?? Sampler.allCases.map(\.rawValue)
+        samplers.map { ListOption.names([$0.uppercased()]) } ?? Sampler.allCases.map(\.rawValue)
     }
 
     private var chosen: [Sampler] { Sampler.allCases.filter { samplerNames.contains($0.rawValue) } }
@@ -74,6 +75,8 @@ struct TopPartitions: AdminSubcommand {
         arguments["milliseconds"] = (chosen == [.largest] ? "0" : hasDuration ? words.last : nil).map { .text($0) }
         return AdminRequest(command: "toppartitions", arguments: arguments)
     }
+
+    var warnings: [String] { ListOption.warnings("-a", samplers.map { [$0] } ?? []) + jsonWarnings(["-a": samplers != nil]) }
 
     func progress(_ client: AdminClient) async -> String? { "Sampling reads and writes" }
 
