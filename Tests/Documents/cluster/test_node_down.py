@@ -6,8 +6,12 @@ import re
 import signal
 import threading
 import time
+from contextlib import suppress
+from functools import partial
 
 import pytest
+from cassandra.cluster import Cluster
+from cassandra.protocol import ConfigurationException
 from nodes import Node, connect, wait_for
 from pymongo.errors import DuplicateKeyError, OperationFailure, PyMongoError
 from pymongo.read_concern import ReadConcern
@@ -99,6 +103,33 @@ def test_a_node_that_hangs_in_its_commits_stalls_nothing(nodes):
             nodes[2].started.send_signal(signal.SIGCONT)
             for thread in threads:
                 thread.join()
+
+
+@pytest.mark.parametrize(("table", "option"), [("followed", "cdc = true"), ("strict", "transactional_mode = 'full'")])
+def test_no_node_misses_that_a_table_becomes_tracked(nodes, table, option):
+    """It would acknowledge writes that have no events, and that no transaction notices."""
+    with Cluster(["127.0.0.1"], port=nodes[0].cql_port, schema_metadata_enabled=False, max_schema_agreement_wait=0) as driver:
+        session = driver.connect()
+        [first] = (host for host in driver.metadata.all_hosts() if host.endpoint.port == nodes[0].cql_port)
+        run = partial(session.execute, host=first, timeout=60)
+        run("CREATE KEYSPACE IF NOT EXISTS tracked WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")
+        run(f"CREATE TABLE tracked.{table} (id int PRIMARY KEY)")
+        run(f"CREATE TABLE tracked.new_{table} (id int PRIMARY KEY) WITH {option}")
+        alter = f"ALTER TABLE tracked.{table} WITH {option}"
+        nodes[2].started.send_signal(signal.SIGSTOP)
+        try:
+            with pytest.raises(ConfigurationException, match=f"a node does not answer .127.0.0.1:{nodes[2].storage_port}"):
+                run(alter)
+            # Replicas refuse the outdated writes of a table that is tracked already.
+            run(f"ALTER TABLE tracked.new_{table} WITH cdc = true AND transactional_mode = 'full'")
+        finally:
+            nodes[2].started.send_signal(signal.SIGCONT)
+
+        def is_altered():
+            with suppress(ConfigurationException):
+                return run(alter) is not None
+
+        wait_for(is_altered, "the node to answer")
 
 
 def test_a_dead_node_and_its_dead_replacement_stop_nothing(nodes, new_node):

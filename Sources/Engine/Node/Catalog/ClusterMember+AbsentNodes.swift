@@ -4,7 +4,7 @@ internal import Cluster
 internal import Environment
 internal import Model
 
-/// Protects the writes of nodes that miss a change which removes a table's rows.
+/// Protects the writes of nodes that miss a change which removes a table's rows, or which begins to track them.
 ///
 /// An absent node may be running behind a partition, and acknowledge writes to the old table. The new table therefore names it, and
 /// it hands those writes on when it returns (`LateWrites`). Where that cannot work, the change needs a quorum of every range.
@@ -14,7 +14,7 @@ extension ClusterMember {
     /// Finds the nodes that will miss a change. `done` is called on the control executor.
     func findAbsentNodes(before edits: [SchemaEdit], of schema: Schema, done: @escaping @Sendable ([NodeID]) -> Void) {
         let peers = peers
-        guard !peers.isEmpty, !schema.tablesRemoved(by: edits).isEmpty else {
+        guard !peers.isEmpty, !schema.tablesRemoved(by: edits).isEmpty || schema.tableTracked(by: edits) != nil else {
             // A new table may follow a dropped one, which a node can still have only if it lacks an epoch.
             return done(peers.filter { adoption.ofOthers[$0] ?? 0 < adoption.epoch })
         }
@@ -26,6 +26,12 @@ extension ClusterMember {
     /// Why a change cannot be made without some nodes; nil if it can.
     func refusal(of edits: [SchemaEdit], of schema: Schema, without absent: [NodeID]) -> String? {
         guard !absent.isEmpty else { return nil }
+        // Any node that misses this would go on coordinating plain writes, which have no events and which no transaction notices.
+        if let table = schema.tableTracked(by: edits) {
+            return "cannot set cdc or transactional_mode on \(table.qualifiedName) while a node does not answer"
+                + " (\(addresses(of: absent))), because writes through it would bypass the option; nothing was changed:"
+                + " start that node, or use removenode"
+        }
         // A node that has been away since before the level rose keeps no journal.
         let hasLineage = node.proxy.isEnabled(.tableLineage) && !absent.contains { wasLastSeen($0, without: .tableLineage) }
         // An increment is in one journal only, which is less than a quorum promises.
@@ -65,11 +71,16 @@ extension ClusterMember {
         for range in placement.map.ranges(in: .all) {
             let replicas = range.replicas.natural.filter(absent.contains)
             guard view.canMeet(level, with: replicas, placement) else { continue }
-            let addresses = replicas.compactMap { view.node($0) }.map { "\($0.address)" }.joined(separator: ", ")
-            return "cannot \(action) \(table.qualifiedName) while a quorum of its replicas does not answer (\(addresses)),"
-                + " because later writes to them would be lost; nothing was changed: start those nodes, or use removenode"
+            return "cannot \(action) \(table.qualifiedName) while a quorum of its replicas does not answer"
+                + " (\(addresses(of: replicas))), because later writes to them would be lost; nothing was changed:"
+                + " start those nodes, or use removenode"
         }
         return nil
+    }
+
+    private func addresses(of nodes: [NodeID]) -> String {
+        let view = coordinator.view
+        return nodes.compactMap { view.node($0) }.map { "\($0.address)" }.joined(separator: ", ")
     }
 
     /// The edits, with the absent nodes named in each table that gets new storage.
@@ -138,6 +149,14 @@ extension Schema {
     fileprivate func successor(madeBy edit: SchemaEdit) -> TableSchema? {
         guard case .putTable(let new) = edit, new.takesLateWrites else { return nil }
         return table(new.keyspace, new.name)?.storageID == new.storageID ? nil : new
+    }
+
+    /// A table that takes plain writes, and to which some edits give `cdc` or `transactional_mode`.
+    fileprivate func tableTracked(by edits: [SchemaEdit]) -> TableSchema? {
+        for case .putTable(let new) in edits where new.options.isTracked {
+            if table(storageID: new.storageID)?.takesLateWrites == true { return new }
+        }
+        return nil
     }
 
     /// The tables that clients write to and whose rows some edits remove.
