@@ -9,7 +9,7 @@ import pytest
 from cassandra import InvalidRequest, Timeout, WriteTimeout
 from cassandra.concurrent import execute_concurrent
 from cassandra.query import UNSET_VALUE, BatchStatement, SimpleStatement
-from nodes import BINARY
+from nodes import BINARY, wait_for
 
 FULL = "WITH transactional_mode = 'full'"
 COLUMNS = "p int, c int, s int static, v int, w text, l list<int>, m map<text, int>, u point"
@@ -237,6 +237,19 @@ def test_the_mode_can_change_and_indexes_views_and_truncate_follow(db):
         db.execute(increment)
     db.execute("INSERT INTO changing (id, v) VALUES (1, 1) USING TIMESTAMP 5")
     assert rows(db, "SELECT writetime(v) FROM changing") == [(5,)]
+
+
+def test_a_view_finds_a_varint_that_was_set_from_a_narrower_reference(db):
+    db.execute(f"CREATE TABLE widths (id int PRIMARY KEY, i int, b bigint, v varint) {FULL}")
+    db.execute(
+        "CREATE MATERIALIZED VIEW by_varint AS SELECT id, v FROM widths WHERE v IS NOT NULL AND id IS NOT NULL PRIMARY KEY (v, id)"
+    )
+    db.execute("INSERT INTO widths (id, i, b) VALUES (-1, -200, -200)")
+    values = ["r.i", "r.b", "r.i + r.b - r.b", "r.i + 0", "-abs(r.i)", "CAST(r.b AS int)", "(int) r.i"]
+    writes = " ".join(f"UPDATE widths SET v = {value} WHERE id = {key};" for key, value in enumerate(values))
+    transact(db, f"LET r = (SELECT * FROM widths WHERE id = -1); {writes}")
+    wait_for(lambda: len(rows(db, "SELECT id FROM by_varint")) == len(values), "the rows of the view")
+    assert rows(db, "SELECT id FROM by_varint WHERE v = -200") == [(key,) for key in range(len(values))]
 
 
 def test_the_shell_sends_a_transaction_as_one_statement(node, db):

@@ -34,6 +34,15 @@ struct ExpressionCompiler {
         as type: CQLType,
         for name: String
     ) throws(CQLError) -> Expression {
+        let referenceCount = references?.all.count
+        let value = try compileForm(of: term, as: type, for: name)
+        guard references?.all.count != referenceCount, type == .varint, try term.ownType(types, references) != .varint
+        else { return value }
+        // A view finds its partitions by their bytes, so a number of fixed width must become as short as a varint is.
+        return .cast(value, from: .bigint, to: .varint)
+    }
+
+    private mutating func compileForm(of term: Term, as type: CQLType, for name: String) throws(CQLError) -> Expression {
         try charge(32)
         switch term.form {
         case .null: return .null
