@@ -158,7 +158,7 @@ def test_create_proposes_types_that_keep_the_values(remote):
 @pytest.mark.parametrize(("mode", "key"), [("upsert", "_id"), ("merge", "shop,item.sku")])
 def test_an_upsert_finds_keys_that_another_file_gave_another_type(db, remote, mode, key):
     header = "shop,_id" if key == "_id" else key
-    for price, keys in enumerate([["1", "2"], ["1", "2", "3", "GIFT", "2e0"], ["1", "3"]]):
+    for price, keys in enumerate([["1", "2"], ["1", "2", "3", "GIFT", "02"], ["1", "3"]]):
         text = f"{header},price\n" + "".join(f"7,{each},{price}\n" for each in keys)
         remote("import", "--documents", "--mode", mode, "--upsert-fields", key, "@.c", "-", data=text.encode())
     assert sorted(each["price"] for each in db.c.find()) == [1, 1, 1, 2, 2]
@@ -226,36 +226,28 @@ def test_copy_quotes_a_null_that_would_break_its_record(remote, null):
     assert remote.cql(f"COPY u FROM 'file' WITH NULL = '{null}'; SELECT * FROM u") == '{"id": 1, "n": null, "v": null}\n'
 
 
-def test_a_stored_number_goes_to_the_key_with_its_spelling(db, remote):
-    db.c.insert_one({"_id": 1.1})
-    said = remote("import", "--documents", "--mode", "upsert", "@.c", "-", data=b"_id,v\n1.10,a\n1.1,b\nx,c\n")
-    assert b"also matches a stored key 1.1" in said
-    assert {each["_id"]: each["v"] for each in db.c.find()} == {"1.10": "a", 1.1: "b", "x": "c"}
+@pytest.mark.parametrize("mode", ["upsert", "insert"])
+def test_a_key_that_may_be_a_stored_number_is_rejected_until_its_type_is_named(db, remote, mode):
+    db.c.insert_many([{"_id": 1.1}, {"_id": 2.5}, {"_id": 1000}])
+    command = ["import", "--documents", "--mode", mode, "@.c"]
+    remote(*command, "--rejects", "rejects", "-", data=b"_id,v\n1.10,a\n1e3,b\n2.5,c\n3.10,d\n", code=1)
+    expected = {1.1: None, 2.5: "c" if mode == "upsert" else None, 1000: None, "3.10": "d"}
+    assert {each["_id"]: each.get("v") for each in db.c.find()} == expected
+    remote("import", "--documents", "--mode", "upsert", "--type", "_id=number", "@.c", "rejects")
+    assert [db.c.find_one(key)["v"] for key in (1.1, 1000)] == ["a", "b"]
 
 
-@pytest.mark.parametrize("is_resumed", [False, True])
-def test_two_spellings_of_a_key_stay_apart_across_batches(db, remote, tmp_path, is_resumed):
-    db.c.insert_many([{"_id": 1.1}, {"_id": 2.5}])
-    (tmp_path / "in.csv").write_text("_id,v\n1.1,a\nx,b\nbad,row,here\n1.10,c\n2.50,d\n")
-    command = ["import", "--documents", "--mode", "upsert", "--batch-rows", "1", "@.c"]
-    if is_resumed:
-        remote(*command, "--max-rejects", "0", "in.csv", code=3)
-    remote(*command, "in.csv", code=1)
-    remote(*command, "-", data=b"_id,v\n1.10,e\n")
-    assert {each["_id"]: each["v"] for each in db.c.find()} == {1.1: "a", "x": "b", "1.10": "e", 2.5: "d"}
+@pytest.mark.parametrize("first", ["upsert", "insert"])
+def test_keys_that_are_one_number_stay_apart_across_imports(db, remote, first):
+    for mode, keys in [(first, "1.10 1e3 2.5"), ("upsert", "1.1 1000 2.5"), ("upsert", "1.10 7 7.0 007")]:
+        remote("import", "--documents", "--mode", mode, "@.c", "-", data="\n".join(["_id", *keys.split()]).encode())
+    assert {each["_id"] for each in db.c.find()} == {"1.10", "1e3", "2.5", 1.1, 1000, "7", "7.0", "007"}
 
 
-def test_keys_that_are_one_number_do_not_overwrite_each_other(db, remote, tmp_path):
-    command = ["import", "--documents", "--mode", "upsert", "--batch-rows", "1", "--rejects", "rejects"]
-    remote(*command, "@.c", "-", data=b"_id,v\n1.10,a\n1.1,b\n")
-    remote(*command, "@.c", "-", data=b"_id,v\n1.10,c\n")
-    assert {each["_id"]: each["v"] for each in db.c.find()} == {"1.10": "c", "1.1": "b"}
-    (tmp_path / "a.csv").write_text("_id,v\n1.10,a\n1000,b\n1.10,c\nbad,row,here\n")
-    (tmp_path / "b.csv").write_text("_id,v\n1.1,d\n1E3,e\n")
-    remote(*command, "--max-rejects", "0", "@.d", "a.csv", "b.csv", code=3)
-    remote(*command, "@.d", "a.csv", "b.csv", code=1)
-    assert {each["_id"]: each["v"] for each in db.d.find()} == {1.1: "c", 1000: "b"}
-    assert (tmp_path / "rejects").read_text().count("another spelling") == 2
+def test_keys_that_are_one_number_stay_apart_behind_the_sample(db, remote):
+    sample = "".join(f"{key},{'x' * (1 << 20)}\n" for key in ["1.1", "7", "8", "9", "10"])
+    remote("import", "--documents", "--mode", "upsert", "@.c", "-", data=f"_id,v\n{sample}1.10,a\n7.0,b\n".encode())
+    assert {each["_id"] for each in db.c.find({}, ["_id"])} == {1.1, 7, 8, 9, 10, "1.10", "7.0"}
 
 
 def test_a_number_is_a_double_only_if_that_has_its_digits(db, remote):

@@ -29,8 +29,8 @@ struct CSVColumn {
     /// The dotted path in the documents; nil if the column is left out.
     let path: String?
     let isUnnamed: Bool
-    /// Whether an upsert or merge finds documents by it.
-    let isKey: Bool
+    /// Whether it identifies documents, and its type is inferred.
+    let isInferredKey: Bool
     /// The type that an earlier import gave the column: that of a reject file, or of the strings in the collection.
     var inherited: FieldType?
     let chosen: FieldType?
@@ -50,9 +50,10 @@ struct CSVColumn {
     private var hasCapitals: Bool = false
     /// The first line behind the sample whose value did not fit, and was stored as a string.
     private var misfitLine: Int?
-    /// The fewest decimal places among the sampled keys, and the most among those that end with 0.
-    private var placesMin: Int = .max
-    private var paddedPlacesMax: Int = 0
+    /// Whether the first whole number among the sampled keys is written like `7.0`.
+    private var writesWholeDoubles: Bool?
+    /// Whether a key such as `1.10` is a string only to keep its spelling.
+    private(set) var hasRespelledKey: Bool = false
 
     init(_ text: String, index: Int, options: ImportOptions, format: ValueFormat) throws(ImportError) {
         let typed = TypedName(text)
@@ -60,9 +61,10 @@ struct CSVColumn {
         let target = options.values.fieldColumns[name]
         self.name = name
         path = target == "-" || (name == "-" && options.columns != nil) ? nil : target ?? name
-        isKey =
-            path.map { path in options.mode != .insert && options.upsertFields.contains { "\(path).".hasPrefix($0 + ".") } } == true
         chosen = options.fieldTypes.last { options.field(named: $0.name) == name }?.type ?? typed?.type
+        let keys = options.mode == .insert ? ["_id"] : options.upsertFields
+        let isKey = path.map { path in keys.contains { "\(path).".hasPrefix($0 + ".") } } == true
+        isInferredKey = chosen == nil ? isKey : false
         (isUnnamed, isTyped) = (text.isEmpty, typed?.type != nil)
         guard let patterns = typed?.dateFormats, !patterns.isEmpty else {
             self.format = format
@@ -80,12 +82,8 @@ struct CSVColumn {
     ///
     /// One without values may still get numbers.
     var type: FieldType {
-        chosen ?? inherited
-            ?? (exception != nil || hasSignificantZeros ? .string : candidate ?? (hasDefaultNull ? .string : .number))
+        chosen ?? inherited ?? (exception != nil ? .string : candidate ?? (hasDefaultNull ? .string : .number))
     }
-    /// Whether it has keys such as 1.9 and 1.10. A program that pads numbers pads them all, so these are versions or codes.
-    private var hasSignificantZeros: Bool { placesMin < paddedPlacesMax }
-    var isNumberKey: Bool { isKey && chosen == nil && type == .number }
     var hasValues: Bool { candidate != nil || exception != nil }
     var hasDefaultNulls: Bool { hasDefaultNull && type != .string }
 
@@ -93,30 +91,31 @@ struct CSVColumn {
     var hasAmbiguousBooleans: Bool { hasCapitals && chosen == nil && inherited == nil && type == .bool }
 
     mutating func sample(_ field: ByteView, line: Int, nulls: NullValues) {
-        guard !field.isEmpty, candidate == nil || exception == nil else { return }
+        guard !field.isEmpty, candidate == nil || exception == nil || isInferredKey && writesWholeDoubles == nil else { return }
         if format.decimal == nil, numberWithComma == nil, field.count < 32, field.firstIndex(of: UInt8(ascii: ",")) != nil,
             DecimalText.isNumber(field, decimal: ",") || DecimalText.isNumber(field, decimal: ".")
         {
             numberWithComma = (line, String(decoding: field.buffer, as: UTF8.self))
         }
+        let key = isInferredKey ? FieldType.number.value(of: field, isChosen: false, decimal: format.decimal) : nil
+        let isRespelled = key.map { self.isRespelled(field, as: $0) } == true
+        if let key, !isRespelled, key.asExactInt64 != nil { writesWholeDoubles = key.type == .double }
         if nulls.contains(field) {
             hasDefaultNull = !nulls.areChosen
-        } else if let found = inferredType(of: field), found == candidate ?? found {
+        } else if !isRespelled, let found = inferredType(of: field), found == candidate ?? found {
             candidate = found
-            if isKey, found == .number { countPlaces(of: field) }
             if found == .bool, field.buffer.contains(where: { $0 < UInt8(ascii: "a") }) { hasCapitals = true }
         } else if exception == nil {
+            hasRespelledKey = isRespelled
             exception = (line, ExtendedJSON.excerpt(.string(String(decoding: field.buffer, as: UTF8.self))))
         }
     }
 
-    private mutating func countPlaces(of number: ByteView) {
-        guard let point = number.firstIndex(of: format.decimal ?? UInt8(ascii: ".")), !FieldParser.hasExponent(number) else {
-            return
-        }
-        let places = number.count - point - 1
-        placesMin = min(placesMin, places)
-        if number.buffer.last == UInt8(ascii: "0") { paddedPlacesMax = max(paddedPlacesMax, places) }
+    /// Whether a key's number stands for another text, as 1.1 does for `1.10`. As numbers, the two keys would be one.
+    func isRespelled(_ field: ByteView, as number: Value) -> Bool {
+        if let writesWholeDoubles, number.asExactInt64 != nil, writesWholeDoubles != (number.type == .double) { return true }
+        if number.type == .decimal { return field.buffer.last == UInt8(ascii: "0") }
+        return number.type == .double && FieldConverter.isRespelled(field, decimal: format.decimal)
     }
 
     /// - Throws: if the field is not of the type that the user chose.
@@ -129,7 +128,10 @@ struct CSVColumn {
         let converter = converter ?? FieldConverter(name, type: type, format: format)
         self.converter = converter
         guard chosen == nil else { return try converter.chosen(field, line: line) }
-        if let value = converter.inferred(field, line: line) { return value }
+        if let value = converter.inferred(field, line: line, isKey: isInferredKey) {
+            guard isInferredKey, isRespelled(field, as: value) else { return value }
+            hasRespelledKey = true
+        }
         misfitLine = misfitLine ?? line
         return .string(String(decoding: field.buffer, as: UTF8.self))
     }
@@ -139,11 +141,6 @@ struct CSVColumn {
         guard !value.isNullish else { return nil }
         guard value.type == .string else { return .string(String(decoding: field.buffer, as: UTF8.self)) }
         return inferredType(of: field).flatMap { FieldConverter(name, type: $0, format: format).inferred(field, line: 0) }
-    }
-
-    mutating func watchKey(_ field: ByteView, matching number: Double, line: Int) {
-        converter = converter ?? FieldConverter(name, type: type, format: format)
-        converter?.watchKey(field, matching: number, line: line)
     }
 
     private func inferredType(of field: ByteView) -> FieldType? {
@@ -157,8 +154,8 @@ struct CSVColumn {
     /// Why a column that has numbers is stored as strings.
     var mixtureNote: String? {
         guard inherited == nil else { return nil }
-        if chosen == nil, exception == nil, hasSignificantZeros {
-            return "\(quotedName) is not of type number, so that keys such as 1.1 and 1.10 stay apart; see --type"
+        if hasRespelledKey, let (line, text) = exception {
+            return "\(quotedName) is not of type number, so that the key \(text) in line \(line) keeps its spelling; see --type"
         }
         if chosen == nil, let (line, text) = numberWithComma, line == exception?.line {
             return "\(quotedName) has \(text) in line \(line); for numbers, name the decimal separator: --decimal , or --decimal ."

@@ -21,10 +21,8 @@ final class CSVDocumentReader: DocumentReader {
     private let delimiter: UInt8?
     private var columns: [CSVColumn]
     private var members: [Member] = []
-    /// The columns for `DocumentRecord.otherKeys`.
-    private var keyColumns: [Int] = []
-    /// The first spelling of each key with a number, in all files of the import.
-    var numberSpellings: KeySpellings?
+    /// The columns for `DocumentRecord.otherKeys`. Unless `mayDiffer`, they are needed only for respelled keys.
+    private var keyColumns: [(index: Int, mayDiffer: Bool)] = []
 
     static let sampleSizeMax = 4 << 20
 
@@ -123,14 +121,10 @@ final class CSVDocumentReader: DocumentReader {
 
     /// Makes the records tell the other readings of their keys, if stored documents may have them with other types.
     func readOtherKeys(mayDiffer: (_ path: String, FieldType) async -> Bool) async {
-        for (index, column) in columns.enumerated() where column.isKey && column.chosen == nil {
-            if let path = column.path, await mayDiffer(path, column.type) { keyColumns.append(index) }
+        for (index, column) in columns.enumerated() where column.isInferredKey {
+            if let path = column.path { keyColumns.append((index, await mayDiffer(path, column.type))) }
         }
     }
-
-    /// Whether several texts of a key may match one stored value.
-    var hasKeySpellings: Bool { keyColumns.contains { columns[$0].type == .string } }
-    var hasNumberKey: Bool { columns.indices.contains { columns[$0].isNumberKey } }
 
     /// Adds the types of the columns that have values to those of earlier files. Strings hold what no other type does.
     func addTypes(to shared: inout [String: FieldType]) {
@@ -180,51 +174,20 @@ final class CSVDocumentReader: DocumentReader {
             content = Result { () throws(DocumentError) in
                 var builder = DocumentBuilder(capacity: 512)
                 try append(members, to: &builder)
-                let document = builder.finish()
-                if hasNumberKey { try claimKey(of: document) }
-                return document
+                return builder.finish()
             }
         }
         var record = DocumentRecord(line: reader.recordLine, text: reader.record.array, content: content, isCut: reader.isRecordCut)
-        for index in keyColumns {
+        for (index, mayDiffer) in keyColumns where mayDiffer || columns[index].hasRespelledKey {
+            let field = reader.fields.pointee.view(index)
             guard case .success(let document) = content, let path = columns[index].path,
                 let own = CollectionWriter.value(at: path, in: document),
-                let other = columns[index].otherValue(of: reader.fields.pointee.view(index), besides: own)
+                let other = columns[index].otherValue(of: field, besides: own)
             else { continue }
-            record.otherKeys.append(.init(path: path, own: own, value: other))
-            guard case .double(let number) = other else { continue }
-            columns[index].watchKey(reader.fields.pointee.view(index), matching: number, line: record.line)
+            let isRespelled = columns[index].isRespelled(field, as: other)
+            record.otherKeys.append(.init(path: path, own: own, value: other, isRespelled: isRespelled))
         }
         return record
-    }
-
-    /// Rejects a record that would overwrite an earlier one only because two texts are the same number.
-    private func claimKey(of document: Document) throws(DocumentError) {
-        var key: UInt64 = 0
-        var spelling: UInt64 = 0
-        for index in columns.indices where columns[index].isKey {
-            let field = reader.fields.pointee.view(index)
-            var hash = Checksum.xxh3(field)
-            spelling = SplitMix64.mixed(spelling) ^ hash
-            if columns[index].isNumberKey, let value = columns[index].path.flatMap({ CollectionWriter.value(at: $0, in: document) })
-            {
-                if let whole = value.asExactInt64 {
-                    hash = SplitMix64.mixed(UInt64(bitPattern: whole))
-                } else if case .double(let number) = value {
-                    hash = number.bitPattern
-                } else if value.type == .decimal, let last = field.buffer.lastIndex(where: { $0 != UInt8(ascii: "0") }) {
-                    hash = Checksum.xxh3(field.prefix(last + 1))
-                }
-            }
-            key = SplitMix64.mixed(key) ^ hash
-        }
-        guard numberSpellings?.claim(key, for: spelling) == .taken else { return }
-        let texts = columns.indices.filter { columns[$0].isKey }.map { reader.fields.pointee.view($0).quoted }
-        throw DocumentError(
-            .badValue,
-            "the key \(texts.joined(separator: ", ")) is the same number as an earlier key with another spelling; "
-                + "--type FIELD=string keeps them apart, and --type FIELD=number makes them one"
-        )
     }
 
     private func append(_ members: [Member], to builder: inout DocumentBuilder) throws(DocumentError) {

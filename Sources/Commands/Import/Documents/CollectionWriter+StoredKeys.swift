@@ -9,12 +9,12 @@ extension CollectionWriter {
     /// Gives the keys of CSV records the types that they are stored with.
     ///
     /// Each file has its own types, so an earlier import may have stored 1000 where this one reads "1000".
-    func adoptStoredKeys(_ records: inout [DocumentRecord], fields: [String], spellings: KeySpellings) async throws(ImportError) {
+    /// A record is rejected if it matches only a number that does not keep its spelling, which may be another key.
+    func adoptStoredKeys(_ records: inout [DocumentRecord], fields: [String]) async throws(ImportError) {
         guard try await mayHoldOtherKeys(of: records, fields: fields) else { return }
         let readings = records.map { Self.keys(of: $0, fields: fields) }
         let stored = try await stored(among: Array(readings.joined()), fields: fields)
-        // Within a batch, "1.1" claims the number before "1.10" does.
-        for (index, keys) in readings.enumerated().sorted(by: { ($0.element.first?.size ?? 0) < ($1.element.first?.size ?? 0) }) {
+        for (index, keys) in readings.enumerated() {
             let parts = records[index].otherKeys.prefix(Self.ambiguousCountMax)
             // A stored string has the exact text, which a double may have lost.
             let preferred = parts.indices.reduce(0) { $0 | (parts[$1].own.type == .double ? 1 << $1 : 0) }
@@ -22,15 +22,13 @@ extension CollectionWriter {
             guard let found = order.first(where: { stored.contains(Self.identity(of: keys[$0], fields: fields)) }), found > 0 else {
                 continue
             }
-            let converted = parts.indices.filter { found & (1 << $0) != 0 }.map { parts[$0] }.filter { $0.own.type == .string }
-            if !converted.isEmpty {
-                let claim = spellings.claim(Self.identity(of: keys[found], fields: fields, readsDoubles: true), for: keys[0].array)
-                if claim == .taken { continue }
-                if claim == .notRecorded, let part = converted.first(where: \.isRespelled) {
-                    let texts = [part.own, part.value].map { ExtendedJSON.excerpt($0) }
-                    records[index].reject("\(texts[0]) may or may not be the stored key \(texts[1]); name its type with --type")
-                    continue
-                }
+            if let place = parts.indices.first(where: { found & (1 << $0) != 0 && parts[$0].isRespelled }) {
+                let texts = [parts[place].own, parts[place].value].map { ExtendedJSON.excerpt($0) }
+                records[index].reject(
+                    "the key \(texts[0]) may or may not be the stored number \(texts[1]); "
+                        + "--type FIELD=string keeps them apart, and --type FIELD=number makes them one"
+                )
+                continue
             }
             records[index].content = records[index].content.map { Self.copying(fields, from: keys[found], to: $0) }
         }
@@ -77,12 +75,10 @@ extension CollectionWriter {
     }
 
     /// Bytes that are equal for equal keys.
-    ///
-    /// - Parameter readsDoubles: whether a whole double counts as an integer. "1000" finds 1000.0, but "1e3" must not find 1000.
-    private static func identity(of document: Document, fields: [String], readsDoubles: Bool = false) -> [UInt8] {
+    private static func identity(of document: Document, fields: [String]) -> [UInt8] {
         let values = fields.map { path -> Value in
             let found = value(at: path, in: document) ?? .null
-            return found.type == .double && !readsDoubles ? found : found.asExactInt64.map(Value.int64) ?? found
+            return found.asExactInt64.map(Value.int64) ?? found
         }
         return Document(values.map { ("", $0) }).array
     }
@@ -96,7 +92,8 @@ extension CollectionWriter {
         }
         let names = Set(fields.map { String($0.prefix { $0 != "." }) })
         return try await find(Document(conditions), projection: Document(names.map { ($0, Value.bool(true)) })) { document in
-            [false, true].map { Self.identity(of: document, fields: fields, readsDoubles: $0) }.first(where: wanted.contains)
+            let identity = Self.identity(of: document, fields: fields)
+            return wanted.contains(identity) ? identity : nil
         }
     }
 }

@@ -34,8 +34,6 @@ final class DocumentImport {
     private let firstID: ObjectID
     private var mayBeStored: Bool
     private let rules: FieldRules
-    private let spellings: KeySpellings = KeySpellings()
-    private let numberSpellings: KeySpellings = KeySpellings()
     private var hasMadeIDs: Bool = false
     private var hasMissedKey: Bool = false
     private var missedKeyParts: Set<String> = []
@@ -159,13 +157,15 @@ final class DocumentImport {
         }
     }
 
-    /// Prepares an upsert for keys that are stored with other types than the file gives them.
+    /// Prepares for keys that are stored with other types than the file gives them.
     private func readOtherKeys(_ csv: CSVDocumentReader, of file: InputFile) async {
-        guard let writer, job.options.mode != .insert else { return }
+        guard let writer else { return }
+        let isInsert = job.options.mode == .insert
         do throws(ImportError) {
             // A user may be allowed only to write.
             _ = try await writer.contains(["_id": 0])
         } catch {
+            if isInsert { return }
             return ledger.say(
                 "warning: cannot read the stored keys, so 7 does not find \"7\"; --type gives a key its stored type: \(error)"
             )
@@ -173,30 +173,8 @@ final class DocumentImport {
         // One search spares a lookup for each record, so its time limit grows with the file.
         let limit = min(20 + (file.identity?.size ?? 0) / 20_000, 60_000)
         await csv.readOtherKeys { path, type in
-            await writer.mayHoldOtherType(than: type, at: path, milliseconds: path == "_id" ? 60_000 : limit)
-        }
-    }
-
-    /// Matches the keys that an interrupted run has written again, to learn their spellings.
-    private func restoreSpellings(types: [String: FieldType]) async throws(ImportError) {
-        guard let writer, job.options.mode != .insert, done.read > 0 else { return }
-        for index in 0...done.file where files[index].header != nil {
-            guard let csv = try Self.reader(of: files[index], job, at: ImportPosition()) as? CSVDocumentReader else { continue }
-            csv.useTypes(types)
-            csv.numberSpellings = numberSpellings
-            await readOtherKeys(csv, of: files[index])
-            let end = index == done.file ? done.offset : .max
-            while csv.hasKeySpellings || csv.hasNumberKey {
-                if job.interruption.isRequested { throw .interrupted("stopped") }
-                var records: [DocumentRecord] = []
-                let batchEnd = min(end, csv.offset + Self.batchSizeMax)
-                while records.count < job.options.batchRows, csv.offset < batchEnd, let record = try csv.next() {
-                    records.append(record)
-                }
-                if records.isEmpty { break }
-                guard csv.hasKeySpellings else { continue }
-                try await writer.adoptStoredKeys(&records, fields: job.options.upsertFields, spellings: spellings)
-            }
+            if isInsert { return false }
+            return await writer.mayHoldOtherType(than: type, at: path, milliseconds: path == "_id" ? 60_000 : limit)
         }
     }
 
@@ -204,7 +182,6 @@ final class DocumentImport {
     ///
     /// - Parameter isNew: whether this run has created the collection.
     private func readFiles(pipes: [Int: any DocumentReader], types: [String: FieldType], isNew: Bool) async throws(ImportError) {
-        try await restoreSpellings(types: types)
         var position = done
         var shownTypes = ""
         var limiter = RateLimiter(rowsPerSecond: job.options.writes.rate, environment: job.environment)
@@ -214,7 +191,6 @@ final class DocumentImport {
             if position.offset > 0 { ledger.beginRates(consumed: reader.consumed) }
             let csv = reader as? CSVDocumentReader
             csv?.useTypes(types)
-            csv?.numberSpellings = numberSpellings
             if pipes[index] != nil { csv?.advanceRowNumber(by: position.read) }
             if !isNew { await csv?.keepStrings { await holdsStrings(at: $0, isResumed: position.offset > 0) } }
             if let csv, !isNew { await readOtherKeys(csv, of: files[index]) }
@@ -319,13 +295,13 @@ final class DocumentImport {
     }
 
     private func write(_ batch: Batch) {
-        inFlight = Task { [writer, mayBeStored, spellings, mode = job.options.mode, fields = job.options.upsertFields] in
+        inFlight = Task { [writer, mayBeStored, mode = job.options.mode, fields = job.options.upsertFields] in
             var batch = batch
             do throws(ImportError) {
+                try await writer?.adoptStoredKeys(&batch.records, fields: mode == .insert ? ["_id"] : fields)
                 if mode == .insert {
                     batch.isNew = try await writer?.insert(&batch.records, mayBeStored: mayBeStored) ?? true
                 } else {
-                    try await writer?.adoptStoredKeys(&batch.records, fields: fields, spellings: spellings)
                     try await writer?.upsert(&batch.records, fields: fields, merges: mode == .merge)
                 }
                 return .success(batch)

@@ -10,8 +10,8 @@ struct DocumentRecord: Sendable {
         let path: String
         let own: Value
         let value: Value
-
-        var isRespelled: Bool { value.type == .double && Array((own.asString ?? "").utf8).withView(TypeInference.isRespelled) }
+        /// Whether `value` is a number that stands for another text, as 1.1 does for `1.10`.
+        let isRespelled: Bool
     }
 
     /// The line on which it begins.
@@ -25,7 +25,7 @@ struct DocumentRecord: Sendable {
     var isCut = false
     /// The document of a BSON dump, if options have changed `content`.
     var original: Document?
-    /// For an upsert from CSV: the values that an earlier import may have made of the same texts.
+    /// For a key from CSV: the values that an earlier import may have made of the same texts.
     var otherKeys: [OtherKey] = []
 
     mutating func reject(_ reason: String) {

@@ -58,11 +58,13 @@ final class FieldConverter {
     }
 
     /// The value of a field whose type was inferred; nil if it is not of that type.
-    func inferred(_ field: ByteView, line: Int) -> Value? {
+    ///
+    /// - Parameter isKey: whether the caller keeps the spelling, so that no warning of it is needed.
+    func inferred(_ field: ByteView, line: Int, isKey: Bool = false) -> Value? {
         guard FieldType.inferred.contains(type) else { return try? chosen(field, line: line) }
         let value = type.value(of: field, isChosen: false, decimal: format.decimal)
         guard case .double(let number)? = value else { return value }
-        if watchesSpelling, isRespelled(field.trimmed) {
+        if watchesSpelling, !isKey, Self.isRespelled(field.trimmed, decimal: format.decimal) {
             watchesSpelling = false
             let option = "--type " + TableProposal.argument("\(name)=string")
             warnings.append((line, "\(field.quoted) becomes \(number); \(option) keeps the spelling"))
@@ -74,16 +76,8 @@ final class FieldConverter {
         return value
     }
 
-    /// Warns once of a key that is a string here, and shares its number with another spelling.
-    func watchKey(_ field: ByteView, matching number: Double, line: Int) {
-        guard watchesSpelling, isRespelled(field.trimmed) else { return }
-        watchesSpelling = false
-        let option = "--type " + TableProposal.argument("\(name)=string")
-        warnings.append((line, "\(field.quoted) also matches a stored key \(number); \(option) keeps them apart"))
-    }
-
-    private func isRespelled(_ field: ByteView) -> Bool {
-        guard let decimal = format.decimal else { return TypeInference.isRespelled(field) }
+    static func isRespelled(_ field: ByteView, decimal: UInt8?) -> Bool {
+        guard let decimal else { return TypeInference.isRespelled(field) }
         return DecimalText.normalized(field, decimal: decimal)?.withView(TypeInference.isRespelled) == true
     }
 
