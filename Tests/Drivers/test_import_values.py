@@ -121,6 +121,20 @@ def test_a_proposal_names_the_value_and_line_behind_its_choice(tmp_path, name, t
     assert code == 0 and [line for line in lines if line not in said] == [], said
 
 
+def test_a_new_key_column_keeps_versions_and_codes_apart(session, load):
+    said = load("t", "a,b,price\n1.1,1000,19.90\n1.10,1e3,19.90\n", "--create", "--key", "(a, b, price)")
+    assert "overwr" not in said
+    assert rows(session, "SELECT a, b, price FROM t") == [("1.1", "1000", 19.9), ("1.10", "1e3", 19.9)]
+
+
+def test_a_catch_up_warns_that_deletions_are_missing(session, load, tmp_path):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, v text)")
+    assert "warning" not in load("t", "id,v,writetime(v)\n1,a,10\n") + load("t", "id,v\n2,b\n")
+    assert "a file has no deletions" in load("t", '{"id": 1, "v": "c", "writetime(v)": 20}\n', name="in.ndjson")
+    said = [run(tmp_path, "--embedded", "data", "--create", "--key", "id", "k.t", "in.ndjson")[1] for _ in range(2)]
+    assert ["a file has no deletions" in each for each in said] == [False, True]
+
+
 def test_a_wide_file_takes_linear_time(tmp_path):
     """Were it quadratic in the columns, or did it try all keys, it would take many minutes."""
     names = ",".join(f"c{i}" for i in range(20_000))
@@ -245,7 +259,7 @@ def copies(fresh_node):
         ]:
             for stem, *rest in imports:
                 code, said = run(fresh_node.folder, *target, f"k.{stem}_{way}", *rest)
-                assert code == 0 and "warning" not in said, said
+                assert code == 0 and said.count("warning") == said.count("already has rows"), said
             if way == "node":
                 assert fresh_node.terminate() == 0
         fresh_node.start()

@@ -77,6 +77,12 @@ package struct ImportJob: Sendable {
                     + "--row-number \(number.name)=FIRST starts elsewhere"
             )
         }
+        if existing != nil, position.read == 0, hasWriteTimes(files[0]), await target?.hasRows(table.name) == true {
+            output.line(
+                "warning: \(table.name) already has rows, and a file has no deletions: rows, cells and whole collections that were "
+                    + "deleted in the source stay. For an exact copy, TRUNCATE the table first"
+            )
+        }
         if let option = options.values.timeOption, options.detects, !columns.contains(where: { ValueConverter($0.type).hasTimes }) {
             output.line("warning: \(option) has no effect, because no field goes into a timestamp, date or time column")
         }
@@ -92,6 +98,15 @@ package struct ImportJob: Sendable {
         let run = try ImportRun(self, files: files, table: table, columns: columns, from: position)
         defer { if let warning = target?.warning { output.line("warning: \(warning)") } }
         return try await run.run()
+    }
+
+    /// Whether a file's first record has write times, as that of a copy of another table has. Errors are left for the import.
+    private func hasWriteTimes(_ file: InputFile) -> Bool {
+        var names = file.header ?? []
+        if file.header == nil, let reader = try? file.records(environment, again: true), (try? reader.next()) != nil {
+            names = reader.names
+        }
+        return names.contains { FieldMapping.cellTime($0)?.isWriteTime == true }
     }
 
     /// Runs something of the target and words its errors.

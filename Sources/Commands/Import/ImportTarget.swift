@@ -18,6 +18,9 @@ package protocol ImportTarget: AnyObject, Sendable {
     /// The columns of a table; nil when it does not exist.
     func table(_ name: TableName) async throws -> ImportTable?
 
+    /// Whether a table is known to have rows.
+    func hasRows(_ name: TableName) async -> Bool
+
     /// Where the cluster's nodes are; a database in this process has none.
     func nodes() async throws -> [NodeLocation]
 
@@ -52,6 +55,7 @@ package protocol ImportTarget: AnyObject, Sendable {
 }
 
 extension ImportTarget {
+    package func hasRows(_ name: TableName) async -> Bool { false }
     package var needsOrder: Bool { false }
     package var warning: String? { nil }
 }

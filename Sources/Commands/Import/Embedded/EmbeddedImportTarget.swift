@@ -2,6 +2,7 @@
 
 package import Assembly
 internal import Bytes
+internal import CQLProtocol
 package import Environment
 package import Model
 internal import Node
@@ -55,6 +56,12 @@ package final class EmbeddedImportTarget: ImportTarget {
             // Another one after TRUNCATE, too.
             identity: table.storageID.description
         )
+    }
+
+    package func hasRows(_ name: TableName) async -> Bool {
+        let result = try? await DatabaseConnection.embedded(embedded).query("SELECT * FROM \(name.cql) LIMIT 1")
+        guard case .rows(let rows)? = result else { return false }
+        return !rows.arrays.isEmpty
     }
 
     // MARK: Schema

@@ -64,6 +64,7 @@ struct TableProposal {
         }
         let indices = try clause.columns.map(resolve)
         for index in indices {
+            if !columns[index].isChosen, sample.columns[columns[index].field].inference.hasNumericCodes { columns[index].type = .text }
             try checkKey(columns[index])
             columns[index].type = columns[index].type.frozen
         }
@@ -96,7 +97,11 @@ struct TableProposal {
         let nulls = sample.nullCount(column.field, as: column.type)
         let missing = nulls > 0 ? "no value in \(nulls.grouped) of \(sample.recordCount.grouped)" : nil
         let option = { (type: String) in "--type " + Self.argument("\(column.name)=\(type)") }
-        return [missing, column.isChosen ? nil : sample.columns[column.field].inference.remark(option: option)].compactMap { $0 }
+        let inference = sample.columns[column.field].inference
+        let remark =
+            column.type == .text && inference.hasNumericCodes
+            ? "text, so that keys such as 1.1 and 1.10 stay apart; \(option("double")) converts it" : inference.remark(option: option)
+        return [missing, column.isChosen ? nil : remark].compactMap { $0 }
     }
 
     /// A text as one word of a command line.

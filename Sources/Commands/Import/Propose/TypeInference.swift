@@ -57,6 +57,11 @@ struct TypeInference {
     /// The first value that its type would write in another way.
     private var respelled: Example?
     private var mayHaveThousands: Bool = false
+    /// The fewest decimal places among the doubles, and the most among those that end with 0.
+    private var placesMin: Int = .max
+    private var paddedPlacesMax: Int = 0
+    /// Whether a double is written like `12E3`, which programs do not write.
+    private var hasBareExponent: Bool = false
     /// The collection types that take every value so far.
     private var collections: [ValueConverter] = TypeInference.collectionTypes
     /// The opening bracket of the JSON arrays or objects, and the one inference for their elements; none if no collection holds them.
@@ -99,11 +104,24 @@ struct TypeInference {
         if look.form == .double, !mayHaveThousands, kind != .literal, format.decimal == nil {
             mayHaveThousands = DecimalText.mayHaveThousandsPoint(field.trimmed)
         }
+        if look.form == .double, kind == .text { noteSpelling(of: field.trimmed) }
         seen |= look.form.bit
         counts[look.form.rawValue] += 1
         valueCount += 1
-        guard var value = look.value, seen < Form.code.bit else { return Checksum.xxh3(field) }
+        // As a key, 1.10 is not 1.1.
+        guard var value = look.value, seen < Form.code.bit, look.form != .double || !look.isRespelled else { return Checksum.xxh3(field) }
         return withUnsafeBytes(of: &value) { Checksum.xxh3(ByteView($0)) }
+    }
+
+    private mutating func noteSpelling(of number: ByteView) {
+        guard !FieldParser.hasExponent(number) else {
+            if number.buffer.count(where: { $0 &- 0x30 > 9 }) == 1 { hasBareExponent = true }
+            return
+        }
+        guard let point = number.firstIndex(of: format.decimal ?? UInt8(ascii: ".")) else { return }
+        let places = number.count - point - 1
+        placesMin = min(placesMin, places)
+        if number[number.count - 1] == UInt8(ascii: "0") { paddedPlacesMax = max(paddedPlacesMax, places) }
     }
 
     /// Returns whether one kind of collection may still hold all arrays or objects.
@@ -226,6 +244,9 @@ struct TypeInference {
         }
         return Self.types.first { seen & ~$0.forms == 0 }?.type ?? (seen & ~Self.decimalForms == 0 && has(.decimal) ? .decimal : .text)
     }
+
+    /// Whether it has doubles such as 1.9 and 1.10. A program that pads numbers pads them all, so these are versions or codes.
+    var hasNumericCodes: Bool { type == .double && (placesMin < paddedPlacesMax || hasBareExponent) }
 
     private func has(_ form: Form) -> Bool { seen & form.bit != 0 }
 

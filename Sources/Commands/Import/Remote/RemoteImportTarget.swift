@@ -157,6 +157,8 @@ package final class RemoteImportTarget: ImportTarget {
         try await rows(query).first?.first ?? nil
     }
 
+    package func hasRows(_ name: TableName) async -> Bool { (try? await rows("SELECT * FROM \(name.cql) LIMIT 1"))?.isEmpty == false }
+
     package func nodes() async throws -> [NodeLocation] { client.nodeLocations }
 
     package func createKeyspace(_ name: String, statement: String) async throws {
