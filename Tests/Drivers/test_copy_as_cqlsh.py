@@ -201,6 +201,19 @@ def test_another_escape_keeps_the_backslashes_that_cqlsh_cannot_have_written(ses
     assert sorted(session.execute("SELECT * FROM t")) == [(1, r"\\nas\temp"), (2, r"\\nas\docs"), (3, r"a\b")]
 
 
+def test_the_quote_as_escape_keeps_backslashes_and_names_the_way_to_restore_those_of_cqlsh(node, session, command, tmp_path):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, v text)")
+    (tmp_path / "cqlsh.csv").write_bytes(b'1,"a\\\\b ""c""\\n"\r\n')
+    (tmp_path / "plain.csv").write_bytes(b"2,C:\\docs\r\n")
+    script = "".join(f"COPY t FROM '{name}.csv' WITH ESCAPE = '\"';" for name in ("plain", "cqlsh"))
+    said = subprocess.run([BINARY, *command, "-e", script], cwd=tmp_path, capture_output=True, text=True, check=True).stderr
+    assert said.count("--dialect cqlsh --escape '\"'") == 1
+    assert dict(list(session.execute("SELECT * FROM t"))) == {1: r'a\\b "c"\n', 2: r"C:\docs"}
+    flags = ["--host", f"127.0.0.1:{node.port}", "--dialect", "cqlsh", "--escape", '"']
+    tholos("import", *flags, f"{session.keyspace}.t", "cqlsh.csv", cwd=tmp_path)
+    assert session.execute("SELECT v FROM t WHERE id = 1").one().v == 'a\\b "c"\n'
+
+
 def test_a_script_prints_only_rows_and_can_turn_paging_off(node, session, shell):
     shell(
         "CREATE TABLE t (p int, c int, PRIMARY KEY (p, c)); INSERT INTO t (p, c) VALUES (1, 2); INSERT INTO t (p, c) VALUES (2, 1)"

@@ -130,6 +130,8 @@ final class CopyRunner {
                 options.escape = 0
                 options.values.dialect = nil
             }
+        } else if options.escape == 0 {
+            warnOfEscapedTexts(options, environment, interruption)
         }
         // The file may be one of cqlsh, which the import would refuse.
         if case .file(size: 1...)? = try? files.kind(options.rejects), !paths.contains(options.rejects) {
@@ -191,20 +193,42 @@ final class CopyRunner {
         return scan.isPlain
     }
 
+    private func scanTexts(
+        of path: String,
+        _ options: ImportOptions,
+        _ environment: Environment,
+        _ interruption: Interruption
+    ) -> TextEscapeScan {
+        var chosen = options
+        chosen.files = [path]
+        var scan = TextEscapeScan(mayBeFromCqlsh: !exportedPaths.contains(path))
+        // Errors are left for the import to report.
+        try? InputText.read(chosen, environment, interruption) { bytes in
+            scan.add(bytes)
+            return scan.mayBeFromCqlsh || !scan.hasBackslash
+        }
+        return scan
+    }
+
+    /// With the quote as ESCAPE, cqlsh writes `a\b` as any other program writes `a\\b`, so only the user knows which it is.
+    private func warnOfEscapedTexts(_ options: ImportOptions, _ environment: Environment, _ interruption: Interruption) {
+        for path in options.files {
+            // A pipe cannot be read twice.
+            var status = stat()
+            guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { continue }
+            let scan = scanTexts(of: path, options, environment, interruption)
+            guard scan.hasBackslash, scan.mayBeFromCqlsh else { continue }
+            return shell.warn(
+                "the backslashes in '\(spooled[path] ?? path)' are kept. If cqlsh wrote it, it has doubled them and escaped control "
+                    + "characters; `tholos import --dialect cqlsh --escape '\(Unicode.Scalar(options.quote ?? 0))'` restores those"
+            )
+        }
+    }
+
     /// Whether files with another ESCAPE than the backslash have the backslashes that cqlsh adds to texts.
     private func hasEscapedTexts(_ options: ImportOptions, _ environment: Environment, _ interruption: Interruption) throws -> Bool
     {
-        let scans = options.files.map { path in
-            var chosen = options
-            chosen.files = [path]
-            var scan = TextEscapeScan(mayBeFromCqlsh: !exportedPaths.contains(path))
-            // Errors are left for the import to report.
-            try? InputText.read(chosen, environment, interruption) { bytes in
-                scan.add(bytes)
-                return true
-            }
-            return scan
-        }
+        let scans = options.files.map { scanTexts(of: $0, options, environment, interruption) }
         guard let index = scans.firstIndex(where: { $0.hasBackslash && $0.mayBeFromCqlsh }) else { return false }
         // Without a doubled backslash, `C:\temp\new` may as well have a tab and a line end.
         guard scans.contains(where: \.hasDoubledBackslash), scans.allSatisfy({ $0.mayBeFromCqlsh || !$0.hasBackslash }) else {
