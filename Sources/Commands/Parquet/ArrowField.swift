@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
 internal import Bytes
 
 /// What Arrow's schema says of a column, beyond its Parquet type. pyarrow, pandas and polars store that schema in the metadata.
@@ -64,7 +65,9 @@ struct ArrowField {
         func visit(_ type: ParquetType) -> ParquetType? {
             switch type {
             case .scalar, .decimal:
-                guard let leaf = rest.popFirst(), leaf == nil || type == .scalar(.int64) else { return nil }
+                guard let leaf = rest.popFirst(), leaf == nil || type == .scalar(leaf == .months ? .int32 : .int64) else {
+                    return nil
+                }
                 return leaf.map(ParquetType.scalar) ?? type
             case .list(let element): return visit(element).map(ParquetType.list)
             case .map(let key, let value): return visit(key) == key ? visit(value).map { .map(key, $0) } : nil
@@ -74,6 +77,31 @@ struct ArrowField {
             }
         }
         return visit(type).flatMap { rest.isEmpty ? $0 : nil }
+    }
+}
+
+extension ArrowField {
+    static let sparkMetadataKey: String = "org.apache.spark.sql.parquet.row.metadata"
+
+    /// The columns of Spark's schema, which says the same in JSON; nil if it is damaged.
+    static func columns(ofSpark text: String) -> [ArrowField]? {
+        (try? ExtendedJSON.parse(text))?.asDocument?["fields"]?.asArray?.compactMap(\.asDocument).map { column in
+            var field = ArrowField(name: column["name"]?.asString ?? "")
+            field.add(sparkType: column["type"] ?? .null)
+            return field
+        }
+    }
+
+    private mutating func add(sparkType type: Value) {
+        guard let composed = type.asDocument else {
+            let name = type.asString ?? ""
+            let unit: ParquetType.Scalar = name.hasSuffix("year") || name.hasSuffix("month") ? .months : .microseconds
+            return durations.append(name.hasPrefix("interval ") ? unit : nil)
+        }
+        for key in ["elementType", "keyType", "valueType", "sqlType"] {
+            if let inner = composed[key] { add(sparkType: inner) }
+        }
+        for member in composed["fields"]?.asArray ?? [] { add(sparkType: member.asDocument?["type"] ?? .null) }
     }
 }
 

@@ -51,6 +51,9 @@ package struct ParquetColumn {
         source = "NULL"
     }
 
+    /// Keeps the year, month and day of the values of these types, which count days in the Julian calendar.
+    mutating func rebase(_ julian: Set<ParquetType.Scalar>) { source = ValueSQL.gregorian(source, field.type, julian: julian) }
+
     mutating func apply(_ arrow: ArrowField, takesDurations: Bool) {
         warnings += Set(arrow.warnings).sorted()
         let units = Set(arrow.durations.compactMap { $0?.rawValue.lowercased() })

@@ -8,12 +8,14 @@ struct ParquetFooter {
     struct Element {
         let name: String
         let precision: Int
+        let isINT96: Bool
         let isTimeInNanoseconds: Bool
         let isTimestampInNanoseconds: Bool
 
         fileprivate init(_ value: Thrift) {
             name = value[4]?.text ?? ""
             precision = value[8]?.number ?? 0
+            isINT96 = value[1]?.number == 3
             isTimeInNanoseconds = value[10]?[7]?[2]?[3] != nil
             isTimestampInNanoseconds = value[10]?[8]?[2]?[3] != nil
         }
@@ -52,6 +54,18 @@ struct ParquetFooter {
     }
 
     func metadata(_ key: String) -> String? { root[5]?.elements.last { $0[1]?.text == key }?[2]?.text }
+
+    /// The types in a column whose values before 1582 are Julian dates, as in Spark 2 and in its later rebase mode `LEGACY`.
+    func julianScalars(in column: [Element]) -> Set<ParquetType.Scalar> {
+        guard let version = metadata("org.apache.spark.version") else { return [] }
+        func isLegacy(_ key: String, before first: [Int]) -> Bool {
+            metadata("org.apache.spark.legacy" + key) != nil
+                || version.split(separator: ".").compactMap { Int($0) }.lexicographicallyPrecedes(first)
+        }
+        var scalars: Set<ParquetType.Scalar> = isLegacy("DateTime", before: [3]) ? [.date, .timestamp] : []
+        if column.contains(where: \.isINT96), isLegacy("INT96", before: [3, 1]) { scalars.insert(.localTimestamp) }
+        return scalars
+    }
 
     /// Where the pages of each column chunk are.
     var chunks: [(column: String, range: Range<Int>)] {

@@ -17,9 +17,10 @@ package struct ParquetReader {
     /// What the metadata says and the import cannot keep, apart from the warnings of the columns.
     package private(set) var warnings: [String] = []
     package private(set) var rowCount: Int = 0
-    /// Whether the metadata has added a column or a unit.
+    /// Whether the metadata has added a column, a unit or a calendar.
     package var usesMetadata: Bool {
         columns.count > storedNames.count || columns.contains { $0.field.type.scalars.contains { $0.durationUnit != nil } }
+            || zip(columns, storedNames).contains { $0.flaw == nil && $0.source != $1 }
     }
     /// Whether `json` can have a name that begins with `$`.
     package var mayEscapeNames: Bool {
@@ -82,7 +83,11 @@ package struct ParquetReader {
             if result == nil { warnings.append("its metadata \"\(key)\" cannot be read, so an index or a unit may be lost") }
             return result
         }
-        let arrow = Dictionary(grouping: parsed(ArrowField.metadataKey, ArrowField.columns) ?? []) { Array($0.name.utf8) }
+        for (index, elements) in footer.columns.enumerated() { columns[index].rebase(footer.julianScalars(in: elements)) }
+        let described =
+            parsed(ArrowField.metadataKey, ArrowField.columns(of:))
+            ?? parsed(ArrowField.sparkMetadataKey, ArrowField.columns(ofSpark:))
+        let arrow = Dictionary(grouping: described ?? []) { Array($0.name.utf8) }
         let pandas = parsed(PandasMetadata.key, PandasMetadata.init)
         for (index, name) in columns.map(\.field.name).enumerated() {
             if columns[..<index].contains(where: { $0.field.name.utf8.elementsEqual(name.utf8) }) {

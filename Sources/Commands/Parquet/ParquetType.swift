@@ -40,11 +40,13 @@ package indirect enum ParquetType: Equatable, Sendable {
         case uuidText = "UUID_TEXT"
         case objectID = "OBJECT_ID"
         case extendedJSON = "EXTENDED_JSON"
-        // These durations are stored as BIGINT, and only Arrow's metadata names them.
+        // These durations are stored as BIGINT, and only the metadata of Arrow or Spark names them.
         case seconds = "SECONDS"
         case milliseconds = "MILLISECONDS"
         case microseconds = "MICROSECONDS"
         case nanoseconds = "NANOSECONDS"
+        // Spark stores this one as INTEGER.
+        case months = "MONTHS"
     }
 
     package struct Field: Equatable, Sendable {

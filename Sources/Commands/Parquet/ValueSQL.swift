@@ -65,6 +65,29 @@ struct ValueSQL {
         return "(\(sum(Array(terms.prefix(terms.count / 2)))) + \(sum(Array(terms.dropFirst(terms.count / 2)))))"
     }
 
+    /// A value in which those of the `julian` types have their year, month and day in the Gregorian calendar, also before 1582.
+    static func gregorian(_ value: String, _ type: ParquetType, julian: Set<ParquetType.Scalar>, depth: Int = 0) -> String {
+        guard !julian.isDisjoint(with: type.scalars) else { return value }
+        func inner(_ value: String, _ type: ParquetType) -> String { gregorian(value, type, julian: julian, depth: depth + 1) }
+        // The calendars move apart by three days in four centuries, which count from the Julian 1 March of the year 0.
+        func shift(_ day: String) -> String {
+            let days = "(4 * \(day) + 2877883)"
+            return "(CASE WHEN \(day) < -141427 THEN floor(\(days) / 146100) - floor(\(days) / 584400) - 2 ELSE 0 END)::INTEGER"
+        }
+        switch type {
+        case .scalar(.date): return "(\(value) - \(shift("(\(value) - DATE '1970-01-01')")))"
+        case .scalar, .decimal:
+            return "make_timestamp(epoch_us(\(value)) - 86400000000 * \(shift("floor(epoch_us(\(value)) / 86400000000)")))"
+        case .list(let element): return "list_transform(\(value), lambda r\(depth): \(inner("r\(depth)", element)))"
+        case .map(let key, let member):
+            return
+                "map_from_entries(\(inner("map_entries(\(value))", .list(.record([.init("key", key), .init("value", member)])))))"
+        case .record(let fields):
+            let members = zip(1..., fields).map { "f\($0) := " + inner("struct_extract_at(\(value), \($0))", $1.type) }
+            return "(CASE WHEN \(value) IS NOT NULL THEN struct_pack(\(members.joined(separator: ", "))) END)"
+        }
+    }
+
     /// ISO 8601 with all its digits, so that the import can warn of those that it drops; milliseconds where that has no year.
     private func timestamp(_ value: String, _ scalar: ParquetType.Scalar) -> String {
         let hasNanoseconds = scalar == .timestampNanoseconds || scalar == .localTimestampNanoseconds
@@ -201,7 +224,9 @@ extension ParquetType.Scalar {
     }
 
     /// CQL's symbol for the unit of a duration.
-    var durationUnit: String? { [.seconds: "s", .milliseconds: "ms", .microseconds: "us", .nanoseconds: "ns"][self] }
+    var durationUnit: String? {
+        [.seconds: "s", .milliseconds: "ms", .microseconds: "us", .nanoseconds: "ns", .months: "mo"][self]
+    }
 
     /// The size of the smallest signed integer that holds its values; nil if it is no integer.
     package var integerBits: Int? {

@@ -44,6 +44,16 @@ def test_folders_give_fields_also_to_rejected_records(load, table_tools):
     assert "no file matches" in load("run=1/*.tsv", code=2)
 
 
+def test_only_the_committed_files_of_a_spark_stream_are_read(load, table_tools):
+    files = {f"set/day=1/part-{number}.csv": f"id\n{number}\n" for number in range(3)}
+    for number, log in enumerate(["9.compact", "10"]):
+        files[f"set/_spark_metadata/{log}"] = f'v1\n{{"path":"s3a://lake/set/day=1/part-{number}.csv","action":"add"}}'
+    assert "skipping 1 file" in load("--create --key id set", files)
+    assert rows(table_tools, "id") == [(0,), (1,)]
+    load("--raw-files set")
+    assert rows(table_tools, "id") == [(0,), (1,), (2,)]
+
+
 def test_a_folder_gives_the_empty_text(load, table_tools):
     files = {"set/city=/a.csv": "id,n\n1,1\n2\n", "set/city=/b.json": '{"id": 3}', "set/city=Oslo/a.csv": "id\n4\n"}
     load("--create --key id set", files, code=1)

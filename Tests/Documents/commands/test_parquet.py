@@ -185,6 +185,42 @@ def test_an_index_and_durations_are_kept_where_the_target_has_a_place(run, table
     assert table_tools.query("SELECT wait FROM old WHERE id = 1") == [{"wait": 3600 * 10**6}]
 
 
+def write_as_spark(path, columns, metadata, **options):
+    table = pa.table(columns)
+    with pq.ParquetWriter(path, table.schema, store_schema=False, **options) as writer:
+        writer.write_table(table)
+        writer.add_key_value_metadata({f"org.apache.spark.{key}": value for key, value in metadata.items()})
+
+
+def test_the_intervals_of_spark_are_durations(run, table_tools, tmp_path):
+    types = {"id": "long", "term": "interval year to month", "waits": {"type": "array", "elementType": "interval hour"}}
+    schema = json.dumps({"type": "struct", "fields": [{"name": name, "type": kind} for name, kind in types.items()]})
+    columns = {"id": [1], "term": pa.array([-14], pa.int32()), "waits": [[3600 * 10**6]]}
+    write_as_spark(tmp_path / "in.parquet", columns, {"sql.parquet.row.metadata": schema})
+    run("import --create --key id @.t in.parquet")
+    assert table_tools.query("SELECT term, waits FROM t") == [{"term": "-1y2mo", "waits": ["1h"]}]
+    assert "numbers of months" in run("import --documents @.c in.parquet")
+
+
+def test_the_julian_dates_of_spark_keep_their_days(run, db, tmp_path):
+    # Each date, and how many days later the Julian date of that name is.
+    shifts = {(1, 1, 1): -2, (1500, 2, 28): 9, (1500, 3, 1): 10, (1582, 10, 4): 10, (1582, 10, 15): 0, (2024, 3, 5): 0}
+    meant = [datetime.datetime(*date) for date in shifts]
+    days = [(date - datetime.datetime(1970, 1, 1)).days + shift for date, shift in zip(meant, shifts.values(), strict=True)]
+    columns = {
+        "days": pa.array([[("a", {"all": days})]], pa.map_(pa.string(), pa.struct({"all": pa.list_(pa.date32())}))),
+        "times": pa.array([[day * 86400_000 for day in days]], pa.list_(pa.timestamp("ms", "UTC"))),
+    }
+    legacy = {"version": "3.5.1", "legacyDateTime": "", "legacyINT96": ""}
+    write_as_spark(tmp_path / "a.parquet", columns, {"version": "2.4.8"})
+    write_as_spark(tmp_path / "b.parquet", columns, legacy, use_deprecated_int96_timestamps=True)
+    write_as_spark(tmp_path / "c.parquet", {"days": [{"a": {"all": [date.date() for date in meant]}}]}, {"version": "3.5.1"})
+    run("import --documents @.c a.parquet b.parquet c.parquet")
+    found = list(db.c.find().sort("_id"))
+    lists = [each["days"]["a"]["all"] for each in found] + [each["times"] for each in found[:2]]
+    assert [[date.replace(tzinfo=None) for date in dates] for dates in lists] == [meant] * 5
+
+
 def test_an_index_gives_way_to_another_field(run, table_tools, tmp_path):
     pd.DataFrame({"N": [5]}, pd.RangeIndex(9, 10, name="n")).to_parquet(tmp_path / "in.parquet")
     for options in ["--create --key n --map N=n", "", "--row-number n --map N=-"]:

@@ -49,7 +49,7 @@ struct ParquetColumns {
         case .date: .date
         case .time, .timeNanoseconds, .timeInUTC: .time
         case .timestamp, .timestampNanoseconds, .localTimestamp, .localTimestampNanoseconds: .timestamp
-        case .interval, .seconds, .milliseconds, .microseconds, .nanoseconds: .duration
+        case .interval, .seconds, .milliseconds, .microseconds, .nanoseconds, .months: .duration
         case .null, .text, .json, .objectID, .extendedJSON: .text
         }
     }
@@ -106,7 +106,7 @@ extension ParquetType.Scalar {
         case .int8, .int16, .int32, .uint8, .uint16, .float, .double: .double
         case .uuid, .uuidText: .uuid
         case .time, .timeNanoseconds, .timeInUTC: .time
-        case .interval, .seconds, .milliseconds, .microseconds, .nanoseconds: .interval
+        case .interval, .seconds, .milliseconds, .microseconds, .nanoseconds, .months: .interval
         default: isTimestamp || self == .date ? .timestamp : nil
         }
     }

@@ -44,7 +44,7 @@ package struct ReadArguments: ParsableArguments {
     @Flag(help: "CSV: read the missing last fields of a short row as null, instead of rejecting it.")
     var padRows: Bool = false
 
-    @Flag(help: "Import the data files of a Delta Lake, Iceberg or Hudi table, including its deleted rows.")
+    @Flag(help: "Import the data files of a Delta Lake, Iceberg or Hudi table or a Spark stream, whatever its log says.")
     var rawFiles: Bool = false
 
     @Option(

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import BSON
 internal import Bytes
 internal import Environment
 internal import TextFormat
@@ -38,7 +39,7 @@ struct InputFinder {
                 continue
             }
             var listed: [String] = []
-            for file in all where try admits(file) { listed.append(file) }
+            for file in try committed(all) where try admits(file) { listed.append(file) }
             var found: [InputFile] = []
             let names = listed.map { String($0.trimmingPrefix(InputStore.join(path, ""))) }
             for index in select(names, in: path) { found += try open(listed[index], isListed: true) }
@@ -99,6 +100,41 @@ struct InputFinder {
             guard try tables.admits(InputStore.join(folder, String(name))) else { return false }
         }
         return true
+    }
+
+    /// Leaves out the log of a Spark streaming query, and the files of failed batches, which only that log tells from the others.
+    private func committed(_ paths: [String]) throws(ImportError) -> [String] {
+        let logFolder = "_spark_metadata"
+        var folders: Set<String> = []
+        var names: Set<String> = []
+        var others: [String] = []
+        for path in paths {
+            guard let parent = FilePath.parent(of: path), FilePath.name(of: parent) == logFolder else {
+                others.append(path)
+                continue
+            }
+            folders.insert(String(parent.dropLast(logFolder.count)))
+            var line: [UInt8] = []
+            func endLine() {
+                let entry = try? ExtendedJSON.parse(String(decoding: exchange(&line, with: []), as: UTF8.self))
+                if let file = entry?.asDocument?["path"]?.asString { names.insert(FilePath.name(of: file)) }
+            }
+            try InputText.read(try store.bytes(path).open(job.environment, false)) { bytes in
+                for byte in bytes { if byte == 0x0A { endLine() } else { line.append(byte) } }
+                return true
+            }
+            endLine()
+        }
+        guard !job.options.takesRawFiles else { return others }
+        let unlisted = others.filter { !names.contains(FilePath.name(of: $0)) }
+        let failed = Set(unlisted.filter { path in folders.contains { path.hasPrefix($0) } })
+        if let first = failed.min() {
+            say(
+                "warning: skipping \(Text.count(failed.count, "file")) that Spark has not committed in _spark_metadata, such as "
+                    + "\(first); --raw-files imports them too"
+            )
+        }
+        return others.filter { !failed.contains($0) }
     }
 
     /// The files that a folder or a pattern stands for; nil for any other path.
