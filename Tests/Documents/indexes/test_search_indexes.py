@@ -167,3 +167,33 @@ def test_a_cursor_gives_each_document_once_after_a_long_skip(request, is_cluster
         collection.update_one({"_id": 95}, {"$push": {"a": 1}})
         assert sorted(found + ids(cursor)) == list(range(70, 100))
         client.drop_database("skipped_arrays")
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_a_cursor_gives_each_document_once_if_its_index_gets_a_first_array(request, is_cluster):
+    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
+    with node.connect() as client:
+        # With a limit, the ranges of several groups are merged.
+        for groups, sign in [(1, 1), (1, -1), (3, 1), (3, -1)]:
+            collection = client.first_arrays[f"c{groups}_{sign}"]
+            collection.create_index([("group", 1), ("a", 1)])
+            collection.insert_many({"_id": id, "group": id % groups, "a": sign * id} for id in range(40))
+            cursor = collection.find({"group": {"$in": list(range(groups))}}, sort=[("a", sign)], limit=40, batch_size=5)
+            found = [next(cursor)["_id"]]
+            collection.update_many({}, [{"$set": {"a": [-sign, "$a", 50 * sign]}}])
+            assert sorted(found + ids(cursor)) == list(range(40)), (groups, sign)
+        client.drop_database("first_arrays")
+
+
+@pytest.mark.parametrize("kind", ["2d", "2dsphere"])
+def test_a_near_cursor_gives_each_moved_document_once(db, kind):
+    db.c.create_index([("at", kind)])
+    # The first ring ends after about 13 of them.
+    db.c.insert_many({"_id": id, "at": [id / 10_000, 0]} for id in range(60))
+    cursor = db.c.find({"at": {"$nearSphere": [0, 0]}}, batch_size=4)
+    found = [next(cursor)]
+    for id, place in {1: 40.5, 2: 8.5, 5: 5.1, 6: 0.5, 7: 50.5, 30: 9.5, 31: 20.5}.items():
+        db.c.update_one({"_id": id}, {"$set": {"at": [place / 10_000, 0]}})
+    found += cursor
+    assert sorted(ids(found)) == list(range(60))
+    assert found == sorted(found, key=lambda document: document["at"])

@@ -47,20 +47,23 @@ package struct NearestScan: Sendable {
     /// - Parameters:
     ///   - first: the scan of the plan, which covers the first ring.
     ///   - limit: how many documents are needed at most.
+    ///   - admit: picks among the documents that were found for a ring.
     ///   - open: starts a scan of other terms of the same index, with the same filter.
     package func stream(
         first: any DocumentStream,
         limit: Int?,
         context: QueryContext,
+        admit: @escaping ([Document]) -> [Document],
         open: @escaping ([TermRange]) -> any DocumentStream
-    ) -> any DocumentStream {
-        RingStream(self, first: first, limit: limit, context: context, open: open)
+    ) -> RingStream {
+        RingStream(self, first: first, limit: limit, context: context, admit: admit, open: open)
     }
 
-    private final class RingStream: DocumentStream {
+    package final class RingStream: DocumentStream {
         private let scan: NearestScan
         private let limit: Int?
         private let context: QueryContext
+        private let admit: ([Document]) -> [Document]
         private let open: ([TermRange]) -> any DocumentStream
         private var ring: Ring
         private var current: (any DocumentStream)?
@@ -71,14 +74,27 @@ package struct NearestScan: Sendable {
             first: any DocumentStream,
             limit: Int?,
             context: QueryContext,
+            admit: @escaping ([Document]) -> [Document],
             open: @escaping ([TermRange]) -> any DocumentStream
         ) {
             (self.scan, self.limit, self.context, self.open) = (scan, limit, context, open)
+            self.admit = admit
             ring = scan.isSingleRing ? scan.onlyRing : scan.firstRing
             current = sorted(first)
         }
 
-        func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        /// The distance at which the unread rings begin.
+        package var reach: Double { ring.outer }
+
+        /// Reads the ring again from a distance on. `admit` must drop the documents that it has passed before.
+        ///
+        /// - Parameter unused: documents that `next` has given, and is to give again.
+        package func reread(from distance: Double, returning unused: [Document]) async throws(DocumentError) {
+            ring = Ring(inner: max(distance, scan.search.limits.min), outer: ring.outer)
+            try await readRing(adding: [ArrayStream(unused), current ?? ArrayStream([])])
+        }
+
+        package func next(wanted: Int) async throws(DocumentError) -> [Document]? {
             guard let current else { return nil }
             if let batch = try await current.next(wanted: wanted) {
                 isRingEmpty = isRingEmpty && batch.isEmpty
@@ -88,13 +104,17 @@ package struct NearestScan: Sendable {
             guard ring.outer.isFinite else { return nil }
             ring = scan.ring(from: ring.outer, to: ring.outer * (isRingEmpty ? 4 : 2))
             isRingEmpty = true
-            let ranges: [TermRange] = try await context.compute { scan.ranges(scan.cells(of: ring)) }
-            self.current = sorted(open(ranges))
+            try await readRing()
             return []
         }
 
+        private func readRing(adding earlier: [any DocumentStream] = []) async throws(DocumentError) {
+            let ranges: [TermRange] = try await context.compute { scan.ranges(scan.cells(of: ring)) }
+            current = sorted(open(ranges), adding: earlier)
+        }
+
         /// Cells reach beyond their ring, so a document counts only in the ring of its nearest location.
-        private func sorted(_ input: any DocumentStream) -> any DocumentStream {
+        private func sorted(_ input: any DocumentStream, adding earlier: [any DocumentStream] = []) -> any DocumentStream {
             let (search, ring) = (scan.search, ring)
             let members = FlatMapStream(input, context) { document in
                 let distance = try search.nearest(in: document)?.distance ?? -1
@@ -102,7 +122,29 @@ package struct NearestScan: Sendable {
             }
             let order = SortOrder { document throws(DocumentError) in try search.nearest(in: document).map { .double($0.distance) }
             }
-            return SortStream(members, order: order, limit: limit, context: context)
+            return SortStream(RingInput(earlier, then: members, admit), order: order, limit: limit, context: context)
         }
+    }
+}
+
+/// What is left of earlier reads of a ring, and then the admitted documents of a new one.
+private final class RingInput: DocumentStream {
+    private var earlier: [any DocumentStream]
+    private let members: any DocumentStream
+    private let admit: ([Document]) -> [Document]
+
+    init(_ earlier: [any DocumentStream], then members: any DocumentStream, _ admit: @escaping ([Document]) -> [Document]) {
+        self.earlier = earlier
+        self.members = members
+        self.admit = admit
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        while let stream = earlier.last {
+            if let documents = try await stream.next(wanted: wanted) { return documents }
+            earlier.removeLast()
+        }
+        guard let documents = try await members.next(wanted: wanted) else { return nil }
+        return admit(documents)
     }
 }

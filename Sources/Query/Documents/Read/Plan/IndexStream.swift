@@ -118,9 +118,12 @@ final class IndexStream: PlanStream {
     }
 
     func start(wanted: Int) async throws(DocumentError) -> IndexRefusal? {
-        if let progress, let request { self.request = await progress.resuming(request) }
-        guard let request = nextRequest(wanted: wanted) else { return nil }
-        return try await take(scan.read(request), of: request)
+        if let progress, await progress.needsRemainder() { request = request?.remainder }
+        guard let asked = nextRequest(wanted: wanted) else { return nil }
+        let result = try await scan.read(asked)
+        guard progress?.becomesMultikey(with: result) == true else { return try await take(result, of: asked) }
+        request = request?.remainder
+        return try await start(wanted: wanted)
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {

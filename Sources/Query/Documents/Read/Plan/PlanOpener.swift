@@ -86,7 +86,7 @@ struct PlanOpener {
         if plan.isSorted { request.coveredFields = coveredFields(of: access, appliesFilter: !access.provesFilter) }
         let stream: IndexStream = IndexStream(request, scan, appliesFilter: !access.provesFilter, keys: access.keyFilter)
         if skips, access.provingFields != nil { stream.skipCount = query.skip }
-        stream.remembersRows = remembersRows
+        stream.remembersRows = remembersRows && !access.index.isID
         return stream
     }
 
@@ -128,6 +128,7 @@ struct PlanOpener {
         // All parts have the same direction, and the same tests of their keys.
         guard requests.count > 1 else { return stream(of: requests[0], parts[0], for: plan, scan) }
         let streams: [IndexStream] = requests.map { IndexStream($0, scan, appliesFilter: false, keys: parts[0].keyFilter) }
+        for stream in streams { stream.remembersRows = remembersRows }
         return union(of: streams, isReversed: parts[0].isReversed, for: plan, scan)
     }
 

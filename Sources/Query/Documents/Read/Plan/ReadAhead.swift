@@ -24,6 +24,12 @@ final class ReadAhead: DocumentStream {
 
     deinit { scan.operation.notePending(-heldSize) }
 
+    /// Removes the documents that it holds.
+    func takeHeld() -> [Document] {
+        heldSize = 0
+        return Array(exchange(&page, with: []))
+    }
+
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
         if page.isEmpty {
             guard let documents = try await input.next(wanted: wanted) else { return nil }
