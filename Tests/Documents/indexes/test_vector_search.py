@@ -331,16 +331,28 @@ def test_a_large_result_is_read_page_by_page(request, is_cluster):
         client.drop_database("large_result")
 
 
-def test_rows_beyond_the_memory_budget_are_refused(new_node):
+def test_a_document_whose_vector_changes_between_batches_keeps_its_place(db):
+    db.c.insert_many({"_id": i, "s": "x" * 10_000, "v": [1, i]} for i in range(250))
+    db.c.create_search_index(vector_index(similarity="euclidean"))
+    stage = {"index": "default", "path": "v", "queryVector": [1, 0], "limit": 250, "exact": True}
+    cursor = db.c.aggregate([{"$vectorSearch": stage}], batchSize=2)
+    db.c.update_many({}, {"$set": {"v.0": 2}})
+    assert ids(cursor) == list(range(250))
+
+
+def test_rows_beyond_the_memory_budget_are_read_in_steps(new_node):
     with connected(new_node(memory="256MiB", num_shards=1).start(), "large") as session:
-        session.execute("CREATE TABLE t (p int, c int, s blob STATIC, v vector<float, 2>, PRIMARY KEY (p, c))")
+        session.execute("CREATE TABLE t (p int, c int, s blob STATIC, n int, v vector<float, 2>, PRIMARY KEY (p, c))")
         session.execute(f"CREATE INDEX ON t (v) {EUCLIDEAN}")
-        insert(session, "INSERT INTO t (p, s) VALUES (0, ?)", [(bytes(1 << 20),)])
-        insert(session, "INSERT INTO t (p, c, v) VALUES (0, ?, ?)", [(c, [c, 0]) for c in range(100)])
-        query = "SELECT c, writetime(s) FROM t ORDER BY v ANN OF [0, 0] LIMIT "
-        with pytest.raises(InvalidRequest, match="raise the setting memory"):
-            session.execute(query + "100")
-        assert column(session, query + "5") == list(range(5))
+        insert(session, "INSERT INTO t (p, s) VALUES (?, ?) USING TIMESTAMP ?", [(p, bytes(1 << 20), p + 1) for p in range(2)])
+        insert(session, "INSERT INTO t (p, c, n, v) VALUES (?, ?, ?, ?)", [(c % 2, c, c % 5, [c, 0]) for c in range(100)])
+        nearest = "ORDER BY v ANN OF [0, 0] LIMIT 60"
+        assert list(session.execute(f"SELECT c, writetime(s) FROM t {nearest}")) == [(c, c % 2 + 1) for c in range(60)]
+        filtered = f"SELECT c, writetime(s) FROM t WHERE n > 0 {nearest} ALLOW FILTERING"
+        assert column(session, filtered) == [c for c in range(75) if c % 5]
+        assert [len(value) for value in column(session, f"SELECT s FROM t {nearest}")] == [1 << 20] * 60
+        with pytest.raises(InvalidRequest):
+            session.execute(f"SELECT s, s FROM t {nearest}")
 
 
 def test_out_keeps_the_search_indexes_of_its_target(db):

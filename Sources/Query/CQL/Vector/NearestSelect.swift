@@ -10,8 +10,38 @@ internal import Storage
 
 /// Runs a SELECT with `ORDER BY … ANN OF`.
 ///
-/// As in Cassandra, all its rows come in one page.
+/// As in Cassandra, all its rows come in one page. If memory is short, it searches for keys alone and reads their rows in steps.
 final class NearestSelect: @unchecked Sendable {  // Immutable; the request has no shared mutable state.
+    private typealias Step = (rowCount: Int, cells: [UInt8])
+
+    /// An answer that is built in steps.
+    private final class Answer: @unchecked Sendable {  // Owner: its current step.
+        let found: NearestResult
+        let origin: StatementOrigin
+        /// How many more searches may follow, if a row has changed since this one.
+        let retryCount: Int
+        let completion: QueryProcessor.Completion
+        /// The matches whose rows are unread.
+        var rest: ArraySlice<VectorMatch>
+        /// Follows the size of the rows, since those beyond a read's bytes are read in vain.
+        var keysPerRead: Int = 4
+        var cells: [UInt8] = []
+        var rowCount: Int = 0
+        var space: MemoryReservation?
+        var overflow: MemoryReservation?
+
+        init(_ found: NearestResult, _ origin: StatementOrigin, retryCount: Int, _ completion: @escaping QueryProcessor.Completion)
+        {
+            self.found = found
+            self.origin = origin
+            self.retryCount = retryCount
+            self.completion = completion
+            rest = found.matches[...]
+        }
+    }
+
+    private static let retriesMax: Int = 2
+
     private let request: SelectRequest
     private let ordering: NearestOrdering
     private let vector: [UInt8]
@@ -49,41 +79,144 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
     }
 
     func start(_ origin: StatementOrigin, _ completion: @escaping QueryProcessor.Completion) {
+        // The origin's shard may not be the one that has the answer.
+        var detached = origin
+        detached.shard = nil
+        search(keepsRows: true, detached, completion)
+    }
+
+    private func search(
+        keepsRows: Bool,
+        retryCount: Int = NearestSelect.retriesMax,
+        _ origin: StatementOrigin,
+        _ completion: @escaping QueryProcessor.Completion
+    ) {
         let plan: SelectPlan = request.plan
-        var search: NearestSearch = NearestSearch(nearestRequest, of: plan.table, at: level)
-        search.wantsStatics = plan.needsStatics
-        search.timeout = min(origin.running?.timeout ?? 0, 600_000_000_000)
-        search.isCancelled = { [running = origin.running] in running?.isOver() == true }
-        if !request.filters.isEmpty || request.scanEndings != nil || plan.table.dropTimes.affectsReads {
-            search.makePredicate = { self.makePredicate() }
-        }
-        let answer: @Sendable (Result<NearestResult, ProxyError>) -> Void = { [self] found in
-            // The origin's shard may not be the one that has the answer.
-            var origin: StatementOrigin = origin
-            origin.shard = nil
-            let kind: StatementKind = plan.restrictions.namesPartitions ? .read : .rangeRead
-            do throws(CQLError) {
-                let result: NearestResult = try found.mapError(error).get()
-                try processor.compute(origin, completion) { [self] (_) throws(CQLError) in
-                    try rows(of: result.matches)
-                } then: { [request] rows in
-                    var outcome: StatementOutcome = StatementOutcome(
-                        .success(.rows(rows)),
-                        kind: kind,
-                        figures: result.usage?.figures
-                    )
-                    if result.matches.count > request.pageSize {
-                        outcome.warnings.append(
-                            "Top-K queries do not support paging; the page size \(request.pageSize) was raised to the LIMIT"
-                        )
-                    }
-                    completion(outcome)
-                }
-            } catch {
-                completion(StatementOutcome(.failure(error), kind: kind))
+        var nearest: NearestSearch = NearestSearch(nearestRequest, of: plan.table, at: level)
+        nearest.wantsStatics = plan.needsStatics
+        nearest.rowBytesMax = keepsRows ? .max : 0
+        nearest.timeout = min(origin.running?.timeout ?? 0, 600_000_000_000)
+        nearest.isCancelled = { [running = origin.running] in running?.isOver() == true }
+        if isFiltered { nearest.makePredicate = { self.makePredicate() } }
+        let take: NearestResult.Completion = { [self] outcome in
+            switch outcome {
+            case .failure(.caller(let shortage)) where keepsRows && shortage is MemoryShortage:
+                search(keepsRows: false, origin, completion)
+            case .failure(let failure): fail(error(failure), completion)
+            case .success(let found):
+                let answer = Answer(found, origin, retryCount: retryCount, completion)
+                if keepsRows { append(found.matches, areReread: false, to: answer) } else { readRows(for: answer) }
             }
         }
-        if request.pieces.isEmpty { answer(.success(NearestResult())) } else { node.proxy.findNearest(search, completion: answer) }
+        if request.pieces.isEmpty { take(.success(NearestResult())) } else { node.proxy.findNearest(nearest, completion: take) }
+    }
+
+    private var isFiltered: Bool {
+        !request.filters.isEmpty || request.scanEndings != nil || request.plan.table.dropTimes.affectsReads
+    }
+
+    private var kind: StatementKind { request.plan.restrictions.namesPartitions ? .read : .rangeRead }
+
+    private func fail(_ error: CQLError, _ completion: QueryProcessor.Completion) {
+        completion(StatementOutcome(.failure(error), kind: kind))
+    }
+
+    private func readRows(for answer: Answer) {
+        guard answer.origin.running?.isOver() != true else { return fail(error(.storage(.stopped)), answer.completion) }
+        let page = Array(answer.rest.prefix(answer.keysPerRead))
+        read(page.map(\.key), for: answer) { [self] rows in
+            let places: [[UInt8]] = page.prefix(request.plan.needsStatics ? rows.count : 0).map { match in
+                match.key.withView { Key.partition(of: $0).array } + [Key.staticRow]
+            }
+            read(places, for: answer) { [self] statics in
+                let matches: [VectorMatch] = (0..<(places.isEmpty ? rows.count : statics.count)).map { number in
+                    VectorMatch(
+                        distance: page[number].distance,
+                        key: page[number].key,
+                        fragment: rows[number] ?? [],
+                        statics: places.isEmpty ? nil : statics[number]
+                    )
+                }
+                answer.keysPerRead = min(2 * matches.count, 256)
+                append(matches, areReread: true, to: answer)
+            }
+        }
+    }
+
+    /// Reads the rows of the first keys, and of one at least.
+    private func read(_ keys: [[UInt8]], for answer: Answer, then next: @escaping @Sendable ([[UInt8]?]) -> Void) {
+        guard !keys.isEmpty else { return next([]) }
+        node.proxy.read(keys, of: request.plan.table, at: level, bytesMax: NearestSearch.unreservedBytes) { [self] outcome in
+            // A read may end within its call, and a thousand of those would overflow the stack.
+            node.shards[0].executor.execute { [self] in
+                switch outcome {
+                case .success(let rows): next(rows)
+                case .failure(let failure): fail(error(failure), answer.completion)
+                }
+            }
+        }
+    }
+
+    /// Adds the rows of the next matches, and goes on.
+    private func append(_ matches: [VectorMatch], areReread: Bool, to answer: Answer) {
+        do throws(CQLError) {
+            try processor.compute(answer.origin, answer.completion) { [self] (_) throws(CQLError) -> Step in
+                let kept = areReread ? try stillFound(among: matches, allowsMoves: answer.retryCount == 0) : matches
+                return (kept.count, try cells(of: kept))
+            } then: { [self] (step: Step) throws(CQLError) in
+                if step.rowCount < matches.count, answer.retryCount > 0 {
+                    return search(keepsRows: false, retryCount: answer.retryCount - 1, answer.origin, answer.completion)
+                }
+                answer.rest.removeFirst(matches.count)
+                answer.rowCount += step.rowCount
+                if answer.cells.isEmpty { answer.cells = step.cells } else { answer.cells += step.cells }
+                if areReread { try reserveSpace(for: answer) } else { try memory.requireRoom(forResult: answer.cells.count) }
+                if answer.rest.isEmpty { finish(answer) } else { readRows(for: answer) }
+            }
+        } catch {
+            fail(error, answer.completion)
+        }
+    }
+
+    private func reserveSpace(for answer: Answer) throws(CQLError) {
+        let size = answer.cells.count
+        guard size <= limits.answerBytesMax else { throw .tooLongAnswer(max: limits.answerBytesMax) }
+        let space = answer.space ?? MemoryReservation(memory.budget, .responses)
+        answer.space = space
+        try memory.resize(overflow: &answer.overflow, forResult: size)
+        try memory.requireRoom(forResult: size, counted: space.size)
+        space.force(to: min(size, memory.answerSpace.ordinaryMax))
+    }
+
+    private func finish(_ answer: Answer) {
+        answer.space = nil
+        answer.overflow = nil
+        let metadata = ResultMetadata(columns: request.plan.columns, omitsColumns: request.skipMetadata, pagingState: nil)
+        let rows = RowsResult(metadata: metadata, rowCount: answer.rowCount, cells: answer.cells)
+        var outcome = StatementOutcome(.success(.rows(rows)), kind: kind, figures: answer.found.usage?.figures)
+        if answer.rowCount > request.pageSize {
+            outcome.warnings.append(
+                "Top-K queries do not support paging; the page size \(request.pageSize) was raised to the LIMIT"
+            )
+        }
+        answer.completion(outcome)
+    }
+
+    /// The matches whose rows still have a vector and pass the filter.
+    ///
+    /// - Parameter allowsMoves: whether a row at another distance keeps its place.
+    private func stillFound(among matches: [VectorMatch], allowsMoves: Bool) throws(CQLError) -> [VectorMatch] {
+        let reader = VectorReader(ordering.index, of: request.plan.table, extractors: nil)
+        let predicate: VectorQuery.Predicate? = isFiltered ? makePredicate() : nil
+        var kept: [VectorMatch] = []
+        for match in matches {
+            let distance: Double? = match.fragment.withView { try? reader?.distance(of: $0, from: vector, now: request.now) }
+            let keepsPlace = allowsMoves ? distance != nil : distance == match.distance
+            // A malformed row passes, so that the client gets the error with the rows.
+            if keepsPlace, predicate.flatMap({ try? match.passes($0) }) ?? true { kept.append(match) }
+            try charge(64 + match.byteCount / 8)
+        }
+        return kept
     }
 
     private var nearestRequest: NearestRequest {
@@ -128,7 +261,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
         }
     }
 
-    private func rows(of matches: [VectorMatch]) throws(CQLError) -> RowsResult {
+    private func cells(of matches: [VectorMatch]) throws(CQLError) -> [UInt8] {
         let plan: SelectPlan = request.plan
         let decoder: RowDecoder = RowDecoder(table: plan.table, slots: plan.slots, keepsTimes: plan.needsTimes)
         var evaluator = SelectorEvaluator(
@@ -165,16 +298,13 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
                 }
             }
         }
-        try memory.requireRoom(forResult: cells.count)
-        let metadata: ResultMetadata = ResultMetadata(columns: plan.columns, omitsColumns: request.skipMetadata, pagingState: nil)
-        return RowsResult(metadata: metadata, rowCount: matches.count, cells: cells.array)
+        return cells.array
     }
 
     private func error(_ failure: ProxyError) -> CQLError {
         switch failure {
         case .staleSchema, .tableDropped:
             .invalid("The index \(ordering.index.name) or its table was dropped or truncated during the query; run it again")
-        case .caller(let shortage as MemoryShortage): CQLError(shortage)
         default: CQLError(failure, level, node.proxy)
         }
     }

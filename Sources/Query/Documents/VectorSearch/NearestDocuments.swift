@@ -117,7 +117,7 @@ private final class MatchStream: DocumentStream {
         for match in page {
             if match.fragment.isEmpty, rows.isEmpty { break }
             matches.removeFirst()
-            let row = match.fragment.isEmpty ? unmoved(rows.removeFirst(), from: match) : match.fragment
+            let row = match.fragment.isEmpty ? withVector(rows.removeFirst()) : match.fragment
             guard let document = try DocumentRow(row).document,
                 try await operation.run({ [stage] () throws(DocumentError) in try stage.filter?.matches(document) ?? true })
             else { continue }
@@ -129,9 +129,9 @@ private final class MatchStream: DocumentStream {
         return documents
     }
 
-    /// Nil if the vector has changed since the search, so that the document would be out of order.
-    private func unmoved(_ row: [UInt8]?, from match: VectorMatch) -> [UInt8]? {
+    /// Nil if the row has lost its vector since the search. With another one, it keeps its place and its score.
+    private func withVector(_ row: [UInt8]?) -> [UInt8]? {
         let distance = row?.withView { try? reader.distance(of: $0, from: stage.vector, now: search.request.now) }
-        return distance == match.distance ? row : nil
+        return distance == nil ? nil : row
     }
 }
