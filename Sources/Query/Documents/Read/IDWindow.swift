@@ -3,7 +3,9 @@
 internal import Bytes
 
 /// The `_id`s that one pass over a collection's files keeps.
-struct IDWindow {
+///
+/// It is a class so that testing a row counts no references to its bounds.
+final class IDWindow: Sendable {
     /// The keys of rows without their tokens, which sort as their `_id`s do.
     private let lower: [UInt8]
     private let upper: [UInt8]

@@ -91,7 +91,8 @@ final class GroupTable {
     var size: Int { records.size + slots.count * 8 + valueBytes }
 
     func removeAll() {
-        (records, keys, positions, accumulators, sums, valueBytes) = (RecordBuffer(), [], [], [], [], 0)
+        records = RecordBuffer()
+        (keys, positions, accumulators, sums, valueBytes) = ([], [], [], [], 0)
         slots = Array(repeating: 0, count: 16)
     }
 

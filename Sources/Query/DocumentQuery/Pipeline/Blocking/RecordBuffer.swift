@@ -3,7 +3,7 @@
 internal import Bytes
 
 /// Pairs of a key and a value, copied into a few large allocations so that their memory is known exactly.
-final class RecordBuffer {
+struct RecordBuffer: ~Copyable {
     private struct Entry {
         /// The first eight bytes of the key, which decide most comparisons without a cache miss. A sort loads later ones for a while.
         var word: UInt64
@@ -16,6 +16,8 @@ final class RecordBuffer {
 
     /// A buffer of four times this size grows by arenas, whose large pages are cheaper to get and to read at random.
     private static let arenaSize: Int = 4 << 20
+    /// From so many entries on, a radix sort is faster than comparisons.
+    private static let radixCountMin: Int = 256
 
     private var chunks: [UnsafeMutableRawPointer] = []
     private var arenas: [Arena] = []
@@ -28,7 +30,7 @@ final class RecordBuffer {
     var count: Int { entries.count }
     /// The bytes held, without most of an arena's untouched end.
     ///
-    /// The array of entries may be twice as large as they are, and sorting it takes another half.
+    /// The array of entries may be twice as large as they are, and sorting copies them.
     var size: Int { chunkBytes - max(free.count - (1 << 20), 0) + entries.count * MemoryLayout<Entry>.stride * 2 }
 
     /// Valid as long as the buffer is.
@@ -43,7 +45,7 @@ final class RecordBuffer {
         prefetch(entry.start, lines: min(Int(entry.keyCount + entry.valueCount) / 64 + 2, 12))
     }
 
-    private func grow(for size: Int) {
+    private mutating func grow(for size: Int) {
         if chunkBytes >= 4 * Self.arenaSize, size < Self.arenaSize / 16 {
             let arena = Arena(capacity: Self.arenaSize)
             let capacity = Self.arenaSize - arena.used
@@ -57,7 +59,7 @@ final class RecordBuffer {
         chunkBytes += free.count
     }
 
-    func append(key: ByteView, value: ByteView) {
+    mutating func append(key: ByteView, value: ByteView) {
         let size: Int = key.count + value.count
         if free.count <= size { grow(for: size) }
         guard let start = free.baseAddress else { invariantFailure("a chunk without memory") }
@@ -68,7 +70,7 @@ final class RecordBuffer {
     }
 
     /// Sorts by key; equal keys keep their order.
-    func sort() throws {
+    mutating func sort() throws {
         try charge(chunkBytes / 64)
         try entries.withUnsafeMutableBufferPointer { try Self.sort($0, from: 0) }
     }
@@ -79,7 +81,7 @@ final class RecordBuffer {
         guard entries.count > 16, offset < 32 else {
             return try entries.interruptibleSort { $0.word == $1.word ? $0.key.compare($1.key) < 0 : $0.word < $1.word }
         }
-        try entries.interruptibleSort { $0.word < $1.word }
+        try sortByWords(entries)
         var rest = entries[...]
         while let word = rest.first?.word {
             let ties = UnsafeMutableBufferPointer(rebasing: rest.prefix { $0.word == word })
@@ -94,9 +96,34 @@ final class RecordBuffer {
         }
     }
 
+    /// A stable sort, with one pass for each byte in which the words differ.
+    private static func sortByWords(_ entries: UnsafeMutableBufferPointer<Entry>) throws {
+        var source = entries
+        guard entries.count >= radixCountMin else { return try source.interruptibleSort { $0.word < $1.word } }
+        let differences = entries.reduce(0) { $0 | ($1.word ^ entries[0].word) }
+        let shifts = stride(from: 0, to: UInt64.bitWidth, by: 8).filter { differences >> $0 & 0xFF != 0 }
+        // All passes are charged at once, since the entries must not be left in the copy.
+        try charge(entries.count * (1 + shifts.count))
+        let copy = UnsafeMutableBufferPointer<Entry>.allocate(capacity: entries.count)
+        defer { copy.deallocate() }
+        var target = copy
+        for shift in shifts {
+            var starts = [Int](repeating: 0, count: 257)
+            for entry in source { starts[Int(entry.word &>> shift & 0xFF) + 1] += 1 }
+            for byte in 1..<256 { starts[byte] += starts[byte - 1] }
+            for entry in source {
+                let byte = Int(entry.word &>> shift & 0xFF)
+                target.initializeElement(at: starts[byte], to: entry)
+                starts[byte] += 1
+            }
+            swap(&source, &target)
+        }
+        if shifts.count % 2 == 1 { _ = entries.update(fromContentsOf: copy) }
+    }
+
     /// A copy of the first records.
     func prefix(_ count: Int) -> RecordBuffer {
-        let copy: RecordBuffer = RecordBuffer()
+        var copy = RecordBuffer()
         for index in 0..<min(count, self.count) { copy.append(key: key(index), value: value(index)) }
         return copy
     }
