@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 
 /// Encodes a document field by field.
 ///
@@ -25,6 +25,12 @@ package struct DocumentBuilder: Sendable {
     package mutating func append(_ name: String, _ value: Value) {
         appendHeader(value.type, name)
         appendPayload(value)
+    }
+
+    /// Copies a well-formed document as the element of an array.
+    package mutating func append(document: ByteView, at index: Int) {
+        appendHeader(.document, index)
+        bytes.append(contentsOf: document.buffer)
     }
 
     /// Copies a field as it is.
@@ -77,6 +83,17 @@ package struct DocumentBuilder: Sendable {
         appendCString(name)
     }
 
+    private mutating func appendHeader(_ type: BSONType, _ index: Int) {
+        bytes.append(type.rawValue)
+        appendDigits(of: index)
+        bytes.append(0)
+    }
+
+    private mutating func appendDigits(of number: Int) {
+        if number >= 10 { appendDigits(of: number / 10) }
+        bytes.append(UInt8(ascii: "0") + UInt8(number % 10))
+    }
+
     private mutating func appendCString(_ text: String) {
         var text = text
         text.withUTF8 { utf8 in
@@ -101,7 +118,10 @@ package struct DocumentBuilder: Sendable {
         case .document(let document): withExtendedLifetime(document) { bytes.append(contentsOf: document.bytes.buffer) }
         case .array(let values):
             let mark = open()
-            for (index, element) in values.enumerated() { append(String(index), element) }
+            for (index, element) in values.enumerated() {
+                appendHeader(element.type, index)
+                appendPayload(element)
+            }
             end(mark)
         case .binary(let subtype, let data):
             bytes.append(integer: Int32(clamping: data.count).littleEndian)

@@ -148,10 +148,28 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
                     return
                 }
             }
-            reply.append(String(added), .document(document))
-            buffer.removeFirst()
-            if changes != nil { lastToken = document["_id"] }
-            (added, remaining, lastSize) = (added + 1, remaining - 1, document.size)
+            let end = min(reserved, sizeMax, isDefault && isDivisible ? Self.defaultBatch.size : Document.sizeMax)
+            let taken = append(to: &reply, at: added..<added + min(count - added, remaining), upTo: end)
+            let last = buffer[buffer.startIndex + taken - 1]
+            buffer.removeFirst(taken)
+            if changes != nil { lastToken = last["_id"] }
+            added += taken
+            remaining -= taken
+            lastSize = last.size
+        }
+    }
+
+    /// Appends the buffer's first document, and further ones while the reply stays within `size`. Returns their number.
+    ///
+    /// This loop counts no references, which would have to wait for each copy to reach the memory.
+    private func append(to reply: inout DocumentBuilder, at indices: Range<Int>, upTo size: Int) -> Int {
+        buffer.withUnsafeBufferPointer { documents in
+            var taken = 0
+            repeat {
+                reply.append(document: documents[taken].bytes, at: indices.lowerBound + taken)
+                taken += 1
+            } while taken < min(indices.count, documents.count) && reply.size + documents[taken].bytes.count <= size
+            return taken
         }
     }
 }
