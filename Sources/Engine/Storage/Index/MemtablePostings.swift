@@ -75,6 +75,8 @@ package final class MemtablePostings {
         deadTerms?.counted.noteWrite(key)
         guard !covered.isEmpty else { return }
         let credit: Int = backlog?.shard.rowCredit ?? .max
+        // Each use of the property would count a reference.
+        let builder = builder
         builder.credit = credit
         try builder.build(
             key: key,

@@ -64,6 +64,12 @@ package struct FieldSurvey {
         var present: UInt64 = 0
         let nameBytes = nameBytes
         nameBytes.withView { known in
+            // A stored document has one `_id`, which comes first. So the other fields matter only to other indexes.
+            if entries.count == 1, let id = Document(borrowing: document).first, id.nameBytes.equals(known) {
+                entries[0].kinds.formUnion(Self.kind(id.type, id.payload))
+                present = 1
+                return
+            }
             Document(borrowing: document).forEachElement { type, name, payload in
                 guard let place = entries.firstIndex(where: { $0.name.count == name.count && known[$0.name].equals(name) }) else {
                     return

@@ -71,7 +71,8 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
             var failure: StorageError?
             var new: [Int] = []
             new.reserveCapacity(positions.count)
-            for position in positions where !shard.latches.covers(batch.key(at: position), of: table) {
+            // A probe is followed by taking the latches, which finds those of others.
+            for position in positions where isProbe || !shard.latches.covers(batch.key(at: position), of: table) {
                 let key: ByteView = batch.key(at: position)
                 let partition: ByteView = Key.partition(of: key)
                 // It goes on after a lookup that must wait for the disk, so that the blocks are read together.
