@@ -162,6 +162,8 @@ def comparable(event: Command) -> dict[str, str]:
     # MongoDB reports this for a pipeline that leaves `_id` out, though the document keeps it.
     if "_id" in (removed := event.get("updateDescription", {}).get("removedFields", [])):
         removed.remove("_id")
+    # Neither server promises their order.
+    removed.sort()
     # After a pipeline that moves fields, MongoDB's image has them in another order than its stored document.
     if event["operationType"] == "update" and event.get("fullDocument"):
         event["fullDocument"] = dict(sorted(event["fullDocument"].items()))
