@@ -34,7 +34,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     private(set) var absences: Absences = Absences()
     var purges: MissedPurges = MissedPurges()
     let startedAt: Int64
-    /// About when the last run that tracked absences ended. Nil in a new data folder, and in one of an earlier release.
+    /// When a run that tracked absences last heard of a peer. Nil in a new data folder, and in one of an earlier release.
     private(set) var trackedUntil: Int64?
     private var heartbeats: [NodeID: (generation: UInt64, count: UInt64)] = [:]
     private var knownLosses: [NodeID: String] = [:]
@@ -54,7 +54,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             guard try reader.readByte() == 1 else { throw MalformedBytes(offset: 0, expected: "format 1") }
             absences = try Absences(from: &reader)
             purges = try MissedPurges(from: &reader)
-            trackedUntil = (absences.lastHeard.values.max() ?? 0) &+ 2 * Self.saveInterval
+            trackedUntil = absences.lastHeard.values.max() ?? 0
         }
         if let failure { notice("\(failure): this node learns from its peers which of them were down") }
         for peer in absences.lastHeard.keys { absences.noteAway(peer, startedAt: startedAt) }

@@ -159,21 +159,19 @@ extension ClusterMember {
             let samples = stride(from: 0, to: kept.count, by: kept.count / Self.hintSamplesMax + 1).map { kept[$0] }
             if samples.isEmpty { continue }
             Task(executorPreference: control) { [self] in
-                // The start itself may have flushed.
-                let files = await node.sstableStatistics(of: node.schema.tables)
-                let beforeStart: Int64 = absences.startedAt / 1_000_000 - 3600
-                let creations: [Int64] = files.map { $0.createdAt / 1_000_000 }
-                let ranUntil = creations.filter { $0 < beforeStart }.max() ?? 0
-                if let tracked = absences.trackedUntil, ranUntil <= tracked / 1_000_000 { return }
+                // Releases that write version 1.4 or later keep the tombstones of an absence.
+                let files = await node.sstableStatistics(of: node.schema.tables) { $0.version < (1, 4) }
+                let ranUntil: Int64 = files.map(\.createdAt).max() ?? 0
+                if let tracked = absences.trackedUntil, ranUntil <= tracked { return }
                 for hint in samples {
-                    guard let table = await tablePurged(since: hint, ranUntil: ranUntil) else { continue }
+                    guard let table = await tablePurged(since: hint, ranUntil: ranUntil / 1_000_000) else { continue }
                     return note(peer, hasMissed: hint.since * 1_000_000, of: table)
                 }
             }
         }
     }
 
-    /// The hint's table if this node has outlasted the hint's grace period, as opposed to having been switched off too.
+    /// The hint's table if an earlier release has outlasted the hint's grace period, as opposed to having been switched off too.
     private func tablePurged(since hint: KeptHint, ranUntil: Int64) async -> TableSchema? {
         var entry: (storageID: UUID, key: [UInt8], token: Token)?
         try? MutationReader.forEachEntry(of: hint.mutation) { table, key, _ in

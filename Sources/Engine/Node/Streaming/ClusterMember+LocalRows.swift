@@ -137,12 +137,16 @@ extension ClusterMember {
 }
 
 extension Node {
-    func sstableStatistics(of tables: [TableSchema]) async -> [SSTableStatistics] {
+    func sstableStatistics(
+        of tables: [TableSchema],
+        where isWanted: @escaping @Sendable (SSTableReader) -> Bool = { _ in true }
+    ) async -> [SSTableStatistics] {
         var all: [SSTableStatistics] = []
         for shard in shards {
             let own: [SSTableStatistics] = await completion { done in
                 shard.run { shard in
-                    done(tables.flatMap { shard.store.table(storageID: $0.storageID)?.sstables ?? [] }.map(\.reader.statistics))
+                    let files = tables.flatMap { shard.store.table(storageID: $0.storageID)?.sstables ?? [] }
+                    done(files.map(\.reader).filter(isWanted).map(\.statistics))
                 }
             }
             all += own
