@@ -263,6 +263,11 @@ extension PaxosProposer {
             actions.append(.finish(failure))
             return
         }
+        // Replicas never return to an older schema, so the deadline could bring no other outcome.
+        if case .preparing = phase, failure(where: { $0.reason == .staleSchema }) != nil {
+            actions = finish(expired)
+            return
+        }
         if rejections > 0 { contended += 1 }
         retry(moment)
     }
