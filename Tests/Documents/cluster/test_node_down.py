@@ -108,8 +108,9 @@ def test_a_node_that_hangs_in_its_commits_stalls_nothing(nodes):
 @pytest.mark.parametrize(("table", "option"), [("followed", "cdc = true"), ("strict", "transactional_mode = 'full'")])
 def test_no_node_misses_that_a_table_becomes_tracked(nodes, table, option):
     """It would acknowledge writes that have no events, and that no transaction notices."""
-    with Cluster(["127.0.0.1"], port=nodes[0].cql_port, schema_metadata_enabled=False, max_schema_agreement_wait=0) as driver:
-        session = driver.connect()
+    options = {"connect_timeout": 30, "control_connection_timeout": 30, "max_schema_agreement_wait": 0}
+    with Cluster(["127.0.0.1"], port=nodes[0].cql_port, schema_metadata_enabled=False, **options) as driver:
+        session = driver.connect(wait_for_all_pools=True)
         [first] = (host for host in driver.metadata.all_hosts() if host.endpoint.port == nodes[0].cql_port)
         run = partial(session.execute, host=first, timeout=60)
         run("CREATE KEYSPACE IF NOT EXISTS tracked WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")
