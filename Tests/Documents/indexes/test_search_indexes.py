@@ -3,6 +3,8 @@
 
 import math
 import random
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from nodes import connect
@@ -197,3 +199,34 @@ def test_a_near_cursor_gives_each_moved_document_once(db, kind):
     found += cursor
     assert sorted(ids(found)) == list(range(60))
     assert found == sorted(found, key=lambda document: document["at"])
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_one_command_meets_each_document_once_while_its_array_changes(request, is_cluster):
+    """Every document matches all the time, and a scan of them takes several pages."""
+    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
+    count, query = 2500, {"a": {"$gte": 1}}
+    stop = threading.Event()
+    with node.connect() as client, ThreadPoolExecutor() as pool:
+        collection = client.moving_terms.c
+        collection.create_index("a")
+        collection.insert_many({"_id": id, "a": [1, 2, 5], "one": 1} for id in range(count))
+
+        def change():
+            choices = random.Random(1)
+            while not stop.is_set():
+                chosen = {"_id": {"$in": choices.sample(range(count), 20)}}
+                collection.update_many(chosen, {"$set": {"a": choices.choice([[5], [1, 2, 5]])}})
+
+        writer = pool.submit(change)
+        try:
+            for _ in range(3):
+                assert sorted(ids(collection.find(query, hint="a_1", batch_size=2 * count))) == list(range(count))
+                assert collection.count_documents(query, hint="a_1") == count
+                total = [{"$match": query}, {"$group": {"_id": 0, "n": {"$sum": "$one"}}}]
+                assert next(collection.aggregate(total, hint="a_1"))["n"] == count
+                assert collection.update_many(query, {"$set": {"one": 1}}, hint="a_1").matched_count == count
+        finally:
+            stop.set()
+        writer.result()
+        client.drop_database("moving_terms")

@@ -62,14 +62,26 @@ struct LocalIndexScan: Sendable {
     }
 
     /// Reads a shard's page, or as many turns of a count as there is time for.
-    private func read(_ part: OrderedScan, on shard: Shard, counted: IndexPage, done: @escaping @Sendable (Outcome) -> Void) {
+    ///
+    /// - Parameter firstWriteTime: `TableStore.lastWriteTime` before the first turn; nil in that turn.
+    private func read(
+        _ part: OrderedScan,
+        on shard: Shard,
+        counted: IndexPage,
+        firstWriteTime: UInt64? = nil,
+        done: @escaping @Sendable (Outcome) -> Void
+    ) {
         guard part.isCount else { return read(part, on: shard, done: done) }
+        let start: UInt64 = firstWriteTime ?? lastWriteTime(on: shard)
         let fold: FoldTurn? = part.isFold ? FoldTurn(self) : nil
         var turn: OrderedScan = part
         if let fold { turn.sink = { fold.take(term: $0, key: $1, fragment: $2) } }
         read(turn, on: shard) { outcome in
             guard case .success(.page(var page)) = outcome else { return done(outcome) }
-            guard fold?.finish(into: &page) != false, counted.folds.reduce(0, { $0 + $1.count }) <= part.bytesMax else {
+            // A row whose first term has moved across the position would be counted twice, or not at all.
+            let mayMiscount = page.hasSeveralPostings && firstWriteTime != nil && lastWriteTime(on: shard) != start
+            guard fold?.finish(into: &page) != false, !mayMiscount, counted.folds.reduce(0, { $0 + $1.count }) <= part.bytesMax
+            else {
                 return done(.success(.page(.failedFold)))
             }
             var sum: IndexPage = IndexPage(merging: [counted, page], of: part)
@@ -77,9 +89,11 @@ struct LocalIndexScan: Sendable {
             var rest: OrderedScan = part
             rest.after = next
             sum.next = nil
-            shard.executor.yield { [rest, sum] in read(rest, on: shard, counted: sum, done: done) }
+            shard.executor.yield { [rest, sum] in read(rest, on: shard, counted: sum, firstWriteTime: start, done: done) }
         }
     }
+
+    private func lastWriteTime(on shard: Shard) -> UInt64 { shard.store.table(storageID: storageID)?.lastWriteTime ?? 0 }
 
     /// Reads the rows behind the skipped ones that have come without their fragments.
     ///
@@ -186,7 +200,7 @@ struct LocalIndexScan: Sendable {
 }
 
 extension IndexPage {
-    /// Any `next` tells that a fold is incomplete.
+    /// Any `next` tells that a fold, or a replica's count, is incomplete.
     static var failedFold: IndexPage {
         var page = IndexPage()
         page.next = [0]

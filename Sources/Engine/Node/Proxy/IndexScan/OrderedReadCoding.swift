@@ -94,6 +94,7 @@ extension OrderedReadAnswer {
         page.isInterrupted = status == .interruptedPage
         for (key, time) in writeTimes { page.writeTimes[key] = time }
         page.multikeyFields = multikeyFields
+        page.hasSeveralPostings = multikeyFields != 0
         page.keysExamined = keysExamined
         page.rowsExamined = rowsExamined
         page.next = next.isEmpty ? nil : next

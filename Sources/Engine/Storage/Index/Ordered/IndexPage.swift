@@ -92,6 +92,8 @@ package struct IndexPage: Sendable {
     package var rowsExamined = 0
     /// The multikey fields (`TermList.multikeyFields`) of the data that was scanned.
     package var multikeyFields: UInt32 = 0
+    /// Whether a row may have several postings in the scan, so that a write can change at which of them it comes.
+    package var hasSeveralPostings: Bool = false
     /// Whether writes could come between the reads of its rows, so that it may lack a row whose term moved meanwhile.
     package var isInterrupted: Bool = false
     /// When the other replica of a majority had last accepted a write of each key, after all reads of the page. A merge drops them.
@@ -110,6 +112,7 @@ package struct IndexPage: Sendable {
             secondaryTally.add(page.secondaryTally)
             rowsExamined += page.rowsExamined
             multikeyFields |= page.multikeyFields
+            hasSeveralPostings = hasSeveralPostings || page.hasSeveralPostings
             isInterrupted = isInterrupted || page.isInterrupted
             if scan.isFold { folds += page.folds }
             guard let end = page.next else { continue }

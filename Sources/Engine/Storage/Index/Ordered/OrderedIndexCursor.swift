@@ -57,6 +57,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private var hasMetLivePosting = false
     /// Whether no row can have several live postings in the scan.
     private var hasOnePosting: Bool = false
+    /// `TableStore.lastWriteTime` in the last turn.
+    private var writeTime: UInt64 = 0
     /// Set while a count walks between known blocks.
     private var newBlocks: CountedBlockBuilder?
     /// The postings in the blocks that were passed at once.
@@ -122,6 +124,12 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         let ranges = withPosition { scan.rest(of: window, after: $0) }
         // Only its terms tell at which of several postings in the scan a row belongs.
         hasOnePosting = fields == 0 || (scan.ranges.count == 1 && terms.isOneKey(scan.ranges[0]))
+        page.hasSeveralPostings = !hasOnePosting
+        // A write may have moved a row's first term across the position. The caller can allow for that between two pages.
+        if exchange(&writeTime, with: table.lastWriteTime) != table.lastWriteTime, !hasOnePosting, position.count > 0 {
+            page.next = position.array
+            return .page(page)
+        }
         neededRows = neededRows(of: table, mayDefer: hasOnePosting && scan.coveredFields == 0)
         let hasMore = try countsBlocks(of: table) ? count(ranges, source) : walk(ranges, source)
         if isGroupingRefused { return .multikey(fields: fields) }

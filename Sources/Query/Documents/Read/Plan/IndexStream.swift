@@ -118,11 +118,11 @@ final class IndexStream: PlanStream {
     }
 
     func start(wanted: Int) async throws(DocumentError) -> IndexRefusal? {
-        if let progress, await progress.needsRemainder() { request = request?.remainder }
+        let isRemainder = await progress?.needsRemainder() == true
+        if isRemainder { request = request?.remainder }
         guard let asked = nextRequest(wanted: wanted) else { return nil }
         let result = try await scan.read(asked)
-        guard progress?.becomesMultikey(with: result) == true else { return try await take(result, of: asked) }
-        request = request?.remainder
+        guard !isRemainder, await progress?.mayLackRows(result) == true else { return try await take(result, of: asked) }
         return try await start(wanted: wanted)
     }
 

@@ -11,6 +11,8 @@ final class MultikeyProgress {
     /// Without room in it, further rows rely on their first terms.
     private let history: CursorHistory
     private var isMultikey: Bool
+    /// Whether the last look for writes has found one.
+    private var expectsWrites: Bool = true
     /// How many rows of the last page were given before.
     private(set) var repeatCount: Int = 0
 
@@ -51,17 +53,22 @@ final class MultikeyProgress {
         page.rows = rows
     }
 
-    /// Whether a page is the first that has met an array. It may lack rows, so read it again with `OrderedScan.remainder`.
-    func becomesMultikey(with result: OrderedScanResult) -> Bool {
-        guard !isMultikey, case .page(let page) = result else { return false }
-        isMultikey = page.multikeyFields != 0
-        return isMultikey
+    /// Whether to read the next page with `OrderedScan.remainder`, which no earlier write can deceive. That brings more repeats.
+    func needsRemainder() async -> Bool {
+        guard isMultikey, history.hasRoom, expectsWrites else { return false }
+        expectsWrites = await history.noticesWrite()
+        return true
     }
 
-    /// Whether the scan must go on with `OrderedScan.remainder`, as in a cursor's next batch after a write.
-    func needsRemainder() async -> Bool {
-        guard isMultikey, history.hasRoom else { return false }
-        return await history.resumesAfterWrite()
+    /// Whether any other page must be read again, because it is the first that has met an array, or a write has come before its end.
+    func mayLackRows(_ result: OrderedScanResult) async -> Bool {
+        guard history.hasRoom, case .page(let page) = result else { return false }
+        guard isMultikey else {
+            isMultikey = page.multikeyFields != 0
+            return isMultikey
+        }
+        expectsWrites = await history.noticesWrite()
+        return expectsWrites
     }
 }
 

@@ -91,7 +91,7 @@ struct PlanOpener {
     }
 
     /// Whether a write between two pages could repeat or hide a document with several terms.
-    private var remembersRows: Bool { fold == nil && operation.snapshot == nil && !query.allowsRepeats }
+    private var remembersRows: Bool { operation.snapshot == nil }
 
     /// `OrderedScan.coveredFields`. A snapshot compares whole documents, and `IDOrderScan` weighs them.
     func coveredFields(of access: DocumentQuery.IndexScan, appliesFilter: Bool) -> UInt32 {
