@@ -191,6 +191,8 @@ def test_older_forms_of_methods_work_and_options_do_not_widen_a_write(remote_too
     for call, text in [
         ("update({}, {n: 1}, {upsert: false}, true)", "argument 3"),
         ("updateOne({}, {$set: {n: 2}}, {multi: true})", "option multi"),
+        ("findOneAndUpdate({n: 7}, {$set: {n: 2}}, {query: {}})", "option query"),
+        ("insertOne({n: 7}, {documents: [{n: 2}]})", "option documents"),
         ("deleteOne({}, {limit: 0})", "option limit"),
     ]:
         assert text in run(remote_tools, f"use NAME\ndb.c.{call}", code=1).stderr

@@ -64,7 +64,10 @@ enum WriteMethods {
     private static func insert(_ call: Call, _ documents: [Document]) throws(ShellError) -> (Document, ids: [Value]) {
         let ids = documents.map { $0["_id"] ?? .objectID(call.constructors.newObjectID()) }
         let complete = zip(ids, documents).map { Value.document((["_id": $0] as Document).merging($1)) }
-        return (call.command("insert", ["documents": .array(complete)]).merging(try call.arguments.optionalDocument(1)), ids)
+        let command = call.command("insert", ["documents": .array(complete)])
+        let options = try call.arguments.optionalDocument(1)
+        try refuse(options, replacing: command, in: call)
+        return (command.merging(options), ids)
     }
 
     private static func insertMany(_ call: Call, _ documents: [Document]) throws(ShellError) -> Operation {
@@ -97,6 +100,12 @@ enum WriteMethods {
         }
     }
 
+    /// An option such as `multi` or `query` would make a method change other documents than its arguments name.
+    private static func refuse(_ options: Document, replacing fields: Document, in call: Call) throws(ShellError) {
+        guard let fixed = fields.first(where: { options[$0.name] ?? $0.value != $0.value }) else { return }
+        throw .usage("\(call.arguments.method) does not take the option \(fixed.name)")
+    }
+
     /// A command of one statement.
     ///
     /// Each option goes where the protocol has it: into the statement or into the command.
@@ -106,10 +115,7 @@ enum WriteMethods {
         _ statement: Document,
         options: Document
     ) throws(ShellError) -> Document {
-        // Otherwise `multi` or `limit` would make a method for one document change all.
-        if call.arguments.method != "update", let fixed = statement.first(where: { options[$0.name] ?? $0.value != $0.value }) {
-            throw .usage("\(call.arguments.method) does not take the option \(fixed.name)")
-        }
+        if call.arguments.method != "update" { try refuse(options, replacing: statement, in: call) }
         let shared = ["bypassDocumentValidation", "comment", "let", "maxTimeMS", "ordered", "writeConcern"]
         return call.command(name, [name + "s": [.document(statement.merging(options.removing(shared)))]])
             .merging(options.keeping(shared))
@@ -143,7 +149,9 @@ enum WriteMethods {
 
     private static func modify(_ call: Call, _ action: Document, optionsAt index: Int) throws(ShellError) -> Operation {
         var command = call.command("findAndModify", ["query": .document(try call.arguments.document(0))]).merging(action)
-        for option in try call.arguments.optionalDocument(index) {
+        let options = try call.arguments.optionalDocument(index)
+        try refuse(options, replacing: command, in: call)
+        for option in options {
             switch (option.name, option.value) {
             case ("projection", let fields): command = command.merging(["fields": fields])
             case ("returnNewDocument", let isNew): command = command.merging(["new": isNew])
