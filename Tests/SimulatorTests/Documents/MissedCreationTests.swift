@@ -2,6 +2,8 @@
 
 import BSON
 import Environment
+import Model
+import Node
 import Testing
 
 @testable import Simulator
@@ -42,6 +44,26 @@ import Testing
         cluster.world.machines[2].isStale = false
         cluster.world.run(for: 5 * SimulatedTime.second)
         #expect(try watch(["resumeAfter": token]).batch.map(\.eventKey) == [2])
+    }
+
+    /// It answers before the change, and would then acknowledge writes that have no events, and that no transaction notices.
+    @Test(arguments: ["cdc = true", "transactional_mode = 'full'"])
+    func aTableStaysPlainIfANodeMissesItsOption(option: String) throws {
+        defer { cluster.world.end() }
+        func isTracked() throws -> Bool? { try cluster.database(0).node.schema.table("k", "t")?.options.isTracked }
+        try cluster.ask("CREATE TABLE k.first (p int PRIMARY KEY) WITH \(option)")
+        try cluster.ask("CREATE TABLE k.t (p int PRIMARY KEY)")
+        cluster.world.machines[2].isStale = true
+        let outcome = Box<RequestOutcome?>(nil)
+        let request = ClientRequest(ClientStatement("ALTER TABLE k.t WITH \(option)"), timestamp: cluster.lastTimestamp + 1)
+        client.send(request, to: cluster.world.machines[0]) { outcome.value = $0 }
+        _ = cluster.world.run(for: SimulatedTime.minute) { outcome.value != nil }
+        #expect(String(describing: outcome.value).contains("both are off again"), "\(String(describing: outcome.value))")
+        #expect(try isTracked() == false)
+        cluster.world.machines[2].isStale = false
+        cluster.world.run(for: 5 * SimulatedTime.second)
+        #expect(cluster.refusal(of: "ALTER TABLE k.t WITH \(option)", by: 0) == nil)
+        #expect(try isTracked() == true)
     }
 
     @Test func aNodeThatHasMissedACollectionDoesNotTakeItForEmpty() throws {

@@ -9,6 +9,9 @@ internal import Model
 /// An absent node may be running behind a partition, and acknowledge writes to the old table. The new table therefore names it, and
 /// it hands those writes on when it returns (`LateWrites`). Where that cannot work, the change needs a quorum of every range.
 extension ClusterMember {
+    /// How often, in nanoseconds, and how many times `awaitAdoption` looks.
+    private static let adoptionChecks: (interval: UInt64, count: Int) = (50_000_000, 60)
+
     private var peers: [NodeID] { group.metadata.members.filter { $0.id != id && !$0.isLost && $0.state != .registered }.map(\.id) }
 
     /// Finds the nodes that will miss a change. `done` is called on the control executor.
@@ -21,6 +24,17 @@ extension ClusterMember {
         coordinator.findResponsive(among: peers) { [self] responsive in
             control.execute { done(peers.filter { !responsive.contains($0) }) }
         }
+    }
+
+    /// Waits some seconds for every node to have this one's schema. `done` gets the addresses of those that lack it, or nil.
+    package func awaitAdoption(done: @escaping @Sendable (String?) -> Void) {
+        @Sendable func check(_ epoch: UInt64, remaining: Int) {
+            let lagging = peers.filter { adoption.ofOthers[$0] ?? 0 < epoch }
+            guard !lagging.isEmpty else { return done(nil) }
+            guard remaining > 0 else { return done(addresses(of: lagging)) }
+            control.schedule(after: Self.adoptionChecks.interval) { check(epoch, remaining: remaining - 1) }
+        }
+        control.execute { [self] in check(adoption.epoch, remaining: Self.adoptionChecks.count) }
     }
 
     /// Why a change cannot be made without some nodes; nil if it can.

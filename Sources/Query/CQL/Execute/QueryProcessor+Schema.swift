@@ -93,13 +93,13 @@ extension QueryProcessor {
             switch result {
             case .failure(let error): completion(StatementOutcome(.failure(CQLError(schemaChange: error))))
             case .success:
-                tracking.finish { [self] more in
-                    let warnings = (plan.map { $0.warnings + $0.warningsOfStoredOptions(in: before) } ?? []) + more
+                tracking.finish { [self] finished in
+                    let warnings = (plan.map { $0.warnings + $0.warningsOfStoredOptions(in: before) } ?? []) + ((try? finished.get()) ?? [])
                     guard let plan, let change = plan.change, !plan.edits.isEmpty else {
-                        return completion(StatementOutcome(.success(.void), warnings: warnings))
+                        return completion(StatementOutcome(finished.map { _ in .void }, warnings: warnings))
                     }
                     for notice in plan.notices { onSchemaChange(notice) }
-                    completion(StatementOutcome(.success(.schemaChange(change)), warnings: warnings))
+                    completion(StatementOutcome(finished.map { _ in .schemaChange(change) }, warnings: warnings))
                 }
             }
         }
