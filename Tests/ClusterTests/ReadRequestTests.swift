@@ -11,7 +11,11 @@ import Testing
     @Test(arguments: [[], [7, UInt32.max]]) func anIndexPageCarriesWriteTimes(keys: [UInt32]) throws {
         var request = OrderedReadRequest(storageID: UUID(high: 1, low: 2), index: 1, ranges: [], tokens: [.all])
         request.writeKeys = keys
-        #expect(try OrderedReadRequest(decoding: request.bytes).writeKeys == keys)
+        for series in [nil, UInt64.max] {
+            request.series = series
+            let decoded = try OrderedReadRequest(decoding: request.bytes)
+            #expect(decoded.writeKeys == keys && decoded.series == series)
+        }
         var answer = OrderedReadAnswer(.interruptedPage)
         answer.rows = [1, 2, 3]
         answer.writeTimes = keys.map { ($0, Int64($0) + 1) }

@@ -230,3 +230,15 @@ def test_one_command_meets_each_document_once_while_its_array_changes(request, i
             stop.set()
         writer.result()
         client.drop_database("moving_terms")
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_a_range_of_long_arrays_does_not_read_them_for_each_element(request, is_cluster):
+    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
+    with node.connect() as client:
+        collection = client.long_arrays.c
+        collection.create_index("a")
+        collection.insert_many({"_id": id, "a": list(range(10_000))} for id in range(2))
+        assert ids(collection.find({"a": {"$gte": 0}}, hint="a_1", max_time_ms=30_000)) == [0, 1]
+        assert collection.count_documents({"a": {"$gte": 0}}, hint="a_1", maxTimeMS=30_000) == 2
+        client.drop_database("long_arrays")

@@ -9,9 +9,9 @@ package import Model
 ///
 ///     body = timeout (varint) storage-id (16) index (4) reversed (1) single-key-fields (4) rows-max bytes-max (varints)
 ///            now (signed varint) after (length-prefixed) ranges tokens
-///            [ digest-column (4) digest-tokens [ flags (1) prefix-length (varint)* skip-count (varint) program (length-prefixed)
-///            write-key (4)* ] ]
-///     flags = 01 is a count, 02 has a prefix length for each range, 04 is a fold
+///            [ digest-column (4) digest-tokens [ flags (1) [series (8)] prefix-length (varint)* skip-count (varint)
+///            program (length-prefixed) write-key (4)* ] ]
+///     flags = 01 is a count, 02 has a prefix length for each range, 04 is a fold, 08 has a series
 package struct OrderedReadRequest: MessageBody {
     /// In microseconds.
     package var timeout: UInt64 = 0
@@ -41,6 +41,8 @@ package struct OrderedReadRequest: MessageBody {
     package var program: [UInt8] = []
     /// As in `ClockMessage.writeTimes`, to be looked up after the read. They need `ClusterFeature.historyDeltas`.
     package var writeKeys: [UInt32] = []
+    /// It needs `ClusterFeature.scanSeries`.
+    package var series: UInt64?
 
     package init(storageID: UUID, index: UInt32, ranges: [KeyBounds], tokens: [TokenRange]) {
         self.storageID = storageID
@@ -61,12 +63,15 @@ package struct OrderedReadRequest: MessageBody {
         after.withView { writer.appendLengthPrefixed($0) }
         ranges.append(to: &writer)
         writer.append(ranges: tokens)
-        let isPlain: Bool = !isCount && prefixLengths.isEmpty && skipCount == 0 && program.isEmpty && writeKeys.isEmpty
+        let isPlain: Bool =
+            !isCount && prefixLengths.isEmpty && skipCount == 0 && program.isEmpty && writeKeys.isEmpty && series == nil
         guard !digestTokens.isEmpty || !isPlain else { return }
         writer.appendBigEndian(digestColumn)
         writer.append(ranges: digestTokens)
         guard !isPlain else { return }
-        writer.append((isCount ? 1 : 0) | (prefixLengths.isEmpty ? 0 : 2) | (isFold ? 4 : 0))
+        let flags: UInt8 = (isCount ? 1 : 0) | (prefixLengths.isEmpty ? 0 : 2) | (isFold ? 4 : 0)
+        writer.append(series == nil ? flags : flags | 8)
+        if let series { writer.appendBigEndian(series) }
         for length in prefixLengths { writer.appendVarint(length) }
         writer.appendVarint(min(skipCount, rowsMax))
         program.withView { writer.appendLengthPrefixed($0) }
@@ -92,6 +97,7 @@ package struct OrderedReadRequest: MessageBody {
         let flags: UInt8 = try reader.readByte()
         isCount = flags & 1 != 0
         isFold = flags & 5 == 5
+        if flags & 8 != 0 { series = try reader.readBigEndian() as UInt64 }
         for range in ranges where flags & 2 != 0 { prefixLengths.append(try reader.readCount(max: range.lower.count)) }
         skipCount = try reader.readCount(max: Int(Int32.max))
         program = try reader.readLengthPrefixed().array

@@ -51,6 +51,7 @@ package enum ClusterFeature: String, Sendable {
     case trimmedReads = "answers without tombstones and unselected columns"
     case keyLists = "reads of many keys in one message"
     case writeMarks = "asking other nodes whether a collection has changed"
+    case scanSeries = "index scans that go on from their last position"
     case writeIntents = "write intents of open transactions on other nodes"
     case replicaScans = "counts and filters of index scans on replicas"
     case clockOffsets = "comparing the nodes' wall clocks"
@@ -77,7 +78,7 @@ package enum ClusterFeature: String, Sendable {
         case .keyLists, .replicaScans: .majorities
         case .firstReplicas: .safeguards
         case .clockOffsets, .restoreEvents: .majorities
-        case .writeMarks: .safeguards
+        case .writeMarks, .scanSeries: .safeguards
         case .tableLineage: .safeguards
         case .documentRoles: .replicationChanges
         case .pendingIndexes, .writeIntents: .majorities

@@ -18,6 +18,7 @@ extension OrderedReadRequest {
         isFold = scan.isFold
         prefixLengths = scan.prefixLengths
         skipCount = scan.skipCount
+        series = scan.series
     }
 
     func localScan(_ program: IndexProgram?) throws(MalformedBytes) -> LocalIndexScan {
@@ -33,6 +34,7 @@ extension OrderedReadRequest {
         scan.isCount = isCount
         scan.isFold = isFold
         scan.skipCount = skipCount
+        scan.series = series
         scan.predicate = isCount ? nil : program?.predicate
         scan.termTest = program?.termTest
         scan.grouping = program?.grouping

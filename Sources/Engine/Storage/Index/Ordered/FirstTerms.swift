@@ -61,10 +61,12 @@ final class FirstTerms {
         for place in slots.set(of: row) where slots.all[place].row == row { slots.all[place] = Slots.Slot() }
     }
 
+    private func label(of scan: OrderedScan) -> UInt64 { (scan.series ?? scan.identity) &+ epoch }
+
     /// The hash of a row's first term, or `none`; nil if it is not known.
     func term(of key: ByteView, in scan: OrderedScan) -> UInt64? {
         guard epoch != 0, case let row = Self.hash(key) else { return nil }
-        for place in slots.set(of: row) where slots.all[place].row == row && slots.all[place].scan == scan.identity &+ epoch {
+        for place in slots.set(of: row) where slots.all[place].row == row && slots.all[place].scan == label(of: scan) {
             return slots.all[place].term
         }
         return nil
@@ -75,6 +77,6 @@ final class FirstTerms {
         if epoch == 0 { epoch = number }
         let set: Range<Int> = slots.set(of: row)
         let place: Int = set.first { slots.all[$0].row == 0 } ?? set.lowerBound + Int(number % UInt64(set.count))
-        slots.all[place] = Slots.Slot(row: row, scan: scan.identity &+ epoch, term: term.map { Self.hash($0) } ?? Self.none)
+        slots.all[place] = Slots.Slot(row: row, scan: label(of: scan), term: term.map { Self.hash($0) } ?? Self.none)
     }
 }

@@ -78,6 +78,10 @@ package struct OrderedScan: Sendable {
     package var grouping: Grouping?
     /// Set it if the predicate alone decides and the order does not matter: rows may then come at stale postings.
     package var seen: SeenRows?
+    /// A random number that the pages of one scan share, if the ranges of each begin at its position and fit in one window.
+    ///
+    /// A row may then be left out if it has come in an earlier page of the series, and has not been written since.
+    package var series: UInt64?
     /// A hash of the index, the ranges and their order.
     private(set) var identity: UInt64
 

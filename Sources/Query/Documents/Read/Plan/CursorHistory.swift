@@ -18,10 +18,8 @@ final class CursorHistory {
     /// False once memory has run out. It takes no more keys then, so that the query does not fail.
     private(set) var hasRoom: Bool = true
     private var batch: UInt64
-    /// From the last call of `noticesWrite`.
+    /// From the start of `batch`.
     private var mark: WriteMark?
-    /// False once a node has not answered, so that no further page waits for it.
-    private var getsMarks: Bool = true
 
     init(_ scan: ScanContext) {
         self.scan = scan
@@ -53,15 +51,8 @@ final class CursorHistory {
     func resumesAfterWrite() async -> Bool {
         guard batch != scan.operation.batchID else { return false }
         batch = scan.operation.batchID
-        return await noticesWrite()
-    }
-
-    /// Whether the collection may have been written since the last call. The first call says yes.
-    func noticesWrite() async -> Bool {
-        guard getsMarks else { return true }
         let earlier = mark
         mark = await scan.operation.proxy.writeMark(of: scan.table)
-        getsMarks = mark != nil
         return mark == nil || mark != earlier
     }
 }

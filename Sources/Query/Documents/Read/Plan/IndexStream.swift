@@ -118,11 +118,11 @@ final class IndexStream: PlanStream {
     }
 
     func start(wanted: Int) async throws(DocumentError) -> IndexRefusal? {
-        let isRemainder = await progress?.needsRemainder() == true
-        if isRemainder { request = request?.remainder }
+        if let progress, let last = request { request = await progress.resuming(last) }
         guard let asked = nextRequest(wanted: wanted) else { return nil }
         let result = try await scan.read(asked)
-        guard !isRemainder, await progress?.mayLackRows(result) == true else { return try await take(result, of: asked) }
+        guard progress?.becomesMultikey(with: result) == true else { return try await take(result, of: asked) }
+        request = request?.remainder
         return try await start(wanted: wanted)
     }
 

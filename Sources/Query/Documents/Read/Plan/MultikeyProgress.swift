@@ -1,18 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Cluster
 internal import Model
+internal import Node
 internal import Storage
 
 /// Remembers the rows that a scan has given, for an index that is multikey or becomes so.
 ///
 /// A scan gives each row at its first term. A write can move that term across the scan's position, and so repeat or hide the row.
+/// So each page disregards the terms behind its position, and the repeats are dropped here.
 final class MultikeyProgress {
     /// Without room in it, further rows rely on their first terms.
     private let history: CursorHistory
+    /// Nil while the cluster's feature level is too low for an `OrderedScan.series`.
+    private let series: UInt64?
     private var isMultikey: Bool
-    /// Whether the last look for writes has found one.
-    private var expectsWrites: Bool = true
     /// How many rows of the last page were given before.
     private(set) var repeatCount: Int = 0
 
@@ -21,6 +24,7 @@ final class MultikeyProgress {
         guard page.next != nil else { return nil }
         if request.ranges.count == 1, let row = page.rows.first, Self.isOnlyKey(of: row, in: request.ranges[0]) { return nil }
         history = CursorHistory(scan)
+        series = scan.operation.proxy.isEnabled(.scanSeries) ? scan.operation.service.random.next() : nil
         isMultikey = page.multikeyFields != 0 || request.seen != nil
     }
 
@@ -53,22 +57,23 @@ final class MultikeyProgress {
         page.rows = rows
     }
 
-    /// Whether to read the next page with `OrderedScan.remainder`, which no earlier write can deceive. That brings more repeats.
-    func needsRemainder() async -> Bool {
-        guard isMultikey, history.hasRoom, expectsWrites else { return false }
-        expectsWrites = await history.noticesWrite()
-        return true
+    /// Whether a page is the first that has met an array. It may lack rows, so read it again with `OrderedScan.remainder`.
+    func becomesMultikey(with result: OrderedScanResult) -> Bool {
+        guard !isMultikey, case .page(let page) = result else { return false }
+        isMultikey = page.multikeyFields != 0
+        return isMultikey
     }
 
-    /// Whether any other page must be read again, because it is the first that has met an array, or a write has come before its end.
-    func mayLackRows(_ result: OrderedScanResult) async -> Bool {
-        guard history.hasRoom, case .page(let page) = result else { return false }
-        guard isMultikey else {
-            isMultikey = page.multikeyFields != 0
-            return isMultikey
+    /// The scan for the next page.
+    func resuming(_ request: OrderedScan) async -> OrderedScan {
+        guard isMultikey, history.hasRoom else { return request }
+        guard let series, request.ranges.count <= OrderedScan.windowSize else {
+            // Without a series, each remainder extracts the terms of all rows again, which is too slow for every page.
+            return await history.resumesAfterWrite() ? request.remainder : request
         }
-        expectsWrites = await history.noticesWrite()
-        return expectsWrites
+        var rest = request.remainder
+        rest.series = series
+        return rest
     }
 }
 
