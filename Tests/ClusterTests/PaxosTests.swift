@@ -374,8 +374,9 @@ import Testing
         #expect(actions == (declining == 3 ? [.decide(reads)] : [.send(.inquire(own), to: nodes)]))
     }
 
-    /// A new index or history has come between two attempts. The caller plans again, and must not wait for the deadline.
-    @Test func aProposerWithAnOldSchemaGivesUpAtOnce() {
+    /// A new index, a history or a `TRUNCATE` has come between two attempts. The caller must not wait for the deadline.
+    @Test(arguments: [RequestFailure.Reason.staleSchema, .incompatibleSchema])
+    func aProposerWithAnOldSchemaGivesUpAtOnce(reason: RequestFailure.Reason) {
         var proposer = proposer(isRead: false)
         _ = proposer.start(at: moment)
         let own = proposer.currentBallot
@@ -383,7 +384,7 @@ import Testing
         _ = proposer.decide(.propose([6]), at: moment)
         for node in nodes.prefix(2) { _ = proposer.receive(.rejected(own, by: ballot(9_000)), from: node, at: moment) }
         _ = proposer.tick(at: PaxosMoment(now: proposer.wakeTime ?? 0, wall: 101))
-        let refusals = nodes.map { ReplicaFailure($0, RequestFailure(.staleSchema, "new index")) }
+        let refusals = nodes.map { ReplicaFailure($0, RequestFailure(reason, "another schema")) }
         #expect(proposer.failed(refusals[0], at: moment) == [])
         #expect(proposer.failed(refusals[1], at: moment) == [.finish(.unknown(received: 0, required: 2))])
     }

@@ -264,7 +264,7 @@ extension PaxosProposer {
             return
         }
         // Replicas never return to an older schema, so the deadline could bring no other outcome.
-        if case .preparing = phase, failure(where: { $0.reason == .staleSchema }) != nil {
+        if case .preparing = phase, failure(where: { $0.reason == .staleSchema || $0.reason == .incompatibleSchema }) != nil {
             actions = finish(expired)
             return
         }
