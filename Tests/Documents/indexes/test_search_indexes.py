@@ -4,6 +4,7 @@
 import math
 import random
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -242,3 +243,19 @@ def test_a_range_of_long_arrays_does_not_read_them_for_each_element(request, is_
         assert ids(collection.find({"a": {"$gte": 0}}, hint="a_1", max_time_ms=30_000)) == [0, 1]
         assert collection.count_documents({"a": {"$gte": 0}}, hint="a_1", maxTimeMS=30_000) == 2
         client.drop_database("long_arrays")
+
+
+def test_a_count_of_two_branches_meets_a_document_once_when_it_gets_the_first_array(db):
+    query = {"$or": [{"a": {"$lt": 8000}}, {"a": {"$gte": 9000}, "b": 1}]}
+    db.c.insert_many([{"_id": id, "a": id} for id in range(7000)] + [{"_id": "last", "a": 9000, "b": 1}])
+    with ThreadPoolExecutor() as pool:
+        for fraction in (0.4, 0.6, 0.8):
+            db.c.create_index("a")
+            start = time.monotonic()
+            assert db.c.count_documents(query, hint="a_1") == 7001
+            count = pool.submit(db.c.count_documents, query, hint="a_1")
+            time.sleep(fraction * (time.monotonic() - start))
+            db.c.update_one({"_id": "last"}, {"$set": {"a": [7500, 9000]}})
+            assert count.result() == 7001
+            db.c.drop_indexes()
+            db.c.update_one({"_id": "last"}, {"$set": {"a": 9000}})

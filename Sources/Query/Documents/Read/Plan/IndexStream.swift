@@ -48,6 +48,8 @@ final class IndexStream: PlanStream {
     var share: Int = 1
     /// Whether it keeps a `MultikeyProgress` if the index turns out to need one.
     var remembersRows: Bool = false
+    /// The history for that, if other streams could meet the same rows.
+    var sharedHistory: CursorHistory?
     private var progress: MultikeyProgress?
     /// How many rows the last request has added to those wanted, so that a run of repeats takes few pages.
     private var spareCount: Int = 0
@@ -87,7 +89,7 @@ final class IndexStream: PlanStream {
     func take(_ result: OrderedScanResult, of asked: OrderedScan) async throws(DocumentError) -> IndexRefusal? {
         guard case .page(var page) = result else { return IndexRefusal(result, of: asked) }
         if asked.isInterleaved { dropRepeats(from: &page) }
-        if remembersRows, asked.after == nil { progress = MultikeyProgress(after: page, of: asked, scan) }
+        if remembersRows, asked.after == nil { progress = MultikeyProgress(after: page, of: asked, scan, sharing: sharedHistory) }
         progress?.keepNewRows(of: &page, count: asked.rowsMax - spareCount)
         let skipped: Int = min(skipCount, page.rows.count)
         skipCount -= skipped
@@ -132,11 +134,18 @@ final class IndexStream: PlanStream {
     }
 }
 
-/// Reads scans that share no document, one after the other.
+/// Reads scans of one index, one after the other. A write can put a document into several of them.
 final class ChainedStream: PlanStream {
     private var streams: [IndexStream]
 
-    init(_ streams: [IndexStream]) { self.streams = streams }
+    init(_ streams: [IndexStream], _ scan: ScanContext) {
+        self.streams = streams
+        let history = CursorHistory(scan)
+        for stream in streams {
+            stream.remembersRows = true
+            stream.sharedHistory = history
+        }
+    }
 
     var isAtEnd: Bool { streams.allSatisfy(\.isAtEnd) }
 

@@ -20,12 +20,14 @@ final class MultikeyProgress {
     private(set) var repeatCount: Int = 0
 
     /// Nil if the first page shows that no row can come at two places.
-    init?(after page: IndexPage, of request: OrderedScan, _ scan: ScanContext) {
-        guard page.next != nil else { return nil }
-        if request.ranges.count == 1, let row = page.rows.first, Self.isOnlyKey(of: row, in: request.ranges[0]) { return nil }
-        history = CursorHistory(scan)
+    init?(after page: IndexPage, of request: OrderedScan, _ scan: ScanContext, sharing shared: CursorHistory?) {
+        if shared == nil {
+            guard page.next != nil else { return nil }
+            if request.ranges.count == 1, let row = page.rows.first, Self.isOnlyKey(of: row, in: request.ranges[0]) { return nil }
+        }
+        history = shared ?? CursorHistory(scan)
         series = scan.operation.proxy.isEnabled(.scanSeries) ? scan.operation.service.random.next() : nil
-        isMultikey = page.multikeyFields != 0 || request.seen != nil
+        isMultikey = page.multikeyFields != 0 || request.seen != nil || shared != nil
     }
 
     /// Whether all terms of a range have the index key of this row. A term is such a key and an `_id`.

@@ -50,8 +50,9 @@ struct PlanOpener {
         if plan.mayBePartlyProven, fold?.onlyCounts == true, let parts = try await query.context.compute(plan.dividedByProof) {
             let proven: IndexStream = IndexStream(try await request(for: parts.proven), scan, appliesFilter: false)
             proven.skipCount = .max
+            proven.remembersRows = true
             guard let rest = parts.rest else { return proven }
-            return ChainedStream([proven, IndexStream(try await request(for: rest), scan, keys: rest.keyFilter)])
+            return ChainedStream([proven, IndexStream(try await request(for: rest), scan, keys: rest.keyFilter)], scan)
         }
         var request: OrderedScan = try await request(for: access)
         if let groups = access.groups {
