@@ -78,7 +78,7 @@
 # Values: true or false.
 # accept_missed_deletions: false
 
-# The highest feature level that is enabled automatically. 4 keeps the way back to 0.3.0 open until
+# The highest feature level that is enabled automatically. 4 keeps a downgrade possible until
 # tholos admin raisefeaturelevel.
 # Values: a whole number from 3 to 5, or auto.
 # feature_level: auto
