@@ -2,8 +2,6 @@
 
 import BSON
 import Environment
-import Model
-import Node
 import Testing
 
 @testable import Simulator
@@ -48,22 +46,24 @@ import Testing
 
     /// It answers before the change, and would then acknowledge writes that have no events, and that no transaction notices.
     @Test(arguments: ["cdc = true", "transactional_mode = 'full'"])
-    func aTableStaysPlainIfANodeMissesItsOption(option: String) throws {
+    func trackingIsNotAcknowledgedWhileANodeMissesIt(option: String) throws {
         defer { cluster.world.end() }
-        func isTracked() throws -> Bool? { try cluster.database(0).node.schema.table("k", "t")?.options.isTracked }
+        func alter(_ change: String, through node: Int) throws -> RequestOutcome {
+            let outcome = Box<RequestOutcome?>(nil)
+            let request = ClientRequest(ClientStatement("ALTER TABLE k.\(change)"), timestamp: cluster.lastTimestamp + 1)
+            client.send(request, to: cluster.world.machines[node]) { outcome.value = $0 }
+            _ = cluster.world.run(for: SimulatedTime.minute) { outcome.value != nil }
+            return try #require(outcome.value)
+        }
         try cluster.ask("CREATE TABLE k.first (p int PRIMARY KEY) WITH \(option)")
         try cluster.ask("CREATE TABLE k.t (p int PRIMARY KEY)")
         cluster.world.machines[2].isStale = true
-        let outcome = Box<RequestOutcome?>(nil)
-        let request = ClientRequest(ClientStatement("ALTER TABLE k.t WITH \(option)"), timestamp: cluster.lastTimestamp + 1)
-        client.send(request, to: cluster.world.machines[0]) { outcome.value = $0 }
-        _ = cluster.world.run(for: SimulatedTime.minute) { outcome.value != nil }
-        #expect(String(describing: outcome.value).contains("both are off again"), "\(String(describing: outcome.value))")
-        #expect(try isTracked() == false)
+        for node in [0, 0, 1] { #expect("\(try alter("t WITH \(option)", through: node))".contains("writes through it bypass")) }
+        #expect(try alter("t WITH comment = 'other'", through: 0).answer != nil)
+        #expect(try alter("first WITH \(option)", through: 0).answer != nil)
         cluster.world.machines[2].isStale = false
         cluster.world.run(for: 5 * SimulatedTime.second)
-        #expect(cluster.refusal(of: "ALTER TABLE k.t WITH \(option)", by: 0) == nil)
-        #expect(try isTracked() == true)
+        #expect(try alter("t WITH \(option)", through: 0).answer != nil)
     }
 
     @Test func aNodeThatHasMissedACollectionDoesNotTakeItForEmpty() throws {

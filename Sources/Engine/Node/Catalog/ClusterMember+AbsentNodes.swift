@@ -2,22 +2,22 @@
 
 internal import Cluster
 internal import Environment
-internal import Model
+package import Model
 
 /// Protects the writes of nodes that miss a change which removes a table's rows, or which begins to track them.
 ///
 /// An absent node may be running behind a partition, and acknowledge writes to the old table. The new table therefore names it, and
 /// it hands those writes on when it returns (`LateWrites`). Where that cannot work, the change needs a quorum of every range.
 extension ClusterMember {
-    /// How often, in nanoseconds, and how many times `awaitAdoption` looks.
-    private static let adoptionChecks: (interval: UInt64, count: Int) = (50_000_000, 60)
+    /// How often, in nanoseconds, and how many times `awaitTracking` looks.
+    private static let trackingChecks: (interval: UInt64, count: Int) = (50_000_000, 60)
 
     private var peers: [NodeID] { group.metadata.members.filter { $0.id != id && !$0.isLost && $0.state != .registered }.map(\.id) }
 
     /// Finds the nodes that will miss a change. `done` is called on the control executor.
     func findAbsentNodes(before edits: [SchemaEdit], of schema: Schema, done: @escaping @Sendable ([NodeID]) -> Void) {
         let peers = peers
-        guard !peers.isEmpty, !schema.tablesRemoved(by: edits).isEmpty || schema.tableTracked(by: edits) != nil else {
+        guard !peers.isEmpty, !schema.tablesRemoved(by: edits).isEmpty || !schema.tablesTracked(by: edits).isEmpty else {
             // A new table may follow a dropped one, which a node can still have only if it lacks an epoch.
             return done(peers.filter { adoption.ofOthers[$0] ?? 0 < adoption.epoch })
         }
@@ -26,22 +26,23 @@ extension ClusterMember {
         }
     }
 
-    /// Waits some seconds for every node to have this one's schema. `done` gets the addresses of those that lack it, or nil.
-    package func awaitAdoption(done: @escaping @Sendable (String?) -> Void) {
-        @Sendable func check(_ epoch: UInt64, remaining: Int) {
+    /// Waits some seconds until every node knows that a table is tracked. `done` gets the addresses of those that do not, or nil.
+    package func awaitTracking(of table: TableSchema, done: @escaping @Sendable (String?) -> Void) {
+        @Sendable func check(remaining: Int) {
+            let epoch = adoption.trackingEpochs[table.id] ?? 0
             let lagging = peers.filter { adoption.ofOthers[$0] ?? 0 < epoch }
             guard !lagging.isEmpty else { return done(nil) }
             guard remaining > 0 else { return done(addresses(of: lagging)) }
-            control.schedule(after: Self.adoptionChecks.interval) { check(epoch, remaining: remaining - 1) }
+            control.schedule(after: Self.trackingChecks.interval) { check(remaining: remaining - 1) }
         }
-        control.execute { [self] in check(adoption.epoch, remaining: Self.adoptionChecks.count) }
+        control.execute { check(remaining: Self.trackingChecks.count) }
     }
 
     /// Why a change cannot be made without some nodes; nil if it can.
     func refusal(of edits: [SchemaEdit], of schema: Schema, without absent: [NodeID]) -> String? {
         guard !absent.isEmpty else { return nil }
         // Any node that misses this would go on coordinating plain writes, which have no events and which no transaction notices.
-        if let table = schema.tableTracked(by: edits) {
+        if let table = schema.tablesTracked(by: edits).first {
             return "cannot set cdc or transactional_mode on \(table.qualifiedName) while a node does not answer"
                 + " (\(addresses(of: absent))), because writes through it would bypass the option; nothing was changed:"
                 + " start that node, or use removenode"
@@ -165,12 +166,12 @@ extension Schema {
         return table(new.keyspace, new.name)?.storageID == new.storageID ? nil : new
     }
 
-    /// A table that takes plain writes, and to which some edits give `cdc` or `transactional_mode`.
-    fileprivate func tableTracked(by edits: [SchemaEdit]) -> TableSchema? {
-        for case .putTable(let new) in edits where new.options.isTracked {
-            if table(storageID: new.storageID)?.takesLateWrites == true { return new }
+    /// The tables that take plain writes, and to which some edits give `cdc` or `transactional_mode`.
+    func tablesTracked(by edits: [SchemaEdit]) -> [TableSchema] {
+        edits.compactMap { edit in
+            guard case .putTable(let new) = edit, new.options.isTracked else { return nil }
+            return table(storageID: new.storageID)?.takesLateWrites == true ? new : nil
         }
-        return nil
     }
 
     /// The tables that clients write to and whose rows some edits remove.

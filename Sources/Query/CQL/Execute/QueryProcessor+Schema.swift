@@ -93,7 +93,7 @@ extension QueryProcessor {
             switch result {
             case .failure(let error): completion(StatementOutcome(.failure(CQLError(schemaChange: error))))
             case .success:
-                tracking.finish { [self] finished in
+                tracking.finish(confirming: plan?.trackedTable) { [self] finished in
                     let warnings = (plan.map { $0.warnings + $0.warningsOfStoredOptions(in: before) } ?? []) + ((try? finished.get()) ?? [])
                     guard let plan, let change = plan.change, !plan.edits.isEmpty else {
                         return completion(StatementOutcome(finished.map { _ in .void }, warnings: warnings))

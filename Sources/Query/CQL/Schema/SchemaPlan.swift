@@ -11,6 +11,8 @@ package struct SchemaPlan: Sendable {
     package let change: SchemaNotice?
     /// Sentences for the client, sent with the answer.
     package var warnings: [String]
+    /// The table to which the statement gives `cdc` or `transactional_mode`, even if it has them already.
+    var trackedTable: TableSchema?
 
     package init(edits: [SchemaEdit], change: SchemaNotice?, warnings: [String] = []) {
         self.edits = edits

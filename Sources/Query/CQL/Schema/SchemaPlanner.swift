@@ -48,7 +48,9 @@ package struct SchemaPlanner {
         if let change = plan.change, change.target != .keyspace, !schema.hasKeyspace(change.keyspace) {
             edits += schema.keyspaces[change.keyspace]?.endingPlaceholder ?? []
         }
-        return SchemaPlan(edits: edits, change: plan.change, warnings: foreign.warnings + plan.warnings)
+        var whole = SchemaPlan(edits: edits, change: plan.change, warnings: foreign.warnings + plan.warnings)
+        whole.trackedTable = plan.trackedTable
+        return whole
     }
 
     private static func plan(_ statement: Statement, _ planner: SchemaPlanner, _ newID: () -> UUID) throws(CQLError) -> SchemaPlan {
@@ -108,10 +110,18 @@ package struct SchemaPlanner {
         let types = UserTypes(of: table.keyspace, in: schema)
         let altered = try TableAlteration(table, now: now, types: types, hasViews: schema.hasViews(of: table)).apply(statement.change)
         let masked = try MaskPlanner(altered ?? table, types).apply(statement.change, before: table, newID)
-        guard let changed = masked ?? altered else { return .nothing }
-        // What was so before has been told.
-        let warnings = changed.options.warnings.filter { !table.options.warnings.contains($0) }
-        return .put(changed, .updated, following: try viewEdits(table, becoming: changed), warnings: warnings)
+        var plan = SchemaPlan.nothing
+        if let changed = masked ?? altered {
+            // What was so before has been told.
+            let warnings = changed.options.warnings.filter { !table.options.warnings.contains($0) }
+            plan = .put(changed, .updated, following: try viewEdits(table, becoming: changed), warnings: warnings)
+        }
+        if case .setProperties(let list) = statement.change, (altered ?? table).options.isTracked,
+            list.contains(where: { ["cdc", "transactional_mode"].contains($0.name.name) })
+        {
+            plan.trackedTable = table
+        }
+        return plan
     }
 
     private func drop(_ statement: DropStatement) throws(CQLError) -> SchemaPlan {

@@ -51,35 +51,21 @@ struct SchemaTracking: Sendable {
 
     /// Call it when the change is made. `done` gets warnings for the client.
     ///
-    /// A node that has dropped out during the change would go on with plain writes. The table is then made plain again.
-    func finish(done: @escaping @Sendable (Result<[String], CQLError>) -> Void) {
-        guard let table = findings.value.converted, let member = node.member else { return settle { done(.success($0)) } }
-        member.awaitAdoption { lagging in
-            guard let lagging else { return settle { done(.success($0)) } }
-            let cause =
-                "cannot set cdc or transactional_mode on \(table.qualifiedName) while a node does not answer (\(lagging)),"
-                + " because writes through it would bypass the option"
-            node.changeSchema { (schema) throws(CQLError) -> [SchemaEdit] in
-                completing(Self.untracking(table, in: schema), in: schema)
-            } done: { result in
-                guard case .success = result else {
-                    return done(.failure(CQLError(.server, "\(cause); the option may still be set: switch it off")))
-                }
-                settle { _ in done(.failure(.configuration("\(cause); both are off again: start that node, or use removenode"))) }
+    /// - Parameter table: `SchemaPlan.trackedTable`. A node that has dropped out during its change goes on with plain writes.
+    func finish(confirming table: TableSchema?, done: @escaping @Sendable (Result<[String], CQLError>) -> Void) {
+        settle { warnings in
+            guard let table, let member = node.member else { return done(.success(warnings)) }
+            member.awaitTracking(of: table) { lagging in
+                guard let lagging else { return done(.success(warnings)) }
+                let text =
+                    "\(table.qualifiedName) was altered, but a node does not answer (\(lagging)), and writes through it bypass"
+                    + " cdc and transactional_mode; start that node or use removenode, then repeat the statement"
+                done(.failure(.configuration(text)))
             }
         }
     }
 
-    private static func untracking(_ table: TableSchema, in schema: Schema) -> [SchemaEdit] {
-        guard let current = schema.table(id: table.id), !current.isHiddenFromCQL else { return [] }
-        var options = current.options
-        options.cdc = false
-        options.transactionalMode = .off
-        // As in `ALTER TABLE`, a new index id makes replicas refuse the writes that were planned before.
-        return [.putTable(current.changing(options: options, nextIndexID: current.nextIndexID + 1))]
-    }
-
-    /// Settles the writes from before the last change, and writes its events.
+    /// Settles the writes from before the change, and writes its events.
     private func settle(done: @escaping @Sendable ([String]) -> Void) {
         let found: Findings = findings.value
         guard found.keyspaceWithEvents != nil || found.converted != nil else { return done([]) }
