@@ -6,7 +6,7 @@ import re
 import signal
 import threading
 import time
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 
 import pytest
@@ -35,6 +35,16 @@ def nodes(tmp_path_factory):
     finally:
         for node in members:
             node.kill()
+
+
+@contextmanager
+def coordinated_by(node):
+    """Gives a function that runs CQL through this node."""
+    options = {"connect_timeout": 30, "control_connection_timeout": 30, "max_schema_agreement_wait": 0}
+    with Cluster(["127.0.0.1"], port=node.cql_port, schema_metadata_enabled=False, **options) as driver:
+        session = driver.connect(wait_for_all_pools=True)
+        [own] = (host for host in driver.metadata.all_hosts() if host.endpoint.port == node.cql_port)
+        yield partial(session.execute, host=own, timeout=60)
 
 
 def increment(collection, key):
@@ -108,11 +118,7 @@ def test_a_node_that_hangs_in_its_commits_stalls_nothing(nodes):
 @pytest.mark.parametrize(("table", "option"), [("followed", "cdc = true"), ("strict", "transactional_mode = 'full'")])
 def test_no_node_misses_that_a_table_becomes_tracked(nodes, table, option):
     """It would acknowledge writes that have no events, and that no transaction notices."""
-    options = {"connect_timeout": 30, "control_connection_timeout": 30, "max_schema_agreement_wait": 0}
-    with Cluster(["127.0.0.1"], port=nodes[0].cql_port, schema_metadata_enabled=False, **options) as driver:
-        session = driver.connect(wait_for_all_pools=True)
-        [first] = (host for host in driver.metadata.all_hosts() if host.endpoint.port == nodes[0].cql_port)
-        run = partial(session.execute, host=first, timeout=60)
+    with coordinated_by(nodes[0]) as run:
         run("CREATE KEYSPACE IF NOT EXISTS tracked WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")
         run(f"CREATE TABLE tracked.{table} (id int PRIMARY KEY)")
         run(f"CREATE TABLE tracked.new_{table} (id int PRIMARY KEY) WITH {option}")
@@ -149,3 +155,15 @@ def test_a_dead_node_and_its_dead_replacement_stop_nothing(nodes, new_node):
         replacement.kill()
         first_uses(client, "replaced_")
         assert "J " in nodes[0].admin("status")
+
+
+def test_a_restarted_node_warns_that_a_dead_one_may_not_track_a_table(nodes):
+    """It cannot tell whether the table became tracked before the other died."""
+    nodes[2].kill()
+    with coordinated_by(nodes[0]) as run:
+        run("CREATE KEYSPACE unsure WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")
+        run("CREATE TABLE unsure.t (id int PRIMARY KEY) WITH cdc = true")
+    nodes[1].kill()
+    nodes[1].start()
+    with coordinated_by(nodes[1]) as run:
+        assert "may bypass" in str(run("ALTER TABLE unsure.t WITH cdc = true").response_future.warnings)

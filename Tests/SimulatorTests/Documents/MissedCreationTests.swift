@@ -58,7 +58,7 @@ import Testing
         try cluster.ask("CREATE TABLE k.first (p int PRIMARY KEY) WITH \(option)")
         try cluster.ask("CREATE TABLE k.t (p int PRIMARY KEY)")
         cluster.world.machines[2].isStale = true
-        for node in [0, 0, 1] { #expect("\(try alter("t WITH \(option)", through: node))".contains("writes through it bypass")) }
+        for node in [0, 0, 1] { #expect("\(try alter("t WITH \(option)", through: node))".contains("it may bypass")) }
         #expect(try alter("t WITH comment = 'other'", through: 0).answer != nil)
         #expect(try alter("first WITH \(option)", through: 0).answer != nil)
         cluster.world.machines[2].isStale = false

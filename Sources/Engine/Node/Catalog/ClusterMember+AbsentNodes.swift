@@ -26,13 +26,16 @@ extension ClusterMember {
         }
     }
 
-    /// Waits some seconds until every node knows that a table is tracked. `done` gets the addresses of those that do not, or nil.
-    package func awaitTracking(of table: TableSchema, done: @escaping @Sendable (String?) -> Void) {
+    /// Waits some seconds until every node knows that a table is tracked.
+    ///
+    /// - Parameter done: gets the addresses of those that may not, or nil. Only the change itself tells its epoch for certain.
+    package func awaitTracking(of table: TableSchema, done: @escaping @Sendable (String?, _ isCertain: Bool) -> Void) {
         @Sendable func check(remaining: Int) {
-            let epoch = adoption.trackingEpochs[table.id] ?? 0
+            let known = adoption.trackingEpochs[table.id]
+            let epoch = known ?? adoption.firstEpoch ?? 0
             let lagging = peers.filter { adoption.ofOthers[$0] ?? 0 < epoch }
-            guard !lagging.isEmpty else { return done(nil) }
-            guard remaining > 0 else { return done(addresses(of: lagging)) }
+            guard !lagging.isEmpty else { return done(nil, true) }
+            guard remaining > 0, known != nil else { return done(addresses(of: lagging), known != nil) }
             control.schedule(after: Self.trackingChecks.interval) { check(remaining: remaining - 1) }
         }
         control.execute { check(remaining: Self.trackingChecks.count) }

@@ -18,6 +18,8 @@ struct SchemaAdoption {
     var ofOthers: [NodeID: UInt64] = [:]
     /// The epochs in which plain tables have become tracked since this node's start, by table id.
     var trackingEpochs: [UUID: UInt64] = [:]
+    /// The first epoch since that start. Any other table became tracked no later.
+    var firstEpoch: UInt64?
     /// What waits for some others to have an epoch.
     var waitingForOthers: [(epoch: UInt64, others: [NodeID], body: @Sendable () -> Void)] = []
     /// The latest epoch for which they were waited for in vain.
@@ -105,6 +107,7 @@ extension ClusterMember {
         case .success(let edits):
             let isNext = metadata.epoch == adoption.epoch + 1
             adoption.epoch = metadata.epoch
+            adoption.firstEpoch = adoption.firstEpoch ?? metadata.epoch
             for table in old.tablesTracked(by: edits) { adoption.trackingEpochs[table.id] = metadata.epoch }
             coordinator.note(schemaVersion: metadata.schema.version)
             serve(upTo: metadata.epoch)

@@ -94,7 +94,8 @@ extension QueryProcessor {
             case .failure(let error): completion(StatementOutcome(.failure(CQLError(schemaChange: error))))
             case .success:
                 tracking.finish(confirming: plan?.trackedTable) { [self] finished in
-                    let warnings = (plan.map { $0.warnings + $0.warningsOfStoredOptions(in: before) } ?? []) + ((try? finished.get()) ?? [])
+                    let more = (try? finished.get()) ?? []
+                    let warnings = (plan.map { $0.warnings + $0.warningsOfStoredOptions(in: before) } ?? []) + more
                     guard let plan, let change = plan.change, !plan.edits.isEmpty else {
                         return completion(StatementOutcome(finished.map { _ in .void }, warnings: warnings))
                     }

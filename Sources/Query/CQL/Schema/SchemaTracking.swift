@@ -55,12 +55,12 @@ struct SchemaTracking: Sendable {
     func finish(confirming table: TableSchema?, done: @escaping @Sendable (Result<[String], CQLError>) -> Void) {
         settle { warnings in
             guard let table, let member = node.member else { return done(.success(warnings)) }
-            member.awaitTracking(of: table) { lagging in
+            member.awaitTracking(of: table) { lagging, isCertain in
                 guard let lagging else { return done(.success(warnings)) }
                 let text =
-                    "\(table.qualifiedName) was altered, but a node does not answer (\(lagging)), and writes through it bypass"
-                    + " cdc and transactional_mode; start that node or use removenode, then repeat the statement"
-                done(.failure(.configuration(text)))
+                    "\(table.qualifiedName) was altered, but a node has not confirmed that (\(lagging)), and writes through it may"
+                    + " bypass cdc and transactional_mode; start that node or use removenode, then repeat the statement"
+                done(isCertain ? .failure(.configuration(text)) : .success(warnings + [text]))
             }
         }
     }
