@@ -80,6 +80,12 @@ def new_node(tmp_path):
         each.kill()
 
 
+@pytest.fixture(params=["alone", "in a cluster"])
+def any_node(request):
+    """Runs a test on the shared lone node, and on a node of the shared cluster."""
+    return request.getfixturevalue("node") if request.param == "alone" else request.getfixturevalue("cluster")[0]
+
+
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory):
     """Three nodes that all tests share. A test that stops one starts it again."""

@@ -128,9 +128,7 @@ def test_a_score_belongs_to_the_match(db):
     assert updated == {"_id": 2, "note": "bird", "score": 0.75}
 
 
-@pytest.mark.parametrize("is_cluster", [False, True])
-def test_a_cursor_gives_each_document_once_while_its_array_changes(request, is_cluster):
-    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
+def test_a_cursor_gives_each_document_once_while_its_array_changes(any_node):
     queries = [
         ({"a": {"$gte": 1}}, None),
         ({"a": {"$gte": 1}}, [("a", -1)]),
@@ -142,7 +140,7 @@ def test_a_cursor_gives_each_document_once_while_its_array_changes(request, is_c
     def fields(*values):
         return {"a": values, "at": {"type": "MultiPoint", "coordinates": [[value, value] for value in values]}}
 
-    with node.connect() as client:
+    with any_node.connect() as client:
         collection = client.changing_arrays.c
         collection.create_index("a")
         collection.create_index([("at", "2dsphere")])
@@ -156,10 +154,8 @@ def test_a_cursor_gives_each_document_once_while_its_array_changes(request, is_c
         client.drop_database("changing_arrays")
 
 
-@pytest.mark.parametrize("is_cluster", [False, True])
-def test_a_cursor_gives_each_document_once_after_a_long_skip(request, is_cluster):
-    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
-    with node.connect() as client:
+def test_a_cursor_gives_each_document_once_after_a_long_skip(any_node):
+    with any_node.connect() as client:
         collection = client.skipped_arrays.c
         collection.create_index("a")
         collection.insert_many({"_id": id, "a": [id, id + 200]} for id in range(100))
@@ -172,10 +168,8 @@ def test_a_cursor_gives_each_document_once_after_a_long_skip(request, is_cluster
         client.drop_database("skipped_arrays")
 
 
-@pytest.mark.parametrize("is_cluster", [False, True])
-def test_a_cursor_gives_each_document_once_if_its_index_gets_a_first_array(request, is_cluster):
-    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
-    with node.connect() as client:
+def test_a_cursor_gives_each_document_once_if_its_index_gets_a_first_array(any_node):
+    with any_node.connect() as client:
         # With a limit, the ranges of several groups are merged.
         for groups, sign in [(1, 1), (1, -1), (3, 1), (3, -1)]:
             collection = client.first_arrays[f"c{groups}_{sign}"]
@@ -202,13 +196,11 @@ def test_a_near_cursor_gives_each_moved_document_once(db, kind):
     assert found == sorted(found, key=lambda document: document["at"])
 
 
-@pytest.mark.parametrize("is_cluster", [False, True])
-def test_one_command_meets_each_document_once_while_its_array_changes(request, is_cluster):
+def test_one_command_meets_each_document_once_while_its_array_changes(any_node):
     """Every document matches all the time, and a scan of them takes several pages."""
-    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
     count, query = 2500, {"a": {"$gte": 1}}
     stop = threading.Event()
-    with node.connect() as client, ThreadPoolExecutor() as pool:
+    with any_node.connect() as client, ThreadPoolExecutor() as pool:
         collection = client.moving_terms.c
         collection.create_index("a")
         collection.insert_many({"_id": id, "a": [1, 2, 5], "one": 1} for id in range(count))
@@ -233,10 +225,8 @@ def test_one_command_meets_each_document_once_while_its_array_changes(request, i
         client.drop_database("moving_terms")
 
 
-@pytest.mark.parametrize("is_cluster", [False, True])
-def test_a_range_of_long_arrays_does_not_read_them_for_each_element(request, is_cluster):
-    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
-    with node.connect() as client:
+def test_a_range_of_long_arrays_does_not_read_them_for_each_element(any_node):
+    with any_node.connect() as client:
         collection = client.long_arrays.c
         collection.create_index("a")
         collection.insert_many({"_id": id, "a": list(range(10_000))} for id in range(2))

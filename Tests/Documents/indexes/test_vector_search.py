@@ -237,10 +237,8 @@ def ids(documents):
     return [document["_id"] for document in documents]
 
 
-@pytest.mark.parametrize("is_cluster", [False, True])
-def test_a_costly_filter_finds_its_documents_and_obeys_the_deadline(request, is_cluster):
-    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
-    with node.connect() as client:
+def test_a_costly_filter_finds_its_documents_and_obeys_the_deadline(any_node):
+    with any_node.connect() as client:
         collection = client.costly_filter.c
         # Each condition is charged for the whole document.
         collection.insert_many({"_id": i, "n": i, "s": "x" * 100_000, "v": [1, i / 100]} for i in range(1, 5))
@@ -318,10 +316,8 @@ def test_vector_search_of_documents_in_a_cluster(cluster):
         client.drop_database("near_documents")
 
 
-@pytest.mark.parametrize("is_cluster", [False, True])
-def test_a_large_result_is_read_page_by_page(request, is_cluster):
-    node = request.getfixturevalue("cluster")[0] if is_cluster else request.getfixturevalue("node")
-    with node.connect() as client:
+def test_a_large_result_is_read_page_by_page(any_node):
+    with any_node.connect() as client:
         collection = client.large_result.c
         for i in range(8):
             collection.insert_one({"_id": i, "s": "x" * 1_100_000 * (i % 4 > 0), "v": [1, i]})
