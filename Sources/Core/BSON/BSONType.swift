@@ -21,12 +21,12 @@ package enum BSONType: UInt8, Sendable, CaseIterable {
     }
 
     // The standard library's would compare raw values through generic code.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func == (a: BSONType, b: BSONType) -> Bool {
         unsafeBitCast(a, to: UInt8.self) == unsafeBitCast(b, to: UInt8.self)
     }
 
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func != (a: BSONType, b: BSONType) -> Bool { !(a == b) }
 
     /// The alias that `$type` uses.

@@ -9,13 +9,13 @@ package struct MalformedBytes: Error, Equatable, CustomStringConvertible {
     @usableFromInline package let expected: String
 
     /// An error at `offset`, where `expected` should have been.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package init(offset: Int, expected: String) {
         self.offset = offset
         self.expected = expected
     }
 
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package var description: String { "malformed bytes at offset \(offset): expected \(expected)" }
 }
 
@@ -28,18 +28,18 @@ package struct ByteReader {
     @usableFromInline package var offset: Int
 
     /// A reader at the start of `view`.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package init(_ view: ByteView) {
         self.view = view
         self.offset = 0
     }
 
     /// How many bytes are left.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package var remaining: Int { view.count - offset }
 
     /// Whether everything has been read.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package var isAtEnd: Bool { offset == view.count }
 
     @inline(never)
@@ -49,7 +49,7 @@ package struct ByteReader {
     }
 
     /// Reads one byte.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func readByte() throws(MalformedBytes) -> UInt8 {
         guard offset < view.count else { throw malformed("one byte") }
         let byte = view.base.load(fromByteOffset: offset, as: UInt8.self)
@@ -58,7 +58,7 @@ package struct ByteReader {
     }
 
     /// Reads `count` bytes as a view of the input.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func readView(_ count: Int) throws(MalformedBytes) -> ByteView {
         guard count >= 0, count <= remaining else { throw malformed(lacking: count) }
         let part = ByteView(view.base + offset, count: count)
@@ -67,7 +67,7 @@ package struct ByteReader {
     }
 
     /// Reads a big-endian integer.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func readBigEndian<I: FixedWidthInteger>(
         _ type: I.Type = I.self
     ) throws(MalformedBytes) -> I {
@@ -78,7 +78,7 @@ package struct ByteReader {
     }
 
     /// Reads a little-endian integer.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func readLittleEndian<I: FixedWidthInteger>(
         _ type: I.Type = I.self
     ) throws(MalformedBytes) -> I {
@@ -91,7 +91,7 @@ package struct ByteReader {
     /// Reads an unsigned varint.
     ///
     /// Inlined, since what reads one is often as short as this: the call would take as long.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     @inline(__always)
     package mutating func readVarint() throws(MalformedBytes) -> UInt64 {
         guard offset < view.count else { throw malformed("one byte") }
@@ -133,14 +133,14 @@ package struct ByteReader {
     }
 
     /// Reads a signed varint (zigzag).
-    @export(implementation)
+    @_alwaysEmitIntoClient
     @inline(__always)
     package mutating func readSignedVarint() throws(MalformedBytes) -> Int64 {
         Varint.unzigzag(try readVarint())
     }
 
     /// Reads a count or length and checks that it is at most `max`.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     @inline(__always)
     package mutating func readCount(max: Int = Int.max) throws(MalformedBytes) -> Int {
         let value = try readVarint()
@@ -159,7 +159,7 @@ package struct ByteReader {
     func malformed(lacking count: some BinaryInteger) -> MalformedBytes { malformed("\(count) bytes") }
 
     /// Reads a byte string that was written with `appendLengthPrefixed`.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     @inline(__always)
     package mutating func readLengthPrefixed() throws(MalformedBytes) -> ByteView {
         let count = try readVarint()

@@ -23,7 +23,7 @@ extension ByteView {
 
     /// The eight bytes from `start` on as a big-endian number, those that lack being 0: of two views
     /// with the same first `start` bytes, the one with the lower number sorts first.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package func leadingWord(from start: Int = 0) -> UInt64 {
         guard count - start >= 8 else { return shortWord(from: start) }
         return UInt64(bigEndian: base.loadUnaligned(fromByteOffset: start, as: UInt64.self))

@@ -6,7 +6,7 @@
 
 extension ByteView {
     /// The index of the first `byte` at or after `start`; nil if there is none.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package func firstIndex(of byte: UInt8, from start: Int = 0) -> Int? {
         invariant(start >= 0 && start <= count, "search start outside of the view")
         guard start < count else { return nil }
@@ -15,7 +15,7 @@ extension ByteView {
     }
 
     /// `firstIndex(of: 0, from: start)` where it is some bytes away, as in a key: then a call would take longer than the search.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     @inline(__always)
     package func firstZeroIndex(from start: Int) -> Int? {
         invariant(start >= 0 && start <= count, "search start outside of the view")
@@ -35,7 +35,7 @@ extension ByteView {
     }
 
     /// The index of the first byte of 0x80 or more at or after `start`; `count` if there is none.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package func firstNonASCIIIndex(from start: Int = 0) -> Int {
         invariant(start >= 0 && start <= count, "search start outside of the view")
         var index = start
@@ -53,7 +53,7 @@ extension ByteView {
     }
 
     /// The index of the first byte that isn't part of well-formed UTF-8; nil if all are.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package var firstInvalidUTF8Index: Int? {
         var index = firstNonASCIIIndex()
         while index < count {

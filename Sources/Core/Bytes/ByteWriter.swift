@@ -16,7 +16,7 @@ package struct ByteWriter: ~Copyable {
     @usableFromInline package internal(set) var count = 0
 
     /// An empty writer with room for `capacity` bytes. One of 0 takes no memory until something is written.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package init(capacity: Int = 64) {
         guard capacity > 0 else {
             self.capacity = 0
@@ -30,24 +30,24 @@ package struct ByteWriter: ~Copyable {
     deinit { if capacity > 0 { base.deallocate() } }
 
     /// Where a writer without memory has its bytes, of which there are none.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     static var nowhere: UnsafeMutableRawPointer { UnsafeMutableRawPointer(bitPattern: 16).unsafelyUnwrapped }
 
     /// The bytes written so far; valid until the next write.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package var view: ByteView { ByteView(base, count: count) }
 
     /// A copy of the bytes written so far.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package var array: [UInt8] { view.array }
 
     /// Forgets the content and keeps the memory.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func removeAll() { count = 0 }
 
     /// Forgets the content, and gives the memory back if it is more than `limit` bytes: for writers that live long and are long
     /// now and then.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func removeAll(keepingAtMost limit: Int) {
         count = 0
         if capacity > limit { shrink() }
@@ -62,14 +62,14 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Forgets all bytes from `count` on.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func truncate(to count: Int) {
         invariant(count >= 0 && count <= self.count, "truncation beyond the written bytes")
         self.count = count
     }
 
     /// Forgets the first `n` bytes and moves the rest to the front.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func removeFirst(_ n: Int) {
         invariant(n >= 0 && n <= count, "removal beyond the written bytes")
         memmove(base, base + n, count - n)
@@ -77,7 +77,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Makes room for `n` more bytes.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func reserve(_ n: Int) {
         if count + n > capacity { grow(n) }
     }
@@ -100,7 +100,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends one byte.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func append(_ byte: UInt8) {
         reserve(1)
         base.storeBytes(of: byte, toByteOffset: count, as: UInt8.self)
@@ -108,7 +108,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends the bytes of a view, which must not be of this writer.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func append(_ view: ByteView) {
         reserve(view.count)
         (base + count).copyMemory(from: view.base, byteCount: view.count)
@@ -116,7 +116,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends three bytes and those of a view, which must not be of this writer: most cells of a row.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func append(_ first: UInt8, _ second: UInt8, _ third: UInt8, _ view: ByteView) {
         reserve(3 + view.count)
         let place = base + count
@@ -128,20 +128,20 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends the bytes of an array.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func append(_ bytes: [UInt8]) {
         bytes.withUnsafeBytes { append(ByteView($0)) }
     }
 
     /// Appends the UTF-8 bytes of a string.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func append(utf8 string: String) {
         var string = string
         string.withUTF8 { append(ByteView(UnsafeRawBufferPointer($0))) }
     }
 
     /// Appends an integer, most significant byte first.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func appendBigEndian<I: FixedWidthInteger>(_ value: I) {
         reserve(MemoryLayout<I>.size)
         base.storeBytes(of: value.bigEndian, toByteOffset: count, as: I.self)
@@ -149,7 +149,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends an integer, least significant byte first.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func appendLittleEndian<I: FixedWidthInteger>(_ value: I) {
         reserve(MemoryLayout<I>.size)
         base.storeBytes(of: value.littleEndian, toByteOffset: count, as: I.self)
@@ -157,7 +157,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends `n` bytes that `fill` writes; it returns how many of them count.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func append<E: Error>(
         upTo n: Int,
         _ fill: (UnsafeMutableRawBufferPointer) throws(E) -> Int
@@ -169,28 +169,28 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Overwrites bytes that were written earlier with a big-endian integer.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func putBigEndian<I: FixedWidthInteger>(_ value: I, at offset: Int) {
         invariant(offset >= 0 && offset + MemoryLayout<I>.size <= count, "put outside")
         base.storeBytes(of: value.bigEndian, toByteOffset: offset, as: I.self)
     }
 
     /// Overwrites bytes that were written earlier with a little-endian integer.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func putLittleEndian<I: FixedWidthInteger>(_ value: I, at offset: Int) {
         invariant(offset >= 0 && offset + MemoryLayout<I>.size <= count, "put outside")
         base.storeBytes(of: value.littleEndian, toByteOffset: offset, as: I.self)
     }
 
     /// Overwrites one byte that was written earlier.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func put(_ byte: UInt8, at offset: Int) {
         invariant(offset >= 0 && offset < count, "put outside")
         base.storeBytes(of: byte, toByteOffset: offset, as: UInt8.self)
     }
 
     /// Inverts all bits of the bytes from `offset` on (a descending key component).
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func invert(from offset: Int) {
         invariant(offset >= 0 && offset <= count, "invert outside")
         for index in offset..<count {

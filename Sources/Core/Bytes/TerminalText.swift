@@ -6,7 +6,7 @@
 @usableFromInline
 package enum TerminalText {
     /// Whether a terminal would act on `scalar`: C0, DEL, C1, line and paragraph separators, bidirectional overrides and isolates.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func needsEscape(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar.value {
         case 0..<0x20, 0x7F...0x9F, 0x2028...0x202E, 0x2066...0x2069: true

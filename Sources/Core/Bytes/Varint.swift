@@ -5,23 +5,23 @@
 @usableFromInline
 package enum Varint {
     /// The longest encoding of a 64-bit number, in bytes.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static var lengthMax: Int { 10 }
 
     /// Maps signed to unsigned so that small magnitudes stay small: 0, -1, 1, -2 … to 0, 1, 2, 3 ….
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func zigzag(_ value: Int64) -> UInt64 {
         UInt64(bitPattern: (value << 1) ^ (value >> 63))
     }
 
     /// The inverse of `zigzag`.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func unzigzag(_ value: UInt64) -> Int64 {
         Int64(bitPattern: value >> 1) ^ -Int64(bitPattern: value & 1)
     }
 
     /// The number that the eight bytes of `word` encode, least significant first, of which those behind the varint's end are 0.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func value(ofWord word: UInt64) -> UInt64 {
         // The groups of seven bits, moved together in pairs, fours and eights.
         var value = word & 0x7F7F_7F7F_7F7F_7F7F
@@ -31,11 +31,11 @@ package enum Varint {
     }
 
     /// Whether the eight bytes of `word`, least significant first, are one varint: as microseconds since 1970 are in our days.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func fills(_ word: UInt64) -> Bool { word & 0x8080_8080_8080_8080 == 0x0080_8080_8080_8080 }
 
     /// The encoded length of `value`, in bytes.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func length(_ value: UInt64) -> Int {
         value == 0 ? 1 : (64 - value.leadingZeroBitCount + 6) / 7
     }
@@ -43,7 +43,7 @@ package enum Varint {
 
 extension ByteWriter {
     /// Appends an unsigned varint.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     @inline(__always)
     package mutating func appendVarint(_ value: UInt64) {
         if value < 0x80 {
@@ -71,18 +71,18 @@ extension ByteWriter {
     }
 
     /// Appends a count or length, which is never negative.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func appendVarint(_ value: Int) {
         invariant(value >= 0, "negative length")
         appendVarint(UInt64(value))
     }
 
     /// Appends a signed varint (zigzag).
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func appendSignedVarint(_ value: Int64) { appendVarint(Varint.zigzag(value)) }
 
     /// Appends a byte string: its length as a varint, then its bytes.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package mutating func appendLengthPrefixed(_ view: ByteView) {
         appendVarint(UInt64(view.count))
         append(view)

@@ -32,7 +32,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     private let notices: RareNotices
     private let answerSpace: AnswerSpace
     private let largeMessages: LargeMessageSpace
-    private let coding: (any Environment::Executor)?
+    private let coding: (any Executor)?
     private let stallTimeout: TimeAmount
 
     /// Nil once the connection is closed.
@@ -222,7 +222,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     }
 
     /// To decompress and validate 48 MB would hold the shard for a large part of a second.
-    private func start(decoding bytes: ByteBuffer, on coding: any Environment::Executor) {
+    private func start(decoding bytes: ByteBuffer, on coding: any Executor) {
         let task = Task(executorPreference: executor) { [self] in
             let message: Result<WireMessage, WireError> = await withTaskExecutorPreference(coding) {
                 Result { () throws(WireError) in try bytes.decoded() }
@@ -297,7 +297,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         if reply.size <= Self.shortMax { executor.commands.add(replied: self) } else { sendReply() }
     }
 
-    private func complete(_ request: Envelope, encoding reply: Document, on coding: any Environment::Executor) async {
+    private func complete(_ request: Envelope, encoding reply: Document, on coding: any Executor) async {
         let envelope: Envelope = envelope(answering: request)
         answerSpace.take(reply.size)
         let output: ByteBuffer = await withTaskExecutorPreference(coding) {

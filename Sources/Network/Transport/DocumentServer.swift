@@ -52,7 +52,7 @@ package struct DocumentServerSettings: ListenerLimits, Sendable {
     package var responseByteLimit = 1 << 20
     package var answerSpace = AnswerSpace(sizeMax: .max)
     /// Decodes and encodes large messages; nil leaves that to their shards.
-    package var coding: (any Environment::Executor)?
+    package var coding: (any Executor)?
     package var stallTimeout: UInt64 = 60_000_000_000
     package var notice: @Sendable (String) -> Void = { _ in }
 

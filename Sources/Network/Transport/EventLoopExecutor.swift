@@ -5,7 +5,7 @@ package import NIOCore
 package import NIOPosix
 
 /// An event loop as the engine sees it: a serial executor.
-package final class EventLoopExecutor: Environment::Executor {
+package final class EventLoopExecutor: Executor {
     /// The loop that runs the jobs.
     package let eventLoop: any EventLoop
     let commands: CommandPool
@@ -71,7 +71,7 @@ package final class ShardLoops: Sendable {
     package var count: Int { executors.count }
 
     /// The executor of a shard, as the engine sees it.
-    package func executor(of shard: Int) -> any Environment::Executor { executors[shard] }
+    package func executor(of shard: Int) -> any Executor { executors[shard] }
 
     /// The shard that runs on `loop`; nil for a loop of another group.
     package func shard(of loop: any EventLoop) -> Int? {

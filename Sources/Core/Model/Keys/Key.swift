@@ -18,22 +18,22 @@ public import Bytes
 @usableFromInline
 package enum Key {
     /// The kind byte of a partition deletion.
-    @export(implementation) package static var partitionDeletion: UInt8 { 0x01 }
+    @_alwaysEmitIntoClient package static var partitionDeletion: UInt8 { 0x01 }
     /// The kind byte of the static row.
-    @export(implementation) package static var staticRow: UInt8 { 0x02 }
+    @_alwaysEmitIntoClient package static var staticRow: UInt8 { 0x02 }
     /// The kind byte of rows and range-deletion markers.
-    @export(implementation) package static var clustered: UInt8 { 0x03 }
+    @_alwaysEmitIntoClient package static var clustered: UInt8 { 0x03 }
 
     /// Ends a key: a marker before everything that has the prefix.
-    @export(implementation) package static var endBefore: UInt8 { 0x20 }
+    @_alwaysEmitIntoClient package static var endBefore: UInt8 { 0x20 }
     /// Ends a key: a row.
-    @export(implementation) package static var endRow: UInt8 { 0x38 }
+    @_alwaysEmitIntoClient package static var endRow: UInt8 { 0x38 }
     /// Stands for a component of no bytes.
-    @export(implementation) package static var componentEmpty: UInt8 { 0x3F }
+    @_alwaysEmitIntoClient package static var componentEmpty: UInt8 { 0x3F }
     /// Starts a component.
-    @export(implementation) package static var component: UInt8 { 0x40 }
+    @_alwaysEmitIntoClient package static var component: UInt8 { 0x40 }
     /// Ends a key: a marker after everything that has the prefix.
-    @export(implementation) package static var endAfter: UInt8 { 0x60 }
+    @_alwaysEmitIntoClient package static var endAfter: UInt8 { 0x60 }
 
     /// Appends the partition part: token, escaped partition key, terminator.
     package static func appendPartition(
@@ -73,7 +73,7 @@ package enum Key {
     }
 
     /// The length of the partition part of a well-formed key; the whole length for any other bytes.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func partitionLength(of key: ByteView) -> Int {
         var index = 8
         while index < key.count, let zero = key.firstZeroIndex(from: index) {
@@ -84,7 +84,7 @@ package enum Key {
     }
 
     /// The partition part of a key.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func partition(of key: ByteView) -> ByteView {
         key.prefix(partitionLength(of: key))
     }
@@ -96,17 +96,17 @@ package enum Key {
 
     /// Whether a key is of the partition with this partition part. Keys of another one may begin with it too, where a
     /// zero byte is escaped, if both have one token: who chooses partition keys can bring that about.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func belongs(_ key: ByteView, to partition: ByteView) -> Bool {
         key.hasPrefix(partition) && endsPartition(key, at: partition.count)
     }
 
     /// The same of a key that is known to begin with a partition part of `count` bytes.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func endsPartition(_ key: ByteView, at count: Int) -> Bool { key.count == count || key[count] != 0xFF }
 
     /// Whether a key of kind `clustered` is a range-deletion marker and not a row.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func isMarker(_ key: ByteView) -> Bool {
         guard let last = key.count > 0 ? key[key.count - 1] : nil else { return false }
         return last == endBefore || last == endAfter

@@ -78,9 +78,9 @@ package struct RangeMarker: Hashable, Sendable {
 @usableFromInline
 package enum EntryHeader {
     /// A range-deletion marker (`RangeMarker`).
-    @export(implementation) package static var marker: UInt8 { 0x80 }
+    @_alwaysEmitIntoClient package static var marker: UInt8 { 0x80 }
     /// A partition deletion: the header, then a `Deletion`.
-    @export(implementation) package static var partitionDeletion: UInt8 { 0x40 }
+    @_alwaysEmitIntoClient package static var partitionDeletion: UInt8 { 0x40 }
 
     /// Appends the value of a partition deletion.
     package static func appendPartitionDeletion(_ deletion: Deletion, to writer: inout ByteWriter) {

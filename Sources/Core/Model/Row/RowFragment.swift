@@ -14,7 +14,7 @@ package struct Liveness: Hashable, Sendable {
     /// When it expires, in seconds since 1970; 0 when it doesn't.
     @usableFromInline package let expiry: Int64
 
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package init(timestamp: Int64, ttl: UInt32 = 0, expiry: Int64 = 0, rank: UInt32 = 0) {
         self.rank = rank
         self.timestamp = timestamp
@@ -49,7 +49,7 @@ package struct Liveness: Hashable, Sendable {
     }
 
     /// Whether it holds at `now`, in seconds since 1970.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package func isLive(at now: Int64) -> Bool { ttl == 0 || expiry > now && !isTakenBack }
 
     /// Whether this one wins over `other`: the later timestamp; at a tie the expiring one, then the one that expires later, as
@@ -71,7 +71,7 @@ package struct Cell {
     @usableFromInline
     package struct Flags: OptionSet, Sendable {
         @usableFromInline package let rawValue: UInt8
-        @export(implementation) package init(rawValue: UInt8) { self.rawValue = rawValue }
+        @_alwaysEmitIntoClient package init(rawValue: UInt8) { self.rawValue = rawValue }
         /// The cell is deleted; `localTime` says when.
         package static var tombstone: Flags { Flags(rawValue: 1) }
         /// The cell has a TTL; `localTime` says when it ends.
@@ -79,7 +79,7 @@ package struct Cell {
         /// The cell is an element of a collection; `path` names it.
         package static var path: Flags { Flags(rawValue: 4) }
         /// The cell's timestamp is the fragment's base timestamp and not repeated.
-        @export(implementation) package static var baseTimestamp: Flags { Flags(rawValue: 8) }
+        @_alwaysEmitIntoClient package static var baseTimestamp: Flags { Flags(rawValue: 8) }
         /// All elements of the collection that were written at or before the timestamp are deleted.
         package static var collectionDeletion: Flags { Flags(rawValue: 16) }
         /// The cell holds a key as it was written (`OriginalKey`); it is flagged as a tombstone with a path too.
@@ -97,7 +97,7 @@ package struct Cell {
         /// Whether the cell was deleted, and hasn't just expired (`Cell.withoutValue`).
         var isDeletion: Bool { rawValue & 0b11 == Flags.tombstone.rawValue }
 
-        @export(implementation) package func contains(_ member: Flags) -> Bool { rawValue & member.rawValue != 0 }
+        @_alwaysEmitIntoClient package func contains(_ member: Flags) -> Bool { rawValue & member.rawValue != 0 }
         package mutating func add(_ member: Flags) {
             self = Flags(rawValue: rawValue | member.rawValue)
         }
@@ -120,7 +120,7 @@ package struct Cell {
     /// The serialized value; empty for tombstones.
     @usableFromInline package var value: ByteView
 
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package init(
         column: UInt32,
         flags: Flags,
@@ -214,16 +214,16 @@ package struct RowFragment {
     @usableFromInline package let isStrict: Bool
     @usableFromInline var reader: ByteReader
 
-    @export(implementation) package static var hasLiveness: UInt8 { 1 }
-    @export(implementation) package static var hasExpiry: UInt8 { 2 }
-    @export(implementation) package static var hasDeletion: UInt8 { 4 }
-    @export(implementation) package static var hasBase: UInt8 { 8 }
-    @export(implementation) package static var strict: UInt8 { 16 }
+    @_alwaysEmitIntoClient package static var hasLiveness: UInt8 { 1 }
+    @_alwaysEmitIntoClient package static var hasExpiry: UInt8 { 2 }
+    @_alwaysEmitIntoClient package static var hasDeletion: UInt8 { 4 }
+    @_alwaysEmitIntoClient package static var hasBase: UInt8 { 8 }
+    @_alwaysEmitIntoClient package static var strict: UInt8 { 16 }
 
     /// Reads the fragment's header; `nextCell` then gives its cells.
     ///
     /// That of an INSERT without TTL, as most are, is read where this is called: then the fragment stays in registers.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     @inline(__always)
     package init(_ view: ByteView) throws(MalformedBytes) {
         let word = view.count >= 9 && view[0] == RowFragment.hasLiveness ? view.loadLittleEndian(1, as: UInt64.self) : 0
@@ -234,7 +234,7 @@ package struct RowFragment {
         self.init(view, insertedAt: Varint.unzigzag(Varint.value(ofWord: word)), headerCount: 9)
     }
 
-    @export(implementation)
+    @_alwaysEmitIntoClient
     @inline(__always)
     init(_ view: ByteView, insertedAt timestamp: Int64, headerCount: Int) {
         liveness = Liveness(timestamp: timestamp)
@@ -276,7 +276,7 @@ package struct RowFragment {
     }
 
     /// Whether a value is a row that was inserted to stay, as nearly all are. Its first byte says so.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func isLasting(_ value: ByteView) -> Bool {
         let others = hasExpiry | EntryHeader.marker | EntryHeader.partitionDeletion
         return value.count > 0 && value[0] & (hasLiveness | others) == hasLiveness
@@ -284,7 +284,7 @@ package struct RowFragment {
 
     /// Whether a value is the deletion of a row and nothing else, with a timestamp and a local time of our days: what a DELETE
     /// writes. Tells that without decoding them, since reads go through long runs of these; false says nothing.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package static func isPlainDeletion(_ value: ByteView) -> Bool {
         // Microseconds since 1970 have eight bytes, and seconds five. Of each varint the last byte alone is below 80.
         guard value.count == 14, value[0] == hasDeletion else { return false }
@@ -293,7 +293,7 @@ package struct RowFragment {
     }
 
     /// The bytes of the cells that `nextCell` hasn't given yet.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package var cells: ByteView { reader.view.dropFirst(reader.offset) }
 
     /// Passes over the first `count` bytes of `cells`, which must be whole cells.
@@ -313,7 +313,7 @@ package struct RowFragment {
 
     /// The next cell, if it is of the common kind: a value of less than 16 kB, with the base timestamp and without TTL, of one
     /// of the first columns. Nil for any other, and after the last: `nextCell` tells.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     @inline(__always)
     package mutating func nextPlainCell() -> (column: Int, value: ByteView)? {
         let (view, offset) = (reader.view, reader.offset)
@@ -336,11 +336,11 @@ package struct RowFragment {
     }
 
     /// Whether there is no cell (left).
-    @export(implementation)
+    @_alwaysEmitIntoClient
     package var hasNoCells: Bool { reader.isAtEnd }
 
     /// The next cell; nil after the last.
-    @export(implementation)
+    @_alwaysEmitIntoClient
     @inline(__always)
     package mutating func nextCell() throws(MalformedBytes) -> Cell? {
         guard !reader.isAtEnd else { return nil }

@@ -108,8 +108,11 @@ enum GeoIndex: Sendable {
         let steps = [position.x, position.y].map {
             min(UInt64(($0 - range.lowerBound) / (range.upperBound - range.lowerBound) * 0x1p30), 1 << 30 - 1)
         }
-        let bits = (0..<Cell.leafLevel).reduce(UInt64(0)) {
-            $0 | (steps[0] >> $1 & 1) << (2 * $1 + 1) | (steps[1] >> $1 & 1) << (2 * $1)
+        let bits = (0..<Cell.leafLevel).reduce(UInt64(0)) { (bits: UInt64, level: Int) -> UInt64 in
+            let x: UInt64 = steps[0] >> level & 1
+            let y: UInt64 = steps[1] >> level & 1
+            let pair: UInt64 = x << 1 | y
+            return bits | pair << (2 * level)
         }
         return Cell(id: bits << 1 | 1)
     }

@@ -91,7 +91,7 @@ struct IndexKey {
         }
         let index = try TextIndex(fields: isNormalized ? [] : named[span].map(\.0), options: given)
         parts.replaceSubrange(span, with: [KeyPattern.Part(path: TextIndex.path, isDescending: false, derivation: .text(index))])
-        pattern = Document(named[..<span.lowerBound] + marker + named[span.upperBound...])
+        pattern = Document(Array(named[..<span.lowerBound]) + marker + Array(named[span.upperBound...]))
         options = index.options
     }
 
