@@ -78,9 +78,9 @@
 # Values: true or false.
 # accept_missed_deletions: false
 
-# The highest feature level that is enabled automatically. 4 keeps a downgrade possible until
+# The highest feature level that is enabled automatically. 5 keeps a downgrade possible until
 # tholos admin raisefeaturelevel.
-# Values: a whole number from 3 to 5, or auto.
+# Values: a whole number from 3 to 6, or auto.
 # feature_level: auto
 
 # Whether the node repairs its primary ranges automatically, within each table's gc_grace_seconds.

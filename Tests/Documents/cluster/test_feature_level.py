@@ -37,16 +37,16 @@ def test_a_hold_is_shown_and_a_raise_outlasts_it(node, has_seeds):
     address = f"127.0.0.1:{node.storage_port}"
     node.settings |= {"feature_level": 3, "seeds": address if has_seeds else None}
     node.start()
-    assert facts(node) == {"level": 3, "supported": 5, "is_held": True, "held_by": [address] if has_seeds else []}
+    assert facts(node) == {"level": 3, "supported": 6, "is_held": True, "held_by": [address] if has_seeds else []}
     assert "Feature level: 3, held" in node.admin("status")
-    assert metrics(node) == ["tholos_feature_level 3", "tholos_feature_level_supported 5", "tholos_feature_level_held 1"]
+    assert metrics(node) == ["tholos_feature_level 3", "tholos_feature_level_supported 6", "tholos_feature_level_held 1"]
     assert "\nNOTE: Feature level: 3, held" in doctor(node)
     for _ in range(2):
-        assert node.admin("raisefeaturelevel") == "Feature level: 5\n"
+        assert node.admin("raisefeaturelevel") == "Feature level: 6\n"
     node.kill()
     node.start()
-    assert facts(node) == {"level": 5, "supported": 5, "is_held": False, "held_by": []}
-    assert metrics(node) == ["tholos_feature_level 5", "tholos_feature_level_supported 5", "tholos_feature_level_held 0"]
+    assert facts(node) == {"level": 6, "supported": 6, "is_held": False, "held_by": []}
+    assert metrics(node) == ["tholos_feature_level 6", "tholos_feature_level_supported 6", "tholos_feature_level_held 0"]
     assert "Feature level" not in doctor(node)
 
 
@@ -75,13 +75,13 @@ def test_the_level_waits_for_a_node_that_is_away(tmp_path):
         wait_for(lambda: "a quorum of its replicas does not answer" in shell(holder, "TRUNCATE k.t").stderr, "the refusal")
         assert facts(holder)["level"] == 4
         absent.start()
-        wait_for(lambda: facts(holder)["level"] == 5, "the level to rise")
+        wait_for(lambda: facts(holder)["level"] == 6, "the level to rise")
 
 
 def test_a_tool_obeys_the_variable_and_raises_no_folder_without_it(node, monkeypatch):
     tools = Tools(node.folder, "test")
     node.settings["feature_level"] = 3
-    for value, level in [("3", 3), (None, 3), ("auto", 5), ("3", 5)]:
+    for value, level in [("3", 3), (None, 3), ("auto", 6), ("3", 6)]:
         with monkeypatch.context() as patch:
             if value:
                 patch.setenv("THOLOS_FEATURE_LEVEL", value)
@@ -94,5 +94,5 @@ def test_a_tool_obeys_the_variable_and_raises_no_folder_without_it(node, monkeyp
 def test_a_tool_refuses_a_level_that_it_cannot_hold(tmp_path, monkeypatch, value):
     monkeypatch.setenv("THOLOS_FEATURE_LEVEL", value)
     done = Tools(tmp_path, "test").shell("-e", "use test", code=2)
-    assert f'THOLOS_FEATURE_LEVEL: expected a whole number from 3 to 5, or auto, got "{value}"' in done.stderr
+    assert f'THOLOS_FEATURE_LEVEL: expected a whole number from 3 to 6, or auto, got "{value}"' in done.stderr
     assert not (tmp_path / "data").exists()

@@ -123,7 +123,7 @@ extension Setting {
                     \.featureLevel,
                     NodeOptions.featureLevelLimits,
                     absent: "auto",
-                    "The highest feature level that is enabled automatically. 4 keeps a downgrade possible until tholos admin"
+                    "The highest feature level that is enabled automatically. 5 keeps a downgrade possible until tholos admin"
                         + " raisefeaturelevel."
                 ),
                 .choice(

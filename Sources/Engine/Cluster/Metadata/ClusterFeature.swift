@@ -21,8 +21,10 @@ package struct FeatureLevel: Hashable, Comparable, Sendable {
     package static let majorities: FeatureLevel = FeatureLevel(rawValue: 4)
     /// Release 0.4.0, which guards data against wrong clocks, long absences and missed schema changes.
     package static let safeguards: FeatureLevel = FeatureLevel(rawValue: 5)
+    /// Release 0.5.0, which keeps answers exact beside concurrent writes.
+    package static let exactAnswers: FeatureLevel = FeatureLevel(rawValue: 6)
     /// This binary's level.
-    package static let current: FeatureLevel = .safeguards
+    package static let current: FeatureLevel = .exactAnswers
 
     package static func < (a: FeatureLevel, b: FeatureLevel) -> Bool { a.rawValue < b.rawValue }
 }
