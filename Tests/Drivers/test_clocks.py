@@ -12,7 +12,7 @@ import time
 
 import pymongo
 import pytest
-from cassandra import ConsistencyLevel
+from cassandra import ConsistencyLevel, InvalidRequest
 from cassandra.query import SimpleStatement
 from cql_frames import QUERY, RESULT, STARTUP, frame
 from node import Node
@@ -282,6 +282,54 @@ def test_the_highest_timestamp_does_not_spread_through_a_transaction(lone):
     for value in (2, 1):
         lone.run(f"BEGIN TRANSACTION UPDATE {table} SET v = {value} WHERE p = 0 AND c IN (0, 1); COMMIT TRANSACTION")
     assert lone.run(f"SELECT v FROM {table}") == [(1,), (1,)]
+
+
+@pytest.mark.parametrize("kind", ["condition", "batch", "transaction", "transactional_table"])
+def test_a_write_that_the_highest_timestamp_would_hide_is_refused(lab, kind):
+    table = lab.table(f"closed_{kind}")
+    lab.run(f"ALTER TABLE {table} ADD m map<int, int>")
+    form = {
+        "condition": "{0} WHERE p = {1} AND c = 1 IF w = null",
+        "batch": "BEGIN BATCH {0} WHERE p = {1} AND c = 1; DELETE w FROM {2} WHERE p = {1} AND c = 0 IF w = null APPLY BATCH",
+        "transaction": "BEGIN TRANSACTION {0} WHERE p = {1} AND c = 1; COMMIT TRANSACTION",
+        "transactional_table": "{0} WHERE p = {1} AND c = 1",
+    }[kind]
+    # What has the highest timestamp, a write that it hides, and one that it does not.
+    cases = [
+        ("DELETE FROM {}", "", "UPDATE {} SET v = 2", "DELETE FROM {}"),
+        ("DELETE FROM {}", "AND c > 0", "UPDATE {} SET v = 2", "DELETE v FROM {}"),
+        ("DELETE FROM {}", "AND c = 1", "UPDATE {} SET v = 2", "DELETE FROM {}"),
+        ("DELETE v FROM {}", "AND c = 1", "UPDATE {} SET v = 2", "DELETE FROM {}"),
+        ("DELETE m FROM {}", "AND c = 1", "UPDATE {} SET m[1] = 2", "UPDATE {} SET v = 2"),
+        ("UPDATE {} SET v = 1", "AND c = 1", "DELETE FROM {}", "UPDATE {} SET m[1] = 2"),
+        ("UPDATE {} SET m[1] = 1", "AND c = 1", "UPDATE {} SET m[1] = 2", "UPDATE {} SET m[2] = 2"),
+    ]
+    for key, (stored, rows, _, _) in enumerate(cases):
+        lab.run(stored.format(f"{table} USING TIMESTAMP {2**63 - 1}") + f" WHERE p = {key} {rows}")
+    if kind.startswith("transaction"):
+        lab.run(f"ALTER TABLE {table} WITH transactional_mode = 'full'")
+    for key, (_, _, hidden, visible) in enumerate(cases):
+        with pytest.raises(InvalidRequest, match="has the largest timestamp"):
+            lab.run(form.format(hidden.format(table), key, table))
+        assert lab.run(form.format(visible.format(table), key, table)) in ([], [(True,)])
+
+
+def test_a_conditional_batch_and_a_transaction_replace_rows_from_the_future(lab):
+    table = lab.table("replaced")
+    scopes = ["", "AND c >= 0", "", "AND c >= 0", "AND c IN (1, 2)"]
+    future = int(time.time() + DAY) * 1_000_000
+    lab.run(f"UPDATE {table} USING TIMESTAMP {future} SET v = 1, w = 1 WHERE p IN (0, 1, 2, 3, 4) AND c IN (1, 2)")
+    for key, scope in enumerate(scopes):
+        delete = f"DELETE FROM {table} WHERE p = {key} {scope}"
+        update = f"UPDATE {table} SET v = 2 WHERE p = {key} AND c = 1"
+        if key == 2:
+            lab.run(f"ALTER TABLE {table} WITH transactional_mode = 'full'")
+        batch = f"BEGIN BATCH {update} IF v = 1; {delete} APPLY BATCH"
+        lab.run(batch if key < 2 else f"BEGIN TRANSACTION {delete}; {update}; COMMIT TRANSACTION")
+        assert lab.run(f"SELECT c, v, w FROM {table} WHERE p = {key}") == [(1, 2, None)]
+        if key >= 2:
+            lab.run(f"BEGIN TRANSACTION {update}; {delete}; COMMIT TRANSACTION")
+            assert lab.run(f"SELECT c FROM {table} WHERE p = {key}") == []
 
 
 def test_a_deletion_of_ranges_finds_a_future_row_beyond_its_first_round(pair):

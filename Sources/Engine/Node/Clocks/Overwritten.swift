@@ -23,6 +23,10 @@ package struct Overwritten {
     package private(set) var unreadRanges: [KeyBounds] = []
     private let table: TableSchema
     private let timestamps: ClosedRange<Int64>
+    /// Whether any has the largest timestamp, which no write can exceed.
+    package private(set) var hasLargestTimestamp: Bool = false
+    /// Whether such a cell or tombstone would undo a change to a row that the mutation names.
+    package private(set) var hidesWrite: Bool = false
 
     /// - Parameter ranges: looked at instead of the ranges that the mutation deletes.
     package init(
@@ -70,6 +74,12 @@ package struct Overwritten {
         (try? Overwritten(by: mutation, of: table, in: .answers([], to: []), among: 0...0))?.unreadRanges ?? []
     }
 
+    /// The keys of the rows that a mutation names, in order.
+    package static func rows(writtenBy mutation: [UInt8], of table: TableSchema) -> [[UInt8]] {
+        let rows = (try? Overwritten(by: mutation, of: table, in: .answers([], to: []), among: 0...0))?.unreadRows ?? []
+        return Set(rows).sorted { $0.lexicographicallyPrecedes($1) }
+    }
+
     /// The requests for some `unreadRanges`.
     ///
     /// - Parameter timeout: in nanoseconds.
@@ -89,6 +99,7 @@ package struct Overwritten {
     }
 
     private mutating func add(_ timestamp: Int64?) {
+        if timestamp == .max { hasLargestTimestamp = true }
         if let timestamp, timestamps.contains(timestamp) { latest = max(latest ?? timestamp, timestamp) }
     }
 
@@ -137,7 +148,7 @@ package struct Overwritten {
                 var shadow: Deletion?
                 let store = shard.store.table(storageID: table.storageID)
                 add(try store?.get(view, partitionLength: partition.count, shadow: &shadow), under: written)
-                add(shadow?.timestamp)
+                add(deletion: shadow, under: written)
             case .answers(let answers, let reads):
                 guard let place = RowLookup.place(of: key, in: table, among: reads), place < answers.count else {
                     return unreadRows.append(key)
@@ -146,7 +157,8 @@ package struct Overwritten {
                 guard answers[place].onlyRow(view, { add($0, under: written) }) == nil else { return }
                 let memtable = try answers[place].memtable
                 add(memtable.row(view), under: written)
-                add(memtable.shadow(of: view, in: partition, isStatic: key[partition.count] == Key.staticRow)?.timestamp)
+                let shadow = memtable.shadow(of: view, in: partition, isStatic: key[partition.count] == Key.staticRow)
+                add(deletion: shadow, under: written)
             case .overlay(let base, let earlier):
                 try addRow(key, written: written, in: base)
                 try earlier.fragment(at: key, of: table, stored: nil)?.withView { add($0, under: written) }
@@ -159,15 +171,55 @@ package struct Overwritten {
         guard let stored, var old = try? RowFragment(stored) else { return }
         var new = written.flatMap { try? RowFragment($0) }
         let deletesRow = new == nil || new?.deletion != nil
-        add(old.deletion?.timestamp)
+        add(deletion: old.deletion, under: written)
+        if deletesRow, old.liveness?.timestamp == .max { hidesWrite = true }
         if deletesRow || new?.liveness != nil { add(old.liveness?.timestamp) }
+        var permanent = PermanentCells()
         // The cells of both fragments are in the order of their columns.
         var column = try? new?.nextCell()?.column
         while let cell = try? old.nextCell() {
             while let current = column, current < cell.column { column = try? new?.nextCell()?.column }
-            if deletesRow || column == cell.column { add(cell.timestamp) }
+            guard deletesRow || column == cell.column else { continue }
+            add(cell.timestamp)
+            if cell.timestamp == .max { permanent.insert(cell) }
         }
+        if permanent.undoes(deletesRow ? nil : written) { hidesWrite = true }
     }
+
+    private mutating func add(deletion: Deletion?, under written: ByteView?) {
+        add(deletion?.timestamp)
+        guard deletion?.timestamp == .max, let written, var new = try? RowFragment(written) else { return }
+        if new.liveness != nil { hidesWrite = true }
+        while !hidesWrite, let cell = try? new.nextCell() { hidesWrite = cell.flags.hasValue }
+    }
+}
+
+/// The cells of one row that have the largest timestamp.
+private struct PermanentCells {
+    /// By column and path; a tombstone has no value.
+    private var values: [UInt32: [[UInt8]?: [UInt8]?]] = [:]
+    private var liveColumns: Set<UInt32> = []
+
+    mutating func insert(_ cell: Cell) {
+        guard !cell.flags.contains(.originalKey) else { return }
+        values[cell.column, default: [:]].updateValue(Self.value(of: cell), forKey: Self.path(of: cell))
+        if cell.flags.hasValue { liveColumns.insert(cell.column) }
+    }
+
+    /// Whether a reader would see something else than a fragment writes. Nil stands for the deletion of the row.
+    func undoes(_ written: ByteView?) -> Bool {
+        guard !values.isEmpty, let written, var new = try? RowFragment(written) else { return !liveColumns.isEmpty }
+        while let cell = try? new.nextCell() {
+            guard let column = values[cell.column], !cell.flags.contains(.originalKey) else { continue }
+            if cell.flags.contains(.collectionDeletion), liveColumns.contains(cell.column) { return true }
+            // The deletion of a whole collection has no path.
+            if let stored = column[Self.path(of: cell)] ?? column[nil], stored != Self.value(of: cell) { return true }
+        }
+        return false
+    }
+
+    private static func path(of cell: Cell) -> [UInt8]? { cell.flags.contains(.path) ? cell.path.array : nil }
+    private static func value(of cell: Cell) -> [UInt8]? { cell.flags.hasValue ? cell.value.array : nil }
 }
 
 extension KeyBounds {

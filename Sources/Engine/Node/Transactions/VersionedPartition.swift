@@ -18,6 +18,9 @@ package struct VersionedPartition: Sendable {
         /// For the cells of a transaction: the same in all states of one call, and later than that of every earlier transaction.
         package fileprivate(set) var timestamp: Int64
         fileprivate var latestOverwritten: Int64?
+        /// What `Overwritten` says of the written ranges, and of `plannedMutation`.
+        package fileprivate(set) var hasLargestTimestamp: Bool = false
+        package fileprivate(set) var hidesWrite: Bool = false
         fileprivate var unreadRanges: [KeyBounds] = []
         /// The rows of `keys`, if they were asked for.
         package var fragments: [[UInt8]: [UInt8]] = [:]
@@ -36,6 +39,8 @@ package struct VersionedPartition: Sendable {
     package let keys: [[UInt8]]
     /// The rows and ranges of which only the timestamps are read.
     package var writtenRanges: [KeyBounds] = []
+    /// A write that `State.hidesWrite` is to judge. Its rows must be among those that are read.
+    package var plannedMutation: [UInt8] = []
     fileprivate let lockRow: RowKey
     fileprivate let versionRow: RowKey
     fileprivate let intentRow: RowKey
@@ -163,13 +168,15 @@ extension VersionedPartition.State {
     fileprivate mutating func readTimestamps(of target: VersionedPartition, from lookup: RowLookup) throws(ProxyError) {
         do throws(StorageError) {
             let stored = try Overwritten(
-                by: [],
+                by: target.plannedMutation,
                 ranges: target.writtenRanges,
                 of: target.table,
                 in: lookup,
                 among: timestamp...max(timestamp, .max - 1)
             )
             latestOverwritten = stored.latest
+            hasLargestTimestamp = stored.hasLargestTimestamp
+            hidesWrite = stored.hidesWrite
             unreadRanges = stored.unreadRanges
         } catch {
             throw .storage(error)

@@ -200,12 +200,15 @@ struct TransactionBody: Sendable {
                 nowInSeconds: now,
                 processor
             )
-            let mutation: [UInt8] =
+            var mutation: [UInt8] =
                 try ConditionalWrite.evaluate(bound, partition: partition.key.partition, .fragments(state.fragments), processor)
                 .mutation ?? []
             size += mutation.count
             try processor.check(writeSize: size)
-            if request != nil, partition.writes.count > 1 { try Self.refuseOverlap(in: mutation, of: partition.table) }
+            if request != nil, partition.writes.count > 1 {
+                try Self.refuseOverlap(in: mutation, of: partition.table)
+                mutation = try DeletionOrder.transaction.apply(to: mutation, of: partition.table)
+            }
             mutations.append(mutation)
         }
         return Evaluated(outcome: outcome, mutations: mutations)

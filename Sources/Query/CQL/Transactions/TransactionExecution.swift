@@ -147,11 +147,32 @@ struct TransactionExecution: Sendable {
         guard evaluated.mutations.contains(where: { !$0.isEmpty }) else {
             return await isUnchanged(targets, since: states) ? evaluated.outcome : nil
         }
+        do throws(ProxyError) {
+            for index in states.indices where states[index].hasLargestTimestamp {
+                try await requireVisible(evaluated.mutations[index], in: partitions[index])
+            }
+        } catch {
+            return try retry(after: error)
+        }
         let reservation: MemoryReservation? = try memory.reserve(rows: evaluated.mutations.reduce(0) { $0 + 3 * $1.count })
         defer { withExtendedLifetime(reservation) {} }
         guard !isOver else { return nil }
         let parts: [GroupPart] = targets.indices.map { targets[$0].part(after: states[$0], writing: evaluated.mutations[$0]) }
         return try await commit(parts, home: targets[0].table.keyspace, evaluated.outcome)
+    }
+
+    /// Reads the written rows, of which an attempt otherwise knows only the latest timestamp.
+    private func requireVisible(_ mutation: [UInt8], in partition: TransactionBody.Partition) async throws(ProxyError) {
+        let table = partition.table
+        let rows = Overwritten.rows(writtenBy: mutation, of: table)
+        let step = PartitionWrite.rowsMax(of: table)
+        for start in stride(from: 0, to: rows.count, by: step) {
+            let keys = Array(rows[start...].prefix(step))
+            var target = try VersionedPartition(table, partition.key.partition, reading: keys, in: processor.node.schema)
+            target.plannedMutation = mutation
+            let states = try await proxy.states(of: [target], for: seniority, yields: false)
+            if states[0].hidesWrite { throw .caller(CQLError.hiddenWrite(to: table)) }
+        }
     }
 
     private func commit(_ parts: [GroupPart], home: String, _ outcome: StatementOutcome) async throws(CQLError) -> StatementOutcome?

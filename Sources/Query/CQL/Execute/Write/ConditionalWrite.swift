@@ -104,8 +104,12 @@ struct ConditionalWrite {
                 }
             }
         }
+        var mutation = builder.mutation.bytes.array
+        if hasConditions, writes.plans.count > 1, writes.plans.contains(where: { $0.kind == .delete }) {
+            mutation = try DeletionOrder.conditionalBatch.apply(to: mutation, of: writes.plans[0].table)
+        }
         return ConditionalWrite(
-            mutation: builder.mutation.bytes.array,
+            mutation: mutation,
             answer: hasConditions ? ConditionAnswer.applied(writes.plans[0].table) : nil
         )
     }

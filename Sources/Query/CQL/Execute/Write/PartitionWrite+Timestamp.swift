@@ -33,6 +33,10 @@ extension PartitionWrite {
             proposed > now + WriteClock.leadMax && !table.options.isTransactional && !planted.contains(.stampByBallot)
         var timestamp = isAhead ? now : proposed
         let stored = try overwritten(by: mutation, in: rows, among: timestamp...max(timestamp, .max - 1))
+        if stored.hasLargestTimestamp, try keys().contains(where: { !$0.omittedColumns.isEmpty }) {
+            return ConditionalWrite(mutation: nil, answer: nil, lacksColumns: true)
+        }
+        if stored.hidesWrite { throw .hiddenWrite(to: table) }
         if !stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty, isAhead || readsOverwritten {
             if let unread = try unread(after: stored, now: now) {
                 return ConditionalWrite(mutation: nil, answer: nil, unread: unread)
@@ -115,6 +119,15 @@ extension PartitionWrite {
         } catch {
             throw CQLError(storage: error)
         }
+    }
+}
+
+extension CQLError {
+    static func hiddenWrite(to table: TableSchema) -> CQLError {
+        .invalid(
+            "a value or tombstone in \(table.qualifiedName) has the largest timestamp, \(Int64.max), and would hide this write;"
+                + " nothing was written, use another key"
+        )
     }
 }
 
