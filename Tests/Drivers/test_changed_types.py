@@ -2,7 +2,7 @@
 """A change of a type garbles neither the values of prepared statements nor those that are stored."""
 
 import pytest
-from cassandra import DriverException
+from cassandra import DriverException, InvalidRequest
 from test_decimal_keys import run, texts, wait_for_texts
 
 TABLE = "CREATE TABLE t (k int PRIMARY KEY, price {}, other int)"
@@ -30,6 +30,24 @@ def test_old_markers_fail(session, change):
         assert texts(session, "SELECT price FROM t") == ["2.5"]
     session.execute(unaffected, (7, 0))
     assert texts(session, "SELECT other FROM t") == ["7"]
+
+
+def test_the_node_js_driver_gets_an_error_that_ends_its_retries(node, session, monkeypatch):
+    run(session, TABLE.format("int"))
+    monkeypatch.setattr("cassandra.connection.DRIVER_NAME", "Apache Cassandra Node.js Driver")
+    with node.connect() as cluster, cluster.connect(session.keyspace) as own:
+        old = own.prepare("INSERT INTO t (k, price) VALUES (0, ?)")
+        run(session, *READD)
+        # Each attempt prepares the text again, as that driver does without a limit.
+        for _ in range(20):
+            with pytest.raises(DriverException) as failure:
+                own.execute(old, [1999])
+            if failure.type is InvalidRequest:
+                break
+        failure.match("has another type now.*clearPrepared")
+        assert texts(session, "SELECT price FROM t") == []
+        own.execute(own.prepare(old.query_string), [2.5])
+    assert texts(session, "SELECT price FROM t") == ["2.5"]
 
 
 def test_a_marker_with_the_name_of_another_column_fails(session):

@@ -90,6 +90,7 @@ def test_options_and_clauses_without_effect_get_a_warning(session):
         assert all("BYPASS CACHE is ignored" in warnings(session, read)[0] for _ in range(3))
     read = session.prepare("SELECT * FROM tuned WHERE k = 1")
     assert session.execute(read, custom_payload={"k": b"v"}).response_future.warnings == ["The custom payload is ignored"]
+    assert not session.execute(read, custom_payload={"k": b"v"}).response_future.warnings
     insert = "INSERT INTO tuned (k) VALUES (1)"
     batch = f"BEGIN BATCH {insert} USING TIMESTAMP 5; {insert} IF NOT EXISTS APPLY BATCH"
     assert "USING TIMESTAMP is ignored" in warnings(session, batch)[0]

@@ -145,6 +145,9 @@ package final class CQLConnection: Sendable {
     package private(set) nonisolated(unsafe) var caller: Caller  // Owner: the event loop.
     private let state = Mutex(State())
     private let driverEndsAtEmptyPage = Atomic(false)
+    /// Nil for drivers that take a new id, or fail by themselves.
+    private let prepareLoop: Mutex<PrepareLoop?> = Mutex(nil)
+    private let hasSentPayload: Atomic<Bool> = Atomic(false)
 
     init(id: UInt64, shard: Int, remoteAddress: String) {
         self.id = id
@@ -184,7 +187,26 @@ package final class CQLConnection: Sendable {
         return version.split(separator: ".").prefix(2).map { Int($0) ?? 0 }.lexicographicallyPrecedes([3, 26])
     }
 
+    /// Notes a custom payload, and returns whether it is the connection's first.
+    package func noteCustomPayload() -> Bool { !hasSentPayload.exchange(true, ordering: .relaxed) }
+
+    /// Notes the answer to a PREPARE; nil is an error.
+    package func notePrepared(_ id: StatementID?) { prepareLoop.withLock { $0?.notePrepared(id) } }
+
+    /// The error to send instead of Unprepared, if that would keep the driver in a loop.
+    ///
+    /// - Parameter now: monotonic nanoseconds.
+    package func refusal(ofUnprepared id: StatementID, now: UInt64) -> CQLError? {
+        guard prepareLoop.withLock({ $0?.isReplaced(id, now: now) }) == true else { return nil }
+        return CQLError(
+            .invalid,
+            "Prepared query with ID \(id) is outdated, because one of its columns has another type now; nothing was executed."
+                + " Call client.metadata.clearPrepared(), or restart the application"
+        )
+    }
+
     func start(version: ProtocolVersion, options: [String: String]) {
+        if options["DRIVER_NAME"]?.contains("Node.js") == true { prepareLoop.withLock { $0 = PrepareLoop() } }
         let endsThere = Self.endsAtEmptyPage(driver: options["DRIVER_NAME"] ?? "", version: options["DRIVER_VERSION"] ?? "")
         driverEndsAtEmptyPage.store(endsThere, ordering: .relaxed)
         state.withLock {

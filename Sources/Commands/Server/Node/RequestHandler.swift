@@ -92,7 +92,17 @@ final class RequestHandler: CQLRequestHandler {
         } else {
             complete = { pending.end($0) }
         }
-        if !message.customPayload.isEmpty { complete = QueryProcessor.warning("The custom payload is ignored", in: complete) }
+        // Drivers log each warning, and tracing libraries add a payload to every request.
+        if !message.customPayload.isEmpty, connection.noteCustomPayload() {
+            complete = QueryProcessor.warning("The custom payload is ignored", in: complete)
+        }
+        if case .prepare = message.request {
+            complete = { [complete] outcome in
+                let id: StatementID? = if case .success(.prepared(let prepared)) = outcome.result { prepared.id } else { nil }
+                connection.notePrepared(id)
+                complete(outcome)
+            }
+        }
         processor.waitingForMemory(on: shard, origin, complete) { self.run(message.request, $0, $1) }
     }
 
@@ -151,7 +161,12 @@ private final class PendingRequest: @unchecked Sendable {  // Owner: who is to a
         case .success(let result):
             if case .setKeyspace(let name) = result { responder.connection.keyspace = name }
             response = .result(result)
-        case .failure(let error): response = .error(error)
+        case .failure(var error):
+            if case .unprepared(let id) = error.kind {
+                let now = requests.takeUnretainedValue().latencies.clock.monotonicNanoseconds()
+                error = responder.connection.refusal(ofUnprepared: id, now: now) ?? error
+            }
+            response = .error(error)
         }
         guard !isPlain else { return responder(response) }
         responder(ResponseMessage(stream: 0, tracingID: trace, warnings: outcome.warnings, response: response))
