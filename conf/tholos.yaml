@@ -409,9 +409,9 @@
 # Values: a size from 1MiB to 1TiB, or auto.
 # answer_space: auto
 
-# The number of rows and tombstones after which a page ends early, if it has a row.
+# The number of rows and tombstones after which a page with a row ends early, with a warning.
 # Values: a whole number from 1000 to 1099511627776.
-# page_work_max: 100000
+# page_work_max: 1099511627776
 
 # A read that scans more tombstones for one page returns a warning.
 # Values: a whole number from 0 to 1099511627776.

@@ -141,7 +141,7 @@ package struct Configuration: Sendable, Equatable {
     /// Nil to have it follow from the machine's memory.
     package var answerSpace: Int?
 
-    package var pageWorkMax = 100_000
+    package var pageWorkMax = 1 << 40
     package var tombstoneWarnThreshold = 1000
     /// How many compactions run at once; nil for one a core.
     package var concurrentCompactors: Int?

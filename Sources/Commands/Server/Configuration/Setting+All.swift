@@ -537,7 +537,7 @@ extension Setting {
                     "page_work_max",
                     \.pageWorkMax,
                     1000...(1 << 40),
-                    "The number of rows and tombstones after which a page ends early, if it has a row."
+                    "The number of rows and tombstones after which a page with a row ends early, with a warning."
                 ),
                 .number(
                     "tombstone_warn_threshold",

@@ -21,8 +21,10 @@ package struct QueryLimits: Sendable {
     /// An unlogged batch over more partitions than this warns the client.
     package var unloggedBatchPartitionsWarn = 10
     /// A page of a read ends when it has looked at this many row fragments and deletions, however few
-    /// rows it has, if it has any.
-    package var pageWorkMax = 100_000
+    /// rows it has, if it has any. Callers that read only one page would miss rows, so there is no limit unless one is set.
+    package var pageWorkMax = 1 << 40
+    /// From this much work on a page is long: it is not one request to a replica, and not worth finishing for a client that has left.
+    var longPageWork: Int { min(pageWorkMax, 100_000) }
     /// A page that isn't full after so many nanoseconds ends with the rows that it has, mostly also without any; if it can't, the
     /// read fails after twice the time. Drivers wait for 10 s or a little more.
     package var pageTimeMax: UInt64 = 5_000_000_000

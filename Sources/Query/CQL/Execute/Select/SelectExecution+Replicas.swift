@@ -133,7 +133,8 @@ extension SelectExecution {
         let done = pieceIndex - firstPiece
         guard done > 0 else { return 1 }
         let wanted = rowCount == 0 ? 1 << min(2 * done, 8) : (lacking * done + rowCount - 1) / rowCount
-        let affordable = endsEarly && rowCount > 0 ? (limits.pageWorkMax - cost.work) / max(cost.work / done, 1) + 1 : wanted
+        let workLeft = min(limits.pageWorkMax - cost.work, limits.longPageWork)
+        let affordable = endsEarly && rowCount > 0 ? workLeft / max(cost.work / done, 1) + 1 : wanted
         return min(wanted, affordable, Self.piecesMax)
     }
 
@@ -159,7 +160,7 @@ extension SelectExecution {
             wantsStatic: (isInside || !conditions.isEmpty) && !plan.table.statics.isEmpty,
             rowsMax: rowsWanted,
             bytesMax: !isBegun ? Self.aheadBytesMax : stretchReservation == nil ? Self.shortStretchBytesMax : Self.stretchBytesMax,
-            workMax: limits.pageWorkMax,
+            workMax: limits.longPageWork,
             now: now,
             timeout: timeout / 1000
         )

@@ -34,6 +34,7 @@ extension SelectExecution {
             omitsColumns: skipMetadata,
             pagingState: state
         )
+        let warning = hasMore && rowCount < pageSize ? shortPageWarning : nil
         let bytes = plan.isMerged ? mergedCells() : cells.array
         cells = ByteWriter(capacity: 0)
         let rows = RowsResult(metadata: metadata, rowCount: rowCount, cells: bytes)
@@ -43,10 +44,7 @@ extension SelectExecution {
             warnings: cost.warnings(rowCount, plan.table, limits)
         )
         if let notice = plan.notice { outcome.warnings.append(notice) }
-        if hasMore, rowCount == 0 {
-            let name = "\(plan.table.keyspace).\(plan.table.name)"
-            outcome.warnings.append("No row of \(name) was found in the time of one page: this one is empty, but not the last")
-        }
+        if let warning { outcome.warnings.append(warning) }
         outcome.cost = cost
         complete(outcome)
     }

@@ -58,6 +58,8 @@ extension SelectExecution {
             endsWithGroup = time - since >= limits.pageTimeMax
             return false
         }
+        // A long page gives the rows that it has before a short `USING TIMEOUT` would fail it.
+        if rowCount > 0, cost.work >= limits.longPageWork, let timeout = running?.timeout, time - since >= timeout / 2 { return true }
         return time - since >= (rowCount > 0 || mayBeEmpty ? limits.pageTimeMax : running?.timeout ?? 2 * limits.pageTimeMax)
     }
 
@@ -73,6 +75,23 @@ extension SelectExecution {
     /// Whether the page may end without a row: who follows its paging state misses nothing, and gets on where an error would have
     /// it begin anew. That takes a driver that follows, and a place further on than where the page began.
     private var mayBeEmpty: Bool { !endsAtEmptyPage && place != nil && place != firstPlace }
+
+    /// The warning for a page that is neither full nor the last, since some callers read only one.
+    var shortPageWarning: String {
+        let name = "\(plan.table.keyspace).\(plan.table.name)"
+        guard rowCount > 0 else { return "No row of \(name) was found in the time of one page: this one is empty, but not the last" }
+        let limit =
+            if cells.count >= limits.pageBytesMax {
+                "the \(limits.pageBytesMax) bytes of memory for one page"
+            } else if isShortOfSpace {
+                "the memory for responses (see answer_space)"
+            } else if endsEarly, cost.work >= limits.pageWorkMax {
+                "its work limit (see page_work_max)"
+            } else {
+                "its time (see range_request_timeout)"
+            }
+        return "This page of \(name) has \(rowCount) of \(pageSize) rows, because it has used up \(limit); fetch the next page for more"
+    }
 
     /// Answers with what there is, or says that the time is up.
     func endLate() {

@@ -378,7 +378,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     /// asked.
     private var isForNobody: Bool {
         if isStopped(), followers.isEmpty { return true }
-        let endsSoon = endsEarly && (rowCount > 0 || cost.work < limits.pageWorkMax)
+        let endsSoon = endsEarly && cost.work < limits.longPageWork
         return followers.isEmpty && abandoned?.isSet == true && (!endsSoon || hasComputedLong)
     }
 

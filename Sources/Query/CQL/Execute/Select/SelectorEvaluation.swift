@@ -11,7 +11,7 @@ struct SelectorEvaluator {
     let functions: FunctionContext
     /// Seconds since 1970, for times to live.
     let now: Int64
-    /// The most bytes that an answer may have, and those of one row that may be copied or walked through.
+    /// The most bytes that an answer may have, and those of one row that may be copied.
     let answerMax: Int
     /// The caller keeps it; shards that counted references to it for each row would contend for its cache line.
     unowned(unsafe) var memory: StatementMemory?
@@ -52,7 +52,7 @@ struct SelectorEvaluator {
     mutating func evaluate(_ selector: Selector) throws(CQLError) -> [UInt8]? {
         try charge(8)
         switch selector {
-        case .column(let slot): return try take(slot)?.array
+        case .column(let slot): return try counted(take(slot)?.array)
         case .writeTime(let slot):
             return decoder.times[slot].map { ValueCoding.int64($0.timestamp) }
         case .maxWriteTime(let slot):
@@ -62,10 +62,10 @@ struct SelectorEvaluator {
             return latest.map { ValueCoding.int64($0) }
         case .elementWriteTimes(let slot):
             _ = try take(slot)
-            return writeTimes(of: decoder.elementTimes[slot])
+            return try counted(writeTimes(of: decoder.elementTimes[slot]))
         case .elementTimesToLive(let slot):
             _ = try take(slot)
-            return timesToLive(of: decoder.elementTimes[slot])
+            return try counted(timesToLive(of: decoder.elementTimes[slot]))
         case .timeToLive(let slot):
             guard let time = decoder.times[slot] else { return nil }
             return value(of: time, .timeToLive)
@@ -82,15 +82,15 @@ struct SelectorEvaluator {
             return try Cast.convert(value, from: from, to: to)
         case .part(.column(let slot), let part):
             guard let collection = try take(slot) else { return nil }
-            return try part.value(in: collection, noBindings)
+            return try counted(part.value(in: collection, noBindings))
         case .part(let inner, let part):
             guard let collection = try evaluate(inner) else { return nil }
             let bindings = noBindings
             return try collection.withView { (view) throws(CQLError) -> [UInt8]? in
                 try part.value(in: view, bindings)
             }
-        case .partTime(let slot, let part, let kind): return try time(of: part, slot, kind)
-        case .field(.column(let slot), let place): return try take(slot)?.field(place)?.array
+        case .partTime(let slot, let part, let kind): return try counted(time(of: part, slot, kind))
+        case .field(.column(let slot), let place): return try counted(take(slot)?.field(place)?.array)
         case .field(let inner, let place):
             guard let whole = try evaluate(inner) else { return nil }
             return whole.withView { $0.field(place)?.array }
@@ -105,17 +105,22 @@ struct SelectorEvaluator {
         }
     }
 
-    /// The row's value in a slot, of which something is made: counted, whether it is copied or only looked through.
-    private mutating func take(_ slot: Int) throws(CQLError) -> ByteView? {
+    /// The row's value in a slot, of which something is made. Looking through it is work, but takes no memory.
+    private func take(_ slot: Int) throws(CQLError) -> ByteView? {
         guard let value = decoder.values[slot] else { return nil }
         try charge(value.count / 32 + 4 * decoder.elementTimes[slot].count)
-        takenBytes += value.count
-        try checkSize(takenBytes)
         return value
     }
 
+    /// Counts what was copied from the row.
+    private mutating func counted(_ copy: [UInt8]?) throws(CQLError) -> [UInt8]? {
+        takenBytes += copy?.count ?? 0
+        try checkSize(takenBytes)
+        return copy
+    }
+
     /// When elements of a collection were written, or how long they live; those of a frozen one have one time together.
-    private mutating func time(
+    private func time(
         of part: CollectionPart,
         _ slot: Int,
         _ kind: CellTimeKind

@@ -1,0 +1,33 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Callers such as Spring Data's `Slice` read one page, so a page is full or says that it is not."""
+
+from cassandra.query import SimpleStatement
+
+
+def test_a_filtered_page_is_full_however_many_rows_it_skips(fresh_node):
+    with fresh_node.start("range_request_timeout: 100s\n").connect() as cluster, cluster.connect() as session:
+        session.execute("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+        session.execute("CREATE TABLE k.t (p int, c int, v int, PRIMARY KEY (p, c))")
+        update = session.prepare("UPDATE k.t SET v = ? WHERE p = 1 AND c IN ?")
+        for start in range(0, 120_000, 5_000):
+            session.execute(update, [0, list(range(start, start + 5_000))])
+        session.execute(update, [1, [0, 119_999]])
+        page = session.execute("SELECT c FROM k.t WHERE p = 1 AND v = 1 LIMIT 2 ALLOW FILTERING")
+        assert page.current_rows == [(0,), (119_999,)]
+
+
+def test_a_page_that_memory_ends_has_a_warning(session):
+    session.execute("CREATE TABLE t (k int PRIMARY KEY, v blob)")
+    session.execute(session.prepare("UPDATE t SET v = ? WHERE k IN (0, 1, 2, 3, 4, 5)"), [bytes(1 << 20)])
+    page = session.execute("SELECT v, v AS w, v AS x, v AS y FROM t")
+    assert f"has {len(page.current_rows)} of 5000 rows" in page.response_future.warnings[0]
+    assert len(list(page)) == 6
+    assert not session.execute(SimpleStatement("SELECT k FROM t", fetch_size=2)).response_future.warnings
+
+
+def test_selected_keys_of_a_map_count_by_their_own_size(session):
+    session.execute("CREATE TABLE t (k int PRIMARY KEY, m map<int, text>)")
+    entries = {key: str(key) for key in range(300)} | {300: "x" * 1_000_000}
+    session.execute(session.prepare("INSERT INTO t (k, m) VALUES (1, ?)"), [entries])
+    keys = ", ".join(f"m[{key}] AS v{key}" for key in range(300))
+    assert list(session.execute(f"SELECT {keys} FROM t WHERE k = 1").one()) == [str(key) for key in range(300)]
