@@ -272,8 +272,8 @@ struct MessageTests {
         let classes = "org.apache.cassandra.db.marshal."
         for (element, name) in [
             (.float, "\(classes)FloatType"),
-            (.vector(.int, dimension: 2), "\(classes)VectorType(\(classes)Int32Type, 2)"),
-            (.userDefined(user, frozen: true), "\(classes)UserType(k, c391, 61:\(classes)UTF8Type)"),
+            (.vector(.int, dimension: 2), "\(classes)VectorType(\(classes)Int32Type , 2)"),
+            (.userDefined(user, frozen: true), "\(classes)UserType(k,c391,61:\(classes)UTF8Type)"),
         ] as [(CQLType, String)] {
             let type = CQLType.vector(element, dimension: 3)
             let columns = ResultColumns([ColumnSpecification(keyspace: "k", table: "t", name: "c", type: type)])
@@ -281,7 +281,7 @@ struct MessageTests {
             var encoder = FrameEncoder(version: .v5)
             encoder.add(.result(.rows(rows)), stream: 0)
             let whole = try #require(try frame(encoder.bytes(), role: .client).first)
-            let text = Array("\(classes)VectorType(\(name), 3)".utf8)
+            let text = Array("\(classes)VectorType(\(name) , 3)".utf8)
             // Before it the kind, the flags, the number of columns, and the table; behind it the number of rows.
             #expect(Array(whole.body.dropFirst(18)) == [0, 1, 99, 0, 0, 0, UInt8(text.count)] + text + [0, 0, 0, 0])
             guard case .result(.rows(let back)) = try ResponseMessage(whole).response else {

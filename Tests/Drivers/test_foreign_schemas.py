@@ -7,6 +7,7 @@ import re
 import pytest
 from cassandra import InvalidRequest
 from cassandra.protocol import ConfigurationException, SyntaxException
+from cassandra.query import BatchStatement
 
 ACCEPTED = {
     "read_repair_chance = 0.0 AND dclocal_read_repair_chance = 0.1": "read_repair = 'BLOCKING'",
@@ -94,6 +95,14 @@ def test_options_and_clauses_without_effect_get_a_warning(session):
     insert = "INSERT INTO tuned (k) VALUES (1)"
     batch = f"BEGIN BATCH {insert} USING TIMESTAMP 5; {insert} IF NOT EXISTS APPLY BATCH"
     assert "USING TIMESTAMP is ignored" in warnings(session, batch)[0]
+    batch = BatchStatement().add(f"{insert} USING TIMESTAMP 5").add(f"{insert} IF NOT EXISTS")
+    assert "USING TIMESTAMP is ignored" in warnings(session, batch)[0]
+
+
+def test_differences_from_cassandra_are_named_when_they_are_met(session):
+    session.execute("CREATE TABLE t (k int PRIMARY KEY, v text) WITH COMPACT STORAGE")
+    assert "exposes no hidden columns" in warnings(session, "ALTER TABLE t DROP COMPACT STORAGE")[0]
+    assert "only removes accents" in warnings(session, "CREATE INDEX ON t (v) USING 'sai' WITH OPTIONS = {'ascii': 'true'}")[0]
 
 
 def test_scylladbs_keyspace_options_load_with_a_warning(session):

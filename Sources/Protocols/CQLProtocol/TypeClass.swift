@@ -23,13 +23,15 @@ extension CQLType {
     }
 
     /// The name of Cassandra's class, with those of the types inside. What is frozen isn't said: in a vector all is.
+    ///
+    /// The blanks are Cassandra's, since the Node.js driver takes any other for a part of a name.
     var className: String {
         switch self {
         case .list(let element, _): CQLType.className("ListType", [element.className])
         case .set(let element, _): CQLType.className("SetType", [element.className])
         case .map(let key, let value, _): CQLType.className("MapType", [key.className, value.className])
         case .tuple(let types): CQLType.className("TupleType", types.map(\.className))
-        case .vector(let element, let dimension): CQLType.className("VectorType", [element.className, "\(dimension)"])
+        case .vector(let element, let dimension): CQLType.className("VectorType", ["\(element.className) , \(dimension)"])
         case .userDefined(let type, _):
             CQLType.className(
                 "UserType",
@@ -40,7 +42,7 @@ extension CQLType {
     }
 
     private static func className(_ name: String, _ parameters: [String]) -> String {
-        classPrefix + name + "(" + parameters.joined(separator: ", ") + ")"
+        classPrefix + name + "(" + parameters.joined(separator: ",") + ")"
     }
 
     private static func parameter(of field: UserType.Field) -> String {

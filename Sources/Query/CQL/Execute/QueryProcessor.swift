@@ -250,7 +250,9 @@ package final class QueryProcessor: Sendable {
                 let masking = writes.first { $0.0.isConditional }.flatMap { gate.masking($0.0, origin) }
                 let timed: Completion = SlowStatements(self).timing(writes.map(\.0), isBatch: true, origin, completion)
                 let held: Completion = try memory(for: origin).holding(writes, StatementMemory.holding(planned.plans, timed))
-                let completion = masking?.maskingConditionalResult(held) ?? held
+                let masked = masking?.maskingConditionalResult(held) ?? held
+                let plans = writes.lazy.compactMap { write -> WritePlan? in if case .write(let plan) = write.0.plan { plan } else { nil } }
+                let completion = plans.ignoredTimestampWarning.map { Self.warning($0, in: masked) } ?? masked
                 defer { if let shard = origin.shard { builder(shard).trim() } }
                 try planned.admitted.start(writes.first?.0, request.consistency, completion) { (origin, completion) throws(CQLError) in
                     try BatchExecution(processor: self, consistency: request.consistency, memory: origin.memory, completion: completion)

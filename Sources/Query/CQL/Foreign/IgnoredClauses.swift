@@ -10,14 +10,20 @@ extension PreparedStatement {
         let warning: String
         if case .select(let select) = statement, select.bypassesCache {
             warning = "BYPASS CACHE is ignored: the node decides which blocks it caches"
-        } else if case .batch(let batch) = plan, batch.writes.contains(where: \.condition.isConditional),
-            batch.writes.contains(where: { $0.timestamp != nil })
-        {
-            warning = "USING TIMESTAMP is ignored: a conditional batch gets its timestamp from Paxos"
+        } else if case .batch(let batch) = plan, let ignored = batch.writes.ignoredTimestampWarning {
+            warning = ignored
         } else {
             return completion
         }
         return QueryProcessor.warning(warning, in: completion)
+    }
+}
+
+extension Collection<WritePlan> {
+    /// For the statements of a batch.
+    var ignoredTimestampWarning: String? {
+        guard contains(where: \.condition.isConditional), contains(where: { $0.timestamp != nil }) else { return nil }
+        return "USING TIMESTAMP is ignored: a conditional batch gets its timestamp from Paxos"
     }
 }
 
@@ -38,7 +44,7 @@ extension SchemaPlan {
         "memtable_flush_period_in_ms", "min_index_interval", "auto_training_enabled", "training_min_frequency",
     ]
 
-    /// A warning for each option without effect that the plan changes.
+    /// A warning for each option without effect that the plan changes, and for each whose effect is not Cassandra's.
     func warningsOfStoredOptions(in schema: Schema) -> [String] {
         edits.flatMap { edit -> [String] in
             guard case .putTable(let table) = edit else { return [] }
@@ -46,6 +52,16 @@ extension SchemaPlan {
             var changed = table.options.all.filter { [all = old.all] option in !all.contains { $0 == option } }.map(\.name)
             changed += table.options.compression.filter { old.compression[$0.key] != $0.value }.keys.sorted()
             return changed.filter(Self.storedOnlyOptions.contains).map { "The option \($0) is stored, but has no effect" }
+                + (schema.table(id: table.id).map { Self.differences(changing: $0, to: table) } ?? [])
+        }
+    }
+
+    private static func differences(changing old: TableSchema, to new: TableSchema) -> [String] {
+        if old.isCompact, !new.isCompact {
+            return ["Unlike in Cassandra, DROP COMPACT STORAGE exposes no hidden columns and makes no column static"]
+        }
+        return new.indexes.filter { old.index($0.name) == nil && $0.options["ascii"]?.lowercased() == "true" }.map {
+            "The option ascii of \($0.name) only removes accents: unlike in Cassandra, ß does not match ss, nor ø o"
         }
     }
 }

@@ -32,8 +32,9 @@ extension SchemaPlanner {
             if statement.ifNotExists { return .nothing }
             throw .invalid("Index \(index.name) is a duplicate of existing index \(equal.name)")
         }
+        let isSAI = { (index: IndexSchema) in index.isAttached && !SASIOptions.isClass(index.implementation) }
         let isTwice = table.indexes.contains {
-            $0.isAttached && index.isAttached && $0.column == index.column && $0.part == index.part
+            isSAI($0) && isSAI(index) && $0.column == index.column && $0.part == index.part
         }
         if isTwice {
             throw .invalid(

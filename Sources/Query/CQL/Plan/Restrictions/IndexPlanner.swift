@@ -27,7 +27,9 @@ struct IndexPlanner {
         let clustering = restrictions.clusteringFilters
         self.filters = restrictions.namesPartitions ? filters : filters + clustering
         // Those of clustering columns are asked about together, as in Cassandra, if only because one of them needs it.
-        let asksClustering = !restrictions.namesPartitions || filters.contains { $0.column.kind == .clustering }
+        // Beside another restriction, a token range counts as named partitions do.
+        let hasPartitions = restrictions.namesPartitions || !restrictions.token.isEmpty && !filters.isEmpty
+        let asksClustering = !hasPartitions || filters.contains { $0.column.kind == .clustering }
         asked = asksClustering ? filters + clustering : filters
         unindexable = asksClustering
             ? restrictions.clustering.count + restrictions.slices.count - clustering.count : 0
@@ -86,8 +88,9 @@ struct IndexPlanner {
         filters.contains { index(for: $0)?.isAttached ?? false }
     }
 
-    /// An index that could be asked about a filter; an attached one if there is one.
+    /// An index that could be asked about a filter; the oldest attached one if there is one.
     private func index(for filter: Filter) -> IndexSchema? {
+        if let search = filter.search { return search.index }
         let able = table.indexes.filter { $0.column == filter.column.id && $0.answers(filter) && !table.isVectorIndex($0) }
         return able.first(where: \.isAttached) ?? able.first
     }
@@ -109,13 +112,12 @@ extension IndexSchema {
     /// Whether postings can tell which rows may pass a filter on the index's column.
     fileprivate func answers(_ filter: Filter) -> Bool {
         // The terms of such an index are tokens, not values.
-        if filter.search == nil, TermAnalysis(self, filter.column.type)?.delimiter != nil { return false }
+        if TermAnalysis(self, filter.column.type)?.delimiter != nil { return false }
         switch (filter.test, part) {
         case (.equal, .whole), (.equal, .full), (.in, .whole), (.in, .full), (.inList, .whole),
             (.inList, .full):
             return true
         case (.compare, .whole), (.compare, .full): return true
-        case (.like, .whole): return isAttached
         case (.contains, .values), (.containsKey, .keys): return true
         case (.element(_, _, _), .entries): return true
         default: return false

@@ -10,7 +10,7 @@ struct TextSearch: Sendable {
     static let patternLengthMax: Int = 1024
 
     private let column: ColumnSchema
-    private let index: IndexSchema?
+    let index: IndexSchema?
     private let analysis: TermAnalysis?
     private let allowsFiltering: Bool
 
@@ -18,7 +18,7 @@ struct TextSearch: Sendable {
     init(_ column: ColumnSchema, of table: TableSchema, pattern: Term, allowsFiltering: Bool) throws(CQLError) {
         self.column = column
         self.allowsFiltering = allowsFiltering
-        index = table.indexes.first { $0.column == column.id && $0.part == .whole && $0.isAttached }
+        index = Self.index(on: column, of: table, for: pattern)
         analysis = index.flatMap { TermAnalysis($0, column.type) }
         let isText: Bool = column.type == .text || column.type == .ascii
         guard isText, index != nil || allowsFiltering else {
@@ -29,6 +29,20 @@ struct TextSearch: Sendable {
                         : "LIKE is allowed only on string types, which \(column.name) is not")
             )
         }
+    }
+
+    /// The oldest index, unless only a later one serves substrings.
+    ///
+    /// An index decides how texts compare. So one that compares differently is chosen only for a pattern that needs it.
+    private static func index(on column: ColumnSchema, of table: TableSchema, for pattern: Term) -> IndexSchema? {
+        let indexes = table.indexes.filter { $0.column == column.id && $0.part == .whole && $0.isAttached }
+        let oldest = indexes.first.flatMap { TermAnalysis($0, column.type) }
+        let isInfix = if case .literal(let literal) = pattern.form { literal.text.utf8.first == LikePattern.percent } else { false }
+        func folding(_ of: TermAnalysis?) -> [Bool] { [of?.foldsCase, of?.normalizes, of?.foldsMarks].map { $0 == true } }
+        return indexes.first { index in
+            guard let own = TermAnalysis(index, column.type), own.indexesSuffixes else { return false }
+            return isInfix || folding(own) == folding(oldest) && own.delimiter == oldest?.delimiter
+        } ?? indexes.first
     }
 
     /// The test for a pattern.
