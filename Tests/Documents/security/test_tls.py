@@ -183,6 +183,22 @@ def test_optional_tls_client_certificates_and_reloading(new_node, tmp_path):
     assert node.terminate() == 0
 
 
+@pytest.mark.parametrize(("dates", "reason"), [(EXPIRED, "has expired"), (FUTURE, "is not yet valid")])
+def test_a_certificate_outside_its_dates_is_served_with_a_warning(new_node, tmp_path, dates, reason):
+    authority = Authority(tmp_path / "ca")
+    certificate, key = authority.issue("pinned", dates=dates)
+    node = new_node(client_encryption="optional", client_certificate=certificate, client_key=key).start()
+    assert f"TLS clients may refuse this node: client_certificate: {certificate} {reason}" in node.read_log()
+    pinning = authority.context()
+    pinning.check_hostname = False
+    pinning.verify_mode = ssl.CERT_NONE
+    with connect(node.cql_port, pinning) as connection:
+        assert answers_options(connection)
+    doctor = [BINARY, "admin", "--host", "127.0.0.1", "--port", str(node.admin_port), "doctor"]
+    report = subprocess.run(doctor, capture_output=True, text=True, check=False).stdout
+    assert ("expired on 2020-01-02" in " ".join(report.split())) == (dates == EXPIRED)
+
+
 def test_files_that_cannot_be_used_stop_the_start_with_the_reason(new_node, tmp_path):
     authority = Authority(tmp_path / "ca")
     certificate, key = authority.issue("sound", usage="serverAuth")
@@ -191,8 +207,6 @@ def test_files_that_cannot_be_used_stop_the_start_with_the_reason(new_node, tmp_
     cases = [
         ("client", *large, "has a key of type P-521"),
         ("client", *authority.issue("client", usage="clientAuth"), "lacks serverAuth"),
-        ("client", *authority.issue("old", dates=EXPIRED), "has expired"),
-        ("client", *authority.issue("early", dates=FUTURE), "is not yet valid: it is valid from 2098-01-01"),
         ("client", certificate, authority.issue("another")[1], "the key does not match the certificate"),
         ("client", certificate, authority.folder / "locked.key", "is encrypted with a passphrase"),
         ("client", key, key, "has no certificate in PEM format"),

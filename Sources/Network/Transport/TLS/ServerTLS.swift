@@ -30,10 +30,9 @@ package final class ServerTLS: Sendable {
         let credentials: TLSCredentials
         let context: NIOSSLContext
 
-        fileprivate init(_ files: TLSFiles, _ contents: TLSFiles.Contents, now: Int64) throws(TLSError) {
+        fileprivate init(_ files: TLSFiles, _ contents: TLSFiles.Contents) throws(TLSError) {
             credentials = try TLSCredentials(files, contents, roles: [.server])
             context = try credentials.context(for: .server)
-            if let problem = credentials.dateProblem(now: now) { throw problem }
         }
     }
 
@@ -70,16 +69,20 @@ package final class ServerTLS: Sendable {
             authority: PEMFile("client_authority", settings.authority)
         )
         do {
-            state = Mutex(try Loaded(files, try files.read(from: fileSystem), now: clock.secondsSinceEpoch()))
+            state = Mutex(try Loaded(files, try files.read(from: fileSystem)))
         } catch {
             throw TransportError("\(error)")
         }
         if let warning { notice(warning) }
     }
 
-    /// Why most clients refuse the certificate in use.
+    /// Why most clients refuse the certificate in use. Those that pin it accept any dates, so the node starts anyway.
     package var warning: String? {
-        current.credentials.peerProblem(now: clock.secondsSinceEpoch()).map { "TLS clients may refuse this node: \($0)" }
+        let credentials = current.credentials
+        let now = clock.secondsSinceEpoch()
+        return (credentials.dateProblem(now: now) ?? credentials.peerProblem(now: now)).map {
+            "TLS clients may refuse this node: \($0)"
+        }
     }
 
     /// For the next connection.
@@ -96,7 +99,8 @@ package final class ServerTLS: Sendable {
             return try reloading.withLock { _ throws(TLSError) in
                 let contents: TLSFiles.Contents = try files.read(from: fileSystem)
                 guard contents != current.credentials.contents else { return false }
-                let fresh: Loaded = try Loaded(files, contents, now: clock.secondsSinceEpoch())
+                let fresh: Loaded = try Loaded(files, contents)
+                if let problem = fresh.credentials.dateProblem(now: clock.secondsSinceEpoch()) { throw problem }
                 state.withLock { $0 = fresh }
                 LogLevel.info.write("Reloaded the TLS certificates for clients", to: notice)
                 if let warning { notice(warning) }
@@ -117,7 +121,7 @@ package final class ServerTLS: Sendable {
             do throws(TransportError) {
                 _ = try reload()
                 problem = current.credentials.dateProblem(now: clock.secondsSinceEpoch()).map {
-                    "TLS clients cannot connect: \($0)"
+                    "TLS clients cannot connect unless they pin the certificate: \($0)"
                 }
             } catch {
                 problem = "Keeping the previous TLS certificates for clients: \(error)"
