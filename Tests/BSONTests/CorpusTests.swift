@@ -84,7 +84,10 @@ struct CorpusTests {
     @Test(arguments: CorpusFile.names)
     func invalidCasesAreRefused(name: String) throws {
         let file = try CorpusFile.read(name)
-        let decoded = (file.decodeErrors ?? []).filter { (try? document(hex: $0["bson", default: ""])) != nil }
+        // The corpus is for drivers. A server stores strings that are not UTF-8.
+        let decoded = (file.decodeErrors ?? []).filter {
+            (try? document(hex: $0["bson", default: ""]))?.hasIllFormedString == false
+        }
         let parsed = (file.parseErrors ?? []).filter { test in
             let text = test["string", default: ""]
             // Version 1 writes dates as plain numbers, and mongoimport reads them.

@@ -20,9 +20,24 @@ struct FieldTests {
         }
     }
 
-    @Test func aByteThatIsNotUTF8IsRefusedAtAnyOffset() {
+    @Test func aStringKeepsItsBytesAndTheirOrder() throws {
+        let alphabet: [UInt8] = [0, 0x61, 0xA9, 0xC3, 0xED, 0xFF]
+        var previous: Value = ""
+        for number in 0..<216 {
+            let bytes = [alphabet[number / 36], alphabet[number / 6 % 6], alphabet[number % 6]]
+            let value = bytes.withView(Value.init(string:))
+            let document = try (["s": value, "a": [value]] as Document).array.withView { try Document(validating: $0) }
+            #expect(Array(document.array[11..<14]) == bytes && document["s"] == value)
+            #expect(document.hasIllFormedString == (String(validating: bytes, as: UTF8.self) == nil))
+            #expect(try ExtendedJSON.parse(ExtendedJSON.text(.document(document))) == .document(document))
+            #expect(previous.compare(value) < 0)
+            previous = value
+        }
+    }
+
+    @Test func aByteThatIsNotUTF8IsRefusedAtAnyOffsetOfASymbol() {
         for offset in 0..<19 {
-            var bytes = (["s": .string(String(repeating: "a", count: 19))] as Document).array
+            var bytes = (["s": .symbol(String(repeating: "a", count: 19))] as Document).array
             bytes[11 + offset] = 0xFF
             #expect(throws: DocumentError.self) { try bytes.withView { try Document(validating: $0) } }
         }

@@ -15,7 +15,7 @@ import Testing
 
     @Test(arguments: [7, "seven", ["a": 1], .int64(7), .binary(subtype: 0, [1, 2])] as [Value])
     func aPlaceholderKeepsTheIDAndTheOtherDocuments(id: Value) throws {
-        let bytes = reply([["_id": 1], ["_id": id, "name": "caf~"], ["_id": 3]])
+        let bytes = reply([["_id": 1], ["_id": id, "caf~": "name"], ["_id": 3]])
         let mended = try #require(bytes.withView(UnreadableDocument.replacingAll))
         let cursor = try #require(try mended.withView { try Document(validating: $0) }["cursor"]?.asDocument)
         #expect(cursor.documents("nextBatch").map(\.id) == [1, id, 3])
@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test func damageNeverYieldsAnotherSize() {
-        let bytes = reply([["_id": "caf~"], ["_id": 2, "name": "caf~"]])
+        let bytes = reply([["_id": "caf~"], ["_id": 2, "caf~": "name"]])
         for index in 4..<bytes.count {
             for byte: UInt8 in [0, 3, 0x7F, 0xFF] {
                 var damaged = bytes

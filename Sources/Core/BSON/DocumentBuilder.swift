@@ -104,9 +104,13 @@ package struct DocumentBuilder: Sendable {
     }
 
     private mutating func appendString(_ text: String) {
-        bytes.append(integer: Int32(clamping: text.utf8.count + 1).littleEndian)
         var text = text
-        text.withUTF8 { bytes.append(contentsOf: UnsafeRawBufferPointer($0)) }
+        text.withUTF8 { appendString(UnsafeRawBufferPointer($0)) }
+    }
+
+    private mutating func appendString(_ text: UnsafeRawBufferPointer) {
+        bytes.append(integer: Int32(clamping: text.count + 1).littleEndian)
+        bytes.append(contentsOf: text)
         bytes.append(0)
     }
 
@@ -115,6 +119,7 @@ package struct DocumentBuilder: Sendable {
         case .undefined, .null, .minKey, .maxKey: break
         case .double(let number): bytes.append(integer: number.bitPattern.littleEndian)
         case .string(let text), .code(let text), .symbol(let text): appendString(text)
+        case .illFormedString(let text): text.withUnsafeBytes { appendString($0) }
         case .document(let document): withExtendedLifetime(document) { bytes.append(contentsOf: document.bytes.buffer) }
         case .array(let values):
             let mark = open()

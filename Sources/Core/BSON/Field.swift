@@ -81,7 +81,7 @@ package struct Field: @unchecked Sendable {  // The views are into `owner`, whic
     /// The encoded value.
     package var payload: ByteView { bytes.dropFirst(nameLength + 2) }
 
-    /// The UTF-8 of a string or symbol.
+    /// The bytes of a string or symbol. Those of a string may not be valid UTF-8.
     package var stringBytes: ByteView? { type == .string || type == .symbol ? payload.lengthPrefixedText : nil }
 
     /// An embedded document, or an array as the document of its elements.
@@ -97,7 +97,7 @@ package struct Field: @unchecked Sendable {  // The views are into `owner`, whic
         let payload = payload
         switch type {
         case .double: return .double(Double(bitPattern: payload.loadLittleEndian(0, as: UInt64.self)))
-        case .string: return .string(payload.lengthPrefixedText.text)
+        case .string: return Value(string: payload.lengthPrefixedText)
         case .document: return .document(embedded(payload))
         case .array: return .array(embedded(payload).map(\.value))
         case .binary: return .binary(subtype: payload[4], payload.dropFirst(5).array)

@@ -32,6 +32,7 @@ package enum OrderedKey {
         case .string(var text), .symbol(var text):
             guard let collator else { return appendText(text.utf8, to: &key) }
             appendText(text.withUTF8 { collator.sortKey(ByteView(.init($0))) }, to: &key)
+        case .illFormedString(let text): appendText(text.withView { collator?.sortKey($0) } ?? text, to: &key)
         case .document(let document):
             for field in document {
                 key.append(field.type.rank)

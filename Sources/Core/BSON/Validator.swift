@@ -42,7 +42,8 @@ package enum Validator {
         case .double, .date, .timestamp, .int64: return 8
         case .objectID: return 12
         case .decimal: return 16
-        case .string, .code, .symbol: return try string(bytes)
+        case .string: return try string(bytes, requiresUTF8: false)
+        case .code, .symbol: return try string(bytes)
         case .dbPointer: return try string(bytes) + 12
         case .document, .array: return try document(bytes, levelsLeft: levelsLeft)
         case .binary:
@@ -73,10 +74,10 @@ package enum Validator {
     }
 
     @inline(__always)
-    private static func string(_ bytes: ByteView) throws(DocumentError) -> Int {
+    private static func string(_ bytes: ByteView, requiresUTF8: Bool = true) throws(DocumentError) -> Int {
         let size = try length(bytes, atLeast: 1, extra: 4) + 4
         guard bytes[size - 1] == 0 else { throw invalid("a string does not end with NUL") }
-        try requireUTF8(bytes.lengthPrefixedText)
+        if requiresUTF8 { try requireUTF8(bytes.lengthPrefixedText) }
         return size
     }
 
@@ -117,7 +118,7 @@ package enum Validator {
     @inline(never)
     private static func requireUTF8(notASCII bytes: ByteView) throws(DocumentError) {
         guard String(validating: bytes.buffer, as: UTF8.self) != nil else {
-            throw invalid("text is not UTF-8; store other bytes as binary data")
+            throw invalid("a field name, pattern, symbol or code is not UTF-8; only strings and binary data may have other bytes")
         }
     }
 

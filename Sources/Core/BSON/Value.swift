@@ -28,6 +28,8 @@ package enum Value: Sendable {
     case timestamp(seconds: UInt32, increment: UInt32)
     case int64(Int64)
     case decimal(Decimal128)
+    /// A string that is not valid UTF-8. Make it with `init(string:)`.
+    case illFormedString([UInt8])
     case minKey
     case maxKey
 
@@ -37,7 +39,7 @@ package enum Value: Sendable {
     package var type: BSONType {
         switch self {
         case .double: .double
-        case .string: .string
+        case .string, .illFormedString: .string
         case .document: .document
         case .array: .array
         case .binary: .binary

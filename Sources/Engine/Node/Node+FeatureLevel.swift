@@ -33,7 +33,7 @@ extension Node {
 
 extension ClusterFeature {
     /// The error for a use of the feature that only a held level prevents.
-    func refusal(at held: FeatureLevel) -> String {
+    package func refusal(at held: FeatureLevel) -> String {
         "feature level \(level.rawValue) is needed for \(rawValue), but the level is held at \(held.rawValue);"
             + " run 'tholos admin raisefeaturelevel' once you no longer need to return to the previous release"
     }

@@ -119,7 +119,7 @@ extension TholosValue {
             case .bigint, .counter: Int64(cql: view).map { .int($0) }
             case .float: Float(cql: view).map { .double(Double($0)) }
             case .double: Double(cql: view).map { .double($0) }
-            case .text, .ascii: .string(String(cql: view))
+            case .text, .ascii: view.firstInvalidUTF8Index == nil ? .string(String(cql: view)) : .data(Data(view.buffer))
             case .blob: .data(Data(view.buffer))
             case .uuid, .timeuuid:
                 view.count == 16 ? .uuid(FoundationEssentials.UUID(uuid: view.buffer.loadUnaligned(as: uuid_t.self))) : nil

@@ -82,7 +82,7 @@ extension Value {
             case .decimal(let number): .number(number.description)
             case .string(let text): .scalar(.string(text))
             case .date(let milliseconds): .scalar(.date(.init(timeIntervalSince1970: Double(milliseconds) / 1000)))
-            case .binary(0, let bytes): .scalar(.data(Data(bytes)))
+            case .binary(0, let bytes), .illFormedString(let bytes): .scalar(.data(Data(bytes)))
             case .binary(4, let bytes) where bytes.count == 16:
                 .scalar(.uuid(FoundationEssentials.UUID(uuid: bytes.withUnsafeBytes { $0.loadUnaligned(as: uuid_t.self) })))
             case .array(let values): .list(values.map(\.coded))

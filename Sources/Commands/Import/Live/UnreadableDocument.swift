@@ -3,7 +3,7 @@
 internal import BSON
 internal import Bytes
 
-/// MongoDB stores documents that are not valid here, such as those with text in Latin-1.
+/// MongoDB stores documents that are not valid here, such as those with a field name in Latin-1.
 ///
 /// A placeholder takes the place of each in a cursor's batch, so that the others are copied.
 enum UnreadableDocument {

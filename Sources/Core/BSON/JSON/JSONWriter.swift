@@ -18,6 +18,7 @@ struct JSONWriter {
     mutating func append(_ value: Value) {
         switch value {
         case .string(var text): text.withUTF8 { appendString(ByteView(.init($0))) }
+        case .illFormedString(let text): wrap("$invalidUTF8", .string(Base64.encode(text.prefix(limit))))
         case .document(let document): appendFields(document)
         case .array(let values):
             bytes.append(UInt8(ascii: "["))
@@ -83,7 +84,11 @@ struct JSONWriter {
                 appendString(field.nameBytes)
             }
             bytes.append(UInt8(ascii: ":"))
-            if field.type == .string, let text = field.stringBytes { appendString(text) } else { append(field.value) }
+            if field.type == .string, let text = field.stringBytes, text.firstInvalidUTF8Index == nil {
+                appendString(text)
+            } else {
+                append(field.value)
+            }
             extendLifetime(field)
         }
         bytes.append(UInt8(ascii: "}"))

@@ -46,6 +46,8 @@ struct TypeWrapper {
         case "$timestamp": return (timestamp(field.value), #"{"t": seconds, "i": increment}"#)
         case "$regularExpression":
             return (pair(field.value, "pattern", "options").flatMap(regex), #"{"pattern": "text", "options": "letters"}"#)
+        // Extended JSON has no form for such a string.
+        case "$invalidUTF8": return (text.flatMap(Base64.decode)?.withView(Value.init(string:)), "\"base64\"")
         case "$symbol": return (text.map(Value.symbol), "\"text\"")
         case "$code": return (text.flatMap(code), #""text", "$scope": optional document"#)
         case "$dbPointer": return (dbPointer(field.value), #"{"$ref": "collection", "$id": ObjectId}"#)

@@ -9,6 +9,7 @@ extension CQLType {
     /// bytes are an empty text.
     package func display(_ value: ByteView) -> String {
         switch self {
+        case .text where value.firstInvalidUTF8Index != nil: literal(value)
         case .text, .ascii: String(cql: value)
         case .list, .set, .map, .tuple, .userDefined, .vector: composedText(value, isLiteral: false)
         default: value.isEmpty && self != .blob ? "" : scalarText(value, isLiteral: false)
@@ -21,6 +22,8 @@ extension CQLType {
     /// bytes that no literal can write is `null`.
     package func literal(_ value: ByteView) -> String {
         switch self {
+        // A `String` would replace encoded surrogates.
+        case .text where value.firstInvalidUTF8Index != nil: "blobAsText(\(CQLType.hex(value)))"
         case .text, .ascii: CQLIdentifier.stringLiteral(String(cql: value))
         case .list, .set, .map, .tuple, .userDefined, .vector: composedText(value, isLiteral: true)
         case .timestamp, .date, .time, .inet:

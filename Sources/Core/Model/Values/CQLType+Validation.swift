@@ -12,7 +12,7 @@ extension CQLType {
         case .int, .float: value.count == 4 || value.isEmpty ? nil : wrongLength(value, "4")
         case .bigint, .counter, .timestamp, .double:
             value.count == 8 || value.isEmpty ? nil : wrongLength(value, "8")
-        case .text: value.firstInvalidUTF8Index.map { "String didn't validate. There is invalid UTF-8 at byte \($0)" }
+        case .text: value.firstInvalidUTF8Index == nil ? nil : validateIllFormedText(value)
         case .ascii: validateASCII(value)
         case .blob: nil
         case .boolean: value.count <= 1 ? nil : wrongLength(value, "1")
@@ -47,6 +47,21 @@ extension CQLType {
         case .inet: "Expected 4 or 16 byte inetaddress (\(count))"
         default: "Expected \(expected) byte\(expected == "1" ? "" : "s") for a \(self) (\(count))"
         }
+    }
+
+    /// Beyond UTF-8, Cassandra takes encoded surrogates, Java's two bytes for NUL, and code points above U+10FFFF.
+    @inline(never)
+    private func validateIllFormedText(_ value: ByteView) -> String? {
+        var rest = value
+        while let index = rest.firstInvalidUTF8Index {
+            rest = rest.dropFirst(index)
+            let length = (~rest[0]).leadingZeroBitCount
+            guard rest[0] == 0xC0 || rest[0] == 0xED || (0xF4...0xF7).contains(rest[0]), length <= rest.count,
+                rest[1..<length].buffer.allSatisfy(UTF8.isContinuation), rest[0] != 0xC0 || rest[1] == 0x80
+            else { return "String didn't validate. There is invalid UTF-8 at byte \(value.count - rest.count)" }
+            rest = rest.dropFirst(length)
+        }
+        return nil
     }
 
     private func validateASCII(_ value: ByteView) -> String? {

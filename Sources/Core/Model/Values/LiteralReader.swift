@@ -170,6 +170,11 @@ struct LiteralReader {
         if scanner.skip(UInt8(ascii: "'")) {
             return try type.parseScalar(try readQuoted(type)[...])
         }
+        if type == .text, scanner.skip(word: "blobAsText(") {
+            let bytes = try readScalar(.blob, isKey: false)
+            try expect(")", in: type)
+            return try type.parseScalar(bytes[...])
+        }
         let start = scanner.position
         while let byte = scanner.next, !LiteralReader.endsScalar(byte, isKey: isKey) {
             scanner.position += 1

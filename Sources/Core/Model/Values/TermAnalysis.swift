@@ -39,6 +39,18 @@ package struct TermAnalysis: Hashable, Sendable {
     /// The text as a term.
     package func apply(_ value: ByteView) -> [UInt8] {
         guard folds else { return value.array }
+        // Encoded surrogates stay as they are: replaced, different texts would be one term.
+        var term: [UInt8] = []
+        var rest = value
+        while let index = rest.firstInvalidUTF8Index {
+            if index > 0 { term += fold(valid: rest.prefix(index)) }
+            term.append(rest[index])
+            rest = rest.dropFirst(index + 1)
+        }
+        return term.isEmpty ? fold(valid: rest) : term + fold(valid: rest)
+    }
+
+    private func fold(valid value: ByteView) -> [UInt8] {
         var text = String(cql: value)
         if foldsCase { text = text.lowercased() }
         if normalizes { text = String(String.UnicodeScalarView(text._nfc)) }

@@ -43,6 +43,7 @@ package enum ClusterFeature: String, Sendable {
     case roles = "roles and users"
     case documentRoles = "SCRAM-SHA-1, custom roles and the roles clusterMonitor, clusterAdmin, backup and restore"
     case columnMasks = "column masks"
+    case illFormedStrings = "strings that are not valid UTF-8"
     case readdedColumns = "adding a dropped column again"
     case tableLineage = "records of a table's predecessors"
     case partitionRateLimits = "partition rate limits"
@@ -79,6 +80,7 @@ package enum ClusterFeature: String, Sendable {
         case .trimmedReads: .safeguards
         case .keyLists, .replicaScans: .majorities
         case .firstReplicas: .safeguards
+        case .illFormedStrings: .exactAnswers
         case .clockOffsets, .restoreEvents: .majorities
         case .writeMarks, .scanSeries: .safeguards
         case .tableLineage: .safeguards

@@ -84,7 +84,7 @@ package struct DocumentText {
         case .regex(let pattern, let options): TextCell(Self.regex(pattern, options), .text)
         case .minKey: TextCell("MinKey()", .blob)
         case .maxKey: TextCell("MaxKey()", .blob)
-        case .code, .codeWithScope, .symbol, .dbPointer: TextCell(ExtendedJSON.text(value), .blob)
+        case .code, .codeWithScope, .symbol, .dbPointer, .illFormedString: TextCell(ExtendedJSON.text(value), .blob)
         }
     }
 

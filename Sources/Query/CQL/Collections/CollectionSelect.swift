@@ -31,6 +31,7 @@ enum DocumentFunction: Hashable, Sendable {
             ExtendedJSON.append(.document(Document(borrowing: argument)), .relaxed, to: &text)
             return text
         case .id: return ValueCoding.text(IDText.text(Document(borrowing: argument)["_id"] ?? .null))
+        case .key where argument.firstInvalidUTF8Index != nil: return OrderedKey.encode(Value(string: argument))
         case .key:
             do throws(DocumentError) {
                 return OrderedKey.encode(try IDText.parse(String(cql: argument)))

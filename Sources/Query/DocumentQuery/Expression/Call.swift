@@ -65,7 +65,7 @@ struct Call {
     }
 
     func string(_ value: Value?, else code: ErrorCode) throws -> String {
-        guard let text = value?.asString else { throw error(code, "a string", got: value) }
+        guard let text = value?.asString else { throw error(code, value?.type == .string ? "valid UTF-8" : "a string", got: value) }
         return text
     }
 

@@ -31,7 +31,7 @@ struct Conversion: Sendable {
             case .int64: integer(value, sizeMax: 8).map(Value.int64)
             case .double: double(value).map(Value.double)
             case .decimal: decimal(value).map(Value.decimal)
-            case .string: try string(value).map(Value.string)
+            case .string: value.type == .string ? value : try string(value).map(Value.string)
             case .date: try date(value).map(Value.date)
             case .objectID: value.type == .objectID ? value : value.asString.flatMap(ObjectID.init(hex:)).map(Value.objectID)
             case .binary: try bytes(value).map { value.type == .binary ? value : binary($0) }

@@ -34,6 +34,8 @@ struct ExpressionParser {
         inner.depth += 1
         switch value {
         case .string(let text) where text.startsWithDollar: return try reference(text)
+        case .illFormedString(let bytes) where bytes.first == UInt8(ascii: "$"):
+            throw DocumentError(.badValue, "a field path", needs: "valid UTF-8", got: .illFormedString(bytes))
         case .document(let document): return try inner.object(document)
         case .array(let elements): return try call("an array", elements.map(inner.parse), ArrayOperators.literal)
         default:

@@ -15,7 +15,7 @@ extension Value {
         switch self {
         case .string(let text), .code(let text), .symbol(let text), .dbPointer(let text, _): text.utf8.count
         case .regex(let pattern, let options): pattern.utf8.count + options.utf8.count
-        case .binary(_, let bytes): bytes.count
+        case .binary(_, let bytes), .illFormedString(let bytes): bytes.count
         case .codeWithScope(let code, let scope): code.utf8.count + scope.size
         case .document(let document): document.size
         case .array(let elements): elements.reduce(0) { $0 + 16 + $1.contentSize }

@@ -20,7 +20,7 @@ enum ValueLimits {
         switch value {
         case .string(let text), .code(let text), .symbol(let text), .regex(let text, _), .dbPointer(let text, _):
             return overhead + text.utf8.count
-        case .binary(_, let bytes): return overhead + bytes.count
+        case .binary(_, let bytes), .illFormedString(let bytes): return overhead + bytes.count
         case .codeWithScope(let code, let scope): return overhead + code.utf8.count + scope.size
         case .document(let document):
             try checkDepth(of: document, below: depth)
@@ -41,7 +41,7 @@ enum ValueLimits {
     static func shallowSize(of value: Value?) -> Int {
         switch value {
         case .string(let text): text.utf8.count
-        case .binary(_, let bytes): bytes.count
+        case .binary(_, let bytes), .illFormedString(let bytes): bytes.count
         case .document(let document): document.size
         case .array(let elements): elements.count * MemoryLayout<Value>.stride
         default: 0

@@ -65,7 +65,7 @@ struct JSONSchema: Sendable {
             guard keyword.type == .bool else { throw keyword.unexpected("a boolean", code: .typeMismatch) }
             return nil
         case "multipleOf": return try multipleRule(keyword)
-        case "minLength", "maxLength": return try countRule(keyword) { $0.asString?.unicodeScalars.count }
+        case "minLength", "maxLength": return try countRule(keyword, StringOperators.codePointCount(of:))
         case "minItems", "maxItems": return try countRule(keyword) { $0.asArray?.count }
         case "minProperties", "maxProperties": return try countRule(keyword) { $0.asDocument?.count { _ in true } }
         case "pattern":

@@ -117,11 +117,12 @@ package final class RegularExpression: @unchecked Sendable {  // PCRE2 only read
     /// The bytes of the pattern.
     var size: Int { pattern.utf8.count }
 
-    /// Whether the pattern occurs in `text`, which must be valid UTF-8.
+    /// Whether the pattern occurs in `text`. Bytes that are not valid UTF-8 count as U+FFFD.
     package func matches(_ text: ByteView) throws(DocumentError) -> Bool {
         let matcher = PatternMatcher.current
         defer { matcher.finish() }
-        return try search(text, from: 0, pairs: 1, matcher)
+        try charge(text.count / 64)
+        return try text.withValidUTF8 { (text) throws(DocumentError) in try search(text, from: 0, pairs: 1, matcher) }
     }
 
     /// The byte ranges of the first match at or after `start`: the whole match, then each group, nil if it took no part.

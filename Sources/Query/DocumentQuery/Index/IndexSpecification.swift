@@ -81,7 +81,7 @@ struct IndexSpecification {
         }
         switch field.name {
         case "key", "partialFilterExpression", "collation", "wildcardProjection": try require(value.type == .document, "a document")
-        case "name", "default_language", "language_override": try require(value.type == .string, "a string")
+        case "name", "default_language", "language_override": try require(value.asString != nil, "a string")
         case "weights": try require([.document, .string, .array].contains(value.type), "a document")
         case "bits", "min", "max", "textIndexVersion", "2dsphereIndexVersion", "coarsestIndexedLevel", "finestIndexedLevel":
             try require(value.isNumber, "a number")

@@ -101,7 +101,7 @@ struct TextIndex: Sendable {
             if field.type == .string, let text = field.stringBytes,
                 let weight = (mayBeNamed ? weights[path] : nil) ?? (holdsAllFields ? 1 : nil)
             {
-                body(text, weight, tokenizer)
+                text.withValidUTF8 { body($0, weight, tokenizer) }
             } else if let inner = field.subdocument, holdsAllFields || parents.contains(path) {
                 try visit(inner, tokenizer)
             } else if let elements = field.elements,

@@ -43,7 +43,7 @@ final class TextSearch: Sendable {
             guard let type = types[field.name] else { throw DocumentError(.badValue, "$text has no option \(field.name.excerpt)") }
             guard field.type == type else { throw field.unexpected("a \(type.name)", code: .typeMismatch) }
         }
-        self.search = search.asString ?? ""
+        self.search = search.asString ?? String(decoding: search.asIllFormedString ?? [], as: UTF8.self)
         language = options["$language"]?.asString.flatMap(TextLanguage.named)
         if let field = options.field("$language"), language == nil, field.value != "" {
             throw field.unexpected(TextLanguage.expectation)

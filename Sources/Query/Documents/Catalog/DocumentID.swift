@@ -20,7 +20,7 @@ package enum DocumentID {
     private static func guess(_ key: [UInt8]) -> Value? {
         let payload: [UInt8] = Array(key.dropFirst())
         switch key.first {
-        case BSONType.string.rank: return .string(String(decoding: payload.dropLast(2), as: UTF8.self))
+        case BSONType.string.rank: return Array(payload.dropLast(2)).withView(Value.init(string:))
         case BSONType.objectID.rank where payload.count == 12: return .objectID(payload.withView { ObjectID($0) })
         case BSONType.binary.rank where payload.count >= 5: return .binary(subtype: payload[4], Array(payload.dropFirst(5)))
         case BSONType.date.rank: return search(key) { .date($0) }

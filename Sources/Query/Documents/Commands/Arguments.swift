@@ -62,7 +62,12 @@ struct Arguments: Sendable {
 
     func document(_ name: String) throws(DocumentError) -> Document? { mayHave(name) ? try find(name, .document)?.container : nil }
     func array(_ name: String) throws(DocumentError) -> [Value]? { mayHave(name) ? try find(name, .array)?.value.asArray : nil }
-    func string(_ name: String) throws(DocumentError) -> String? { mayHave(name) ? try find(name, .string)?.value.asString : nil }
+    func string(_ name: String) throws(DocumentError) -> String? {
+        guard mayHave(name), let value = try find(name, .string)?.value else { return nil }
+        guard let text = value.asString else { throw DocumentError(.invalidBSON, "\(owner).\(name) is not valid UTF-8") }
+        return text
+    }
+
     func bool(_ name: String) throws(DocumentError) -> Bool? { mayHave(name) ? try find(name, .bool)?.value.asBool : nil }
 
     /// A boolean, or a number that stands for one.

@@ -14,7 +14,7 @@ extension CQLType {
     func bson(_ value: ByteView?) throws(MalformedBytes) -> Value {
         guard let value else { return .null }
         switch self {
-        case .text, .ascii: return .string(String(cql: value))
+        case .text, .ascii: return Value(string: value)
         case .blob: return .binary(subtype: 0, value.array)
         case _ where value.isEmpty: return .null
         case .list(let element, _), .set(let element, _):
@@ -37,7 +37,7 @@ extension CQLType {
     /// A map from its alternating keys and values: a document if the keys can be field names, otherwise an array of `{k, v}`.
     func bson(entries: [Value]) -> Value {
         let pairs = stride(from: 1, to: entries.count, by: 2).map { (entries[$0 - 1], entries[$0]) }
-        if case .map(let key, _, _) = self, key == .text || key == .ascii {
+        if case .map(let key, _, _) = self, key == .text || key == .ascii, pairs.allSatisfy({ $0.0.asIllFormedString == nil }) {
             let fields = pairs.map { ($0.asString ?? "", $1) }
             if !fields.contains(where: { $0.0.utf8.contains(0) }) { return .document(Document(fields)) }
         }
@@ -86,6 +86,7 @@ extension CQLType {
         switch (self, value) {
         case (_, .null), (_, .undefined), (_, .regex): return nil
         case (.text, .string(let text)), (.ascii, .string(let text)): key = ValueCoding.text(text)
+        case (.text, .illFormedString(let bytes)): key = bytes
         case (_, .symbol(let text)): return keys(matching: .string(text))
         case (.inet, .string(let text)), (.time, .string(let text)): key = try? parse(text: text)
         case (.tinyint, _): key = value.asExactInt64.flatMap { Int8(exactly: $0) }.map(ValueCoding.int8)

@@ -32,7 +32,7 @@ struct JSONText: JSONValueWriter {
         try charge(value.map { 32 + $0.count / 2 } ?? 16)
         guard let value else { return out.append(utf8: "null") }
         switch type {
-        case .text, .ascii: strings.append(String(cql: value), to: &out)
+        case .text, .ascii: strings.append(value, to: &out)
         case .blob: strings.append(type.display(value), to: &out)
         case _ where type.isComposed: try appendComposed(value, type, to: &out)
         default: out.append(utf8: value.isEmpty ? "\"\"" : try Self.scalar(value, type))

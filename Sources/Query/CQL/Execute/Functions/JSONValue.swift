@@ -28,6 +28,9 @@ extension JSONValue {
         try text.withView { (view) throws(JSONProblem) -> JSONValue in
             var scanner = JSONScanner(view)
             guard Work.charge(view.count / 2) else { throw scanner.problem("reading was stopped") }
+            if let offset = view.firstInvalidUTF8Index {
+                throw JSONProblem(offset: offset, reason: "the text is not UTF-8; bind such a value to its own marker")
+            }
             var count = 0
             let value = try read(&scanner, depth: 0, &count)
             guard scanner.isAtEnd() else { throw scanner.problem("expected nothing after the value") }

@@ -19,14 +19,19 @@ enum Mask {
         }
         guard let value = arguments[0] else { return nil }
         let begin = length(arguments[1])
-        var characters = Array(String(decoding: value, as: UTF8.self).unicodeScalars)
-        let end = characters.count - 1 - length(arguments[2])
-        for index in characters.indices where (index >= begin && index <= end) == isInner {
-            characters[index] = padding
+        // It goes by bytes, so that an encoded surrogate is one character, and stays as it is.
+        let end = value.count { !UTF8.isContinuation($0) } - 1 - length(arguments[2])
+        var masked: [UInt8] = []
+        var index = -1
+        for byte in value {
+            if !UTF8.isContinuation(byte) { index += 1 }
+            if (index >= begin && index <= end) != isInner {
+                masked.append(byte)
+            } else if !UTF8.isContinuation(byte) {
+                masked += padding.utf8
+            }
         }
-        var masked = String.UnicodeScalarView()
-        masked.append(contentsOf: characters)
-        return ValueCoding.text(String(masked))
+        return masked
     }
 
     /// The hash of a value's bytes.

@@ -119,7 +119,7 @@ enum ObjectOperators {
     private static func binarySize(_ call: Call) throws -> Value? {
         guard let input = try call[0].nonNull else { return .null }
         if case .binary(_, let bytes) = input { return .integer(bytes.count) }
-        return .integer(try call.string(input, else: 51276).utf8.count)
+        return .integer(try input.asIllFormedString?.count ?? call.string(input, else: 51276).utf8.count)
     }
 
     private static func typeName(_ call: Call) throws -> Value? { .string(try call[0]?.type.name ?? "missing") }

@@ -22,7 +22,7 @@ enum RegexOperators {
         let (input, regex, flags) = try (call[0].nonNull, call[1].nonNull, call[2].nonNull)
         if let regex, regex.type != .regex, regex.type != .string { throw call.error(51105, "a pattern", got: regex) }
         var options = try flags.map { try call.text($0, else: 51106) } ?? ""
-        var pattern = regex?.asString
+        var pattern = regex?.type == .string ? try call.string(regex, else: 51105) : nil
         if case .regex(let text, let own) = regex {
             guard own.isEmpty || flags == nil else {
                 throw DocumentError(51107, "\(call.name) got options in both regex and options")

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 internal import Glibc
 
 /// String operators.
 ///
 /// They work on bytes or code points, never on Swift's characters, and ignore the collation.
+/// Those that cut at code points refuse a string that is not valid UTF-8.
 enum StringOperators {
     static let table: ExpressionOperator.Table = [
         "$concat": ExpressionOperator(variadic: concatenate),
@@ -29,14 +31,23 @@ enum StringOperators {
 
     private static let whitespace = Set("\0 \t\n\u{B}\u{C}\r\u{A0}\u{1680}".unicodeScalars.map(\.value) + Array(0x2000...0x200A))
 
-    static func text(_ bytes: some Collection<UInt8>) -> Value { .string(String(decoding: bytes, as: UTF8.self)) }
+    static func text(_ bytes: some Collection<UInt8>) -> Value {
+        bytes.withContiguousStorageIfAvailable { Value(string: ByteView(UnsafeRawBufferPointer($0))) }
+            ?? Array(bytes).withView(Value.init(string:))
+    }
+
+    /// Nil for other values than strings. As in MongoDB, each byte that could begin a character counts.
+    static func codePointCount(of value: Value) -> Int? {
+        value.asString?.unicodeScalars.count ?? value.asIllFormedString?.count { !isContinuation($0) }
+    }
 
     static func isContinuation(_ byte: UInt8) -> Bool { byte & 0xC0 == 0x80 }
 
     /// The text of an argument of the operators that also take numbers and dates.
-    private static func coerced(_ call: Call, _ index: Int) throws -> String {
-        switch try call[index].nonNull {
+    private static func coerced(_ call: Call, _ value: Value?) throws -> String {
+        switch value.nonNull {
         case nil: return ""
+        case .illFormedString: throw call.error(34456, "valid UTF-8", got: value)
         case .string(let text), .symbol(let text), .code(let text):
             try charge(text.utf8.count / 4)
             return text
@@ -58,43 +69,62 @@ enum StringOperators {
 
     private static func concatenate(_ call: Call) throws -> Value? {
         var result = ""
+        // All up to the end of the last ill-formed argument.
+        var head: [UInt8] = []
         for index in 0..<call.count {
             guard let value = try call[index].nonNull else { return .null }
+            if case .illFormedString = value {
+                head += try Array(result.utf8) + call.bytes(value, else: 16702)
+                try ValueLimits.checkStringSize(head.count)
+                result = ""
+                continue
+            }
             let text = try call.string(value, else: 16702)
-            try ValueLimits.checkStringSize(result.utf8.count + text.utf8.count)
+            try ValueLimits.checkStringSize(head.count + result.utf8.count + text.utf8.count)
             if text.utf8.count > 256 { try allocate(text.utf8.count) }
             result += text
         }
-        return .string(result)
+        return head.isEmpty ? .string(result) : text(head + result.utf8)
     }
 
-    private static func flippingCase(_ text: String, from first: Unicode.Scalar) -> [UInt8] {
-        text.utf8.map { $0 &- UInt8(ascii: first) < 26 ? $0 ^ 0x20 : $0 }
+    private static func coercedBytes(_ call: Call, _ index: Int) throws -> [UInt8] {
+        let value = try call[index]
+        return value?.asIllFormedString == nil ? Array(try coerced(call, value).utf8) : try call.bytes(value, else: 16007)
     }
 
-    private static func lowercase(_ call: Call) throws -> Value? { text(flippingCase(try coerced(call, 0), from: "A")) }
+    private static func flippingCase(_ text: consuming [UInt8], from first: Unicode.Scalar) -> [UInt8] {
+        for index in text.indices where text[index] &- UInt8(ascii: first) < 26 { text[index] ^= 0x20 }
+        return text
+    }
 
-    private static func uppercase(_ call: Call) throws -> Value? { text(flippingCase(try coerced(call, 0), from: "a")) }
+    private static func lowercase(_ call: Call) throws -> Value? { text(flippingCase(try coercedBytes(call, 0), from: "A")) }
+
+    private static func uppercase(_ call: Call) throws -> Value? { text(flippingCase(try coercedBytes(call, 0), from: "a")) }
 
     private static func compareIgnoringCase(_ call: Call) throws -> Value? {
-        let (a, b) = try (flippingCase(coerced(call, 0), from: "a"), flippingCase(coerced(call, 1), from: "a"))
+        let (a, b) = try (flippingCase(coercedBytes(call, 0), from: "a"), flippingCase(coercedBytes(call, 1), from: "a"))
         return .int32(a == b ? 0 : a.lexicographicallyPrecedes(b) ? -1 : 1)
     }
 
-    private static func byteCount(_ call: Call) throws -> Value? { .integer(try call.string(call[0], else: 34473).utf8.count) }
+    private static func byteCount(_ call: Call) throws -> Value? {
+        let value = try call[0]
+        return .integer(try value?.asIllFormedString?.count ?? call.string(value, else: 34473).utf8.count)
+    }
 
     private static func codePointCount(_ call: Call) throws -> Value? {
-        .integer(try call.text(call[0], else: 34471).unicodeScalars.count)
+        let value = try call[0]
+        try charge(ValueLimits.shallowSize(of: value))
+        guard let count = value.flatMap(codePointCount(of:)) else { throw call.error(34471, "a string", got: value) }
+        return .integer(count)
     }
 
     private static func substringBytes(_ call: Call) throws -> Value? {
-        let bytes = try coerced(call, 0).utf8
+        let bytes = try coercedBytes(call, 0)
         let (first, second) = try (call[1], call[2])
         _ = try (call.double(first, else: 16034), call.double(second, else: 16035))
         let start = try call.truncatedInt64(first, notNumber: 16034)
         guard start >= 0 else { throw call.error(50752, "a start that is not negative", got: first) }
         let length = try call.truncatedInt64(second, notNumber: 16035)
-        // A string adds an offset to its position before it compares with its end, which can overflow.
         let rest = bytes.dropFirst(min(Int(start), bytes.count))
         let count = length < 0 ? rest.count : min(Int(length), rest.count)
         if rest.first.map(isContinuation) == true { throw call.error(28656, "a start between two characters", got: first) }
@@ -105,7 +135,7 @@ enum StringOperators {
     }
 
     private static func substringCodePoints(_ call: Call) throws -> Value? {
-        let scalars = try coerced(call, 0).unicodeScalars
+        let scalars = try coerced(call, call[0]).unicodeScalars
         let start = try call.int32(call[1], notNumber: 34450, notWhole: 34451)
         let length = try call.int32(call[2], notNumber: 34452, notWhole: 34453)
         guard length >= 0 else { throw call.error(34454, "a length that is not negative", got: .integer(length)) }
@@ -115,7 +145,7 @@ enum StringOperators {
 
     private static func indexOfBytes(_ call: Call) throws -> Value? {
         guard let input = try call[0].nonNull else { return .null }
-        let (bytes, needle) = try (Array(call.text(input, else: 40091).utf8), Needle(call.text(call[1], else: 40092)))
+        let (bytes, needle) = try (call.bytes(input, else: 40091), Needle(call.text(call[1], else: 40092)))
         let (start, end) = try call.searchBounds(notWhole: 40096, negative: 40097)
         guard start <= min(end, bytes.count) else { return .int32(-1) }
         return .integer(needle.firstIndex(in: bytes[start..<min(end, bytes.count)]) ?? -1)
@@ -134,7 +164,7 @@ enum StringOperators {
 
     private static func split(_ call: Call) throws -> Value? {
         guard case (let input?, let second?) = try (call[0].nonNull, call[1].nonNull) else { return .null }
-        var rest = Array(try call.text(input, else: 40085).utf8)[...]
+        var rest = try call.bytes(input, else: 40085)[...]
         let separator = try Needle(call.text(second, else: 40086))
         guard !separator.isEmpty else { throw call.error(40087, "a separator that is not empty", got: second) }
         var parts = BoundedArray()
@@ -193,6 +223,14 @@ enum StringOperators {
 }
 
 extension Call {
+    /// `text`, for an operator that needs no valid UTF-8.
+    fileprivate func bytes(_ value: Value?, else code: ErrorCode) throws -> [UInt8] {
+        guard let bytes = value?.asIllFormedString else { return Array(try text(value, else: code).utf8) }
+        try charge(bytes.count)
+        try allocate(bytes.count)
+        return bytes
+    }
+
     /// `string`, for an operator that copies the text and looks at each character.
     func text(_ value: Value?, else code: ErrorCode) throws -> String {
         let text = try string(value, else: code)

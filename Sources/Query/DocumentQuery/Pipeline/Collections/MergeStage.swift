@@ -82,7 +82,7 @@ struct MergeStage: Stage {
             DocumentError(code, "on of $merge", needs: "distinct field names", got: given)
         }
         let names = given.asArray ?? [given]
-        guard names.allSatisfy({ $0.type == .string }) else { throw invalid(given.type == .array ? 51134 : 51186) }
+        guard names.allSatisfy({ $0.asString != nil }) else { throw invalid(given.type == .array ? 51134 : 51186) }
         guard !names.isEmpty else { throw invalid(51187) }
         guard ValueSet(names, collator: nil).values.count == names.count else { throw invalid(31465) }
         return try names.compactMap(\.asString).map(ExpressionPath.init)

@@ -89,7 +89,7 @@ struct OutputCollection: Sendable {
     init(_ given: Value, of stage: String, system: ErrorCode, reserved: ErrorCode) throws {
         let parameters = Parameters(["db": nil, "coll": nil], notDocument: 51178, unknown: .unknownField)
         let parts = try parameters.read(given.type == .string ? ["coll": given] : given, of: stage).map(\.nonNull)
-        guard parts.allSatisfy({ $0?.type ?? .string == .string }) else {
+        guard parts.allSatisfy({ $0 == nil || $0?.asString != nil }) else {
             throw DocumentError(.typeMismatch, stage, needs: "names", got: given)
         }
         guard let name = parts[1]?.asString, !name.isEmpty else {

@@ -87,7 +87,7 @@ struct WindowStage: Stage {
     }
 
     static func partitionFields(_ given: Value?, of name: String) throws -> [ExpressionPath] {
-        guard let names = (given.nonNull ?? []).asArray, names.allSatisfy({ $0.type == .string }) else {
+        guard let names = (given.nonNull ?? []).asArray, names.allSatisfy({ $0.asString != nil }) else {
             throw DocumentError(.typeMismatch, name, needs: "field names as partitionByFields", got: given)
         }
         return try names.compactMap(\.asString).map(ExpressionPath.init)
