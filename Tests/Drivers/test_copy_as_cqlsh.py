@@ -4,6 +4,7 @@
 import gzip
 import lzma
 import random
+import re
 import subprocess
 
 import pytest
@@ -52,6 +53,16 @@ def command(node, session):
 @pytest.fixture
 def shell(command, tmp_path):
     return lambda text, *flags, code=0: tholos(*command, *flags, "-e", text, code=code, cwd=tmp_path)
+
+
+@pytest.fixture
+def warnings(command, tmp_path):
+    """Runs statements that must succeed, and returns their standard error."""
+
+    def run(text):
+        return subprocess.run([BINARY, *command, "-e", text], cwd=tmp_path, capture_output=True, text=True, check=True).stderr
+
+    return run
 
 
 def rows(session, table):
@@ -160,17 +171,14 @@ def test_the_dialect_does_not_depend_on_the_packing(session, command, tmp_path):
     assert list(session.execute("SELECT v FROM t")) == [("C:\\temp\\new",)] * 4
 
 
-def test_values_do_not_change_without_a_warning(session, command, tmp_path):
-    def load(statement):
-        return subprocess.run([BINARY, *command, "-e", statement], cwd=tmp_path, capture_output=True, text=True, check=True).stderr
-
+def test_values_do_not_change_without_a_warning(session, warnings, tmp_path):
     session.execute("CREATE TABLE t (id int PRIMARY KEY, v text)")
     (tmp_path / "plain.csv").write_text('1,5" disk in C:\\temp\\new\n')
     (tmp_path / "escaped.csv").write_text('2,5\\" disk\n')
-    assert "Warning" not in load("COPY t (id, v) FROM 'plain.csv'; COPY t (id, v) FROM 'escaped.csv'")
+    assert "Warning" not in warnings("COPY t (id, v) FROM 'plain.csv'; COPY t (id, v) FROM 'escaped.csv'")
     assert sorted(session.execute("SELECT id, v FROM t")) == [(1, '5" disk in C:\\temp\\new'), (2, '5" disk')]
     with pytest.raises(subprocess.CalledProcessError) as refusal:
-        load("COPY t (id, v) FROM 'escaped.csv, plain.csv'")
+        warnings("COPY t (id, v) FROM 'escaped.csv, plain.csv'")
     assert "separate commands" in refusal.value.stderr
 
 
@@ -190,15 +198,16 @@ def test_a_number_with_two_readings_is_rejected(node, session, shell, tmp_path):
     assert (lists()[4], lists()[6]) == ([1.5], [1, 5])
 
 
-def test_another_escape_keeps_the_backslashes_that_cqlsh_cannot_have_written(session, shell, tmp_path):
+def test_another_escape_keeps_the_backslashes_that_cqlsh_cannot_have_written(session, shell, warnings, tmp_path):
     session.execute("CREATE TABLE t (id int PRIMARY KEY, v text)")
     files = {"a": b"1,\\\\nas\\temp\n", "b": b"2,\\\\nas\\docs\r\n", "c": b"3,a\\\\b\r\n", "d": b"4,C:\\temp\r\n"}
     for name, data in files.items():
         (tmp_path / name).write_bytes(data)
     shell("COPY t FROM 'a, b' WITH ESCAPE = '^'; COPY t FROM 'c' WITH ESCAPE = '^'")
-    for names in ("d", "a, c"):
-        assert "may be data or cqlsh's escapes" in shell(f"COPY t FROM '{names}' WITH ESCAPE = '^'", code=1)
     assert sorted(session.execute("SELECT * FROM t")) == [(1, r"\\nas\temp"), (2, r"\\nas\docs"), (3, r"a\b")]
+    for names in ("d", "a, c"):
+        assert "may be data or cqlsh's escapes" in warnings(f"COPY t FROM '{names}' WITH ESCAPE = '^'")
+    assert sorted(session.execute("SELECT * FROM t"))[2:] == [(3, r"a\\b"), (4, r"C:\temp")]
 
 
 def test_the_quote_as_escape_keeps_backslashes_and_names_the_way_to_restore_those_of_cqlsh(node, session, command, tmp_path):
@@ -226,3 +235,34 @@ def test_a_script_prints_only_rows_and_can_turn_paging_off(node, session, shell)
 def test_commands_of_psql_get_advice(shell):
     said = shell("\\d\n\\d t\n\\q", "--keep-going", code=1)
     assert [line.split("use ")[1] for line in said.splitlines()] == ["DESCRIBE TABLES", "DESCRIBE TABLE t", "EXIT"]
+
+
+@pytest.mark.parametrize("header", ["", "w,x,y,z\n"])
+def test_a_warning_names_the_column_order_of_earlier_releases(session, warnings, tmp_path, header):
+    session.execute("CREATE TABLE t (p int, c int, owner text STATIC, note text, PRIMARY KEY (p, c))")
+    (tmp_path / "a.csv").write_text(header + "1,1,Ada,first\n")
+    options = f"WITH HEADER = {bool(header)}"
+    for statement in ("FROM 'a.csv'", "TO 'b.csv'"):
+        assert re.search("(?i)warning: .*before 0.4.0.*p, c, owner, note", warnings(f"COPY t {statement} {options}"))
+    assert session.execute("SELECT owner, note FROM t").one() == ("first", "Ada")
+    assert warnings(f"COPY t (p, c, owner, note) FROM 'a.csv' {options}") == ""
+    assert session.execute("SELECT owner, note FROM t").one() == ("Ada", "first")
+
+
+def test_a_header_in_another_order_is_noticed_in_any_spelling(session, warnings, tmp_path):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, full_name text, city text)")
+    for name, header in {"a": "ID,Full Name,City", "b": "nr,who, city", "c": "ID,City,Full Name", "d": "x,y,z"}.items():
+        (tmp_path / name).write_text(f"{header}\n1,a,b\n")
+    said = warnings("".join(f"COPY t FROM '{name}' WITH HEADER = TRUE;" for name in "abcd"))
+    assert re.findall("(.*): warning: its header has another order", said) == ["a", "b"]
+
+
+def test_skipped_rows_count_as_in_cqlsh_with_a_warning(session, warnings, tmp_path):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY)")
+    (tmp_path / "a").write_text("1\n2\n3\n4\n5\n")
+    assert "give MAXROWS = 4" in warnings("COPY t FROM 'a' WITH SKIPROWS = 2 AND MAXROWS = 2")
+    assert not rows(session, "t")
+    warnings("COPY t FROM 'a' WITH SKIPROWS = 2 AND MAXROWS = 4")
+    assert sorted(session.execute("SELECT * FROM t")) == [(3,), (4,)]
+    assert "one COPY for each" in warnings("COPY t FROM 'a, a' WITH SKIPROWS = 2")
+    assert warnings("COPY t FROM 'a' WITH SKIPROWS = 2") == ""

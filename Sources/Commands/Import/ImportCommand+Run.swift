@@ -91,11 +91,13 @@ extension ImportCommand {
 
     /// The result on standard output, the progress on standard error.
     private static func output(isQuiet: Bool) -> ImportOutput {
-        ImportOutput(
+        var output = ImportOutput(
             isTerminal: isatty(STDERR_FILENO) == 1,
             line: { write(TerminalText.escaped($0, keepingLayout: true) + "\n", to: STDOUT_FILENO) },
             progress: { if !isQuiet { write($0, to: STDERR_FILENO) } }
         )
+        output.warn = { write("warning: \(TerminalText.escaped($0))\n", to: STDERR_FILENO) }
+        return output
     }
 
     /// Writes all of a text; what nobody reads any more is dropped.

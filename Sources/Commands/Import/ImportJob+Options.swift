@@ -22,7 +22,11 @@ extension ImportJob {
         func report(_ given: KeyValuePairs<String, Bool>, isFor formats: String) throws(ImportError) {
             for (option, isGiven) in given where isGiven { try warn("\(option) is for \(formats), and has no effect: \(actual)") }
         }
-        if options.arrayPath != nil, !files.contains(where: { $0.format == .ndjson && $0.parquetFields == nil }) {
+        let hasJSON = files.contains { $0.format == .ndjson && $0.parquetFields == nil }
+        if options.readsLegacyRegexes, !options.isDocuments || !hasJSON {
+            throw .usage("--legacy-regex is for JSON files with --documents")
+        }
+        if options.arrayPath != nil, !hasJSON {
             throw .usage("--array is for JSON, but \(actual)")
         }
         guard files.allSatisfy({ $0.header == nil || $0.parquetFields != nil }) else { return }

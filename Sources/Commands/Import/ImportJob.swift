@@ -194,6 +194,7 @@ package struct ImportJob: Sendable {
                 try await target.createKeyspace(name.keyspace, statement: statement)
             }
             output.line(proposal.text)
+            proposal.changedTypes.forEach(output.warn)
             try await target.createTable(proposal.table)
             guard let table = try await target.table(name) else {
                 throw ImportError.failure("\(target.name) does not have the table just created")

@@ -80,6 +80,8 @@ package struct ImportOptions: Equatable, Sendable {
     package var ignoreUnknown = false
     /// Whether the files of a Delta Lake, Iceberg or Hudi table are imported instead of refused.
     package var takesRawFiles: Bool = false
+    /// Whether `{$regex, $options}` in JSON is a regular expression, as in version 1 of Extended JSON.
+    var readsLegacyRegexes: Bool = false
     /// Whether to create the table (and the keyspace) when missing.
     package var create = false
     /// The primary key to create the table with, as CQL writes it.
@@ -143,6 +145,7 @@ package struct ImportOptions: Equatable, Sendable {
             rowNumber.map { "row-number=\($0.name)=\($0.value)" },
         ]
         var types = fieldTypes.map { "\($0.name)=\($0.type)" }
+        if readsLegacyRegexes { types.append("legacy-regex") }
         if padsShortRows { types.append("pad-rows") }
         return (parts + types + later.compactMap { $0 } + values.fingerprint + writes.fingerprint).joined(separator: ";").replacing("\n", with: " ")
     }
@@ -152,6 +155,8 @@ package struct ImportOptions: Equatable, Sendable {
 package struct ImportOutput: Sendable {
     /// Writes one line of the result (standard output).
     package let line: @Sendable (String) -> Void
+    /// Writes a warning to standard error, where it is seen also if a script discards the result.
+    package var warn: @Sendable (String) -> Void
     /// Writes text to the progress line (standard error), as it is.
     package let progress: @Sendable (String) -> Void
     /// Whether the progress goes to a person's terminal, where one line is rewritten.
@@ -164,6 +169,7 @@ package struct ImportOutput: Sendable {
     ) {
         self.isTerminal = isTerminal
         self.line = line
+        warn = { line("warning: " + $0) }
         self.progress = progress
     }
 }

@@ -11,6 +11,14 @@ package enum LegacyRegex {
         return .document(Document(document.map { ($0.name, restored(operand: $0.value, of: $0.name)) }))
     }
 
+    /// Makes all of them regular expressions, for data.
+    package static func converted(in document: Document) -> Document { Document(document.map { ($0.name, converted($0.value)) }) }
+
+    private static func converted(_ value: Value) -> Value {
+        if let elements = value.asArray { return .array(elements.map(converted)) }
+        return regex(value) ?? value.asDocument.map { .document(converted(in: $0)) } ?? value
+    }
+
     package static func occurs(in value: Value) -> Bool {
         regex(value) != nil || (value.asArray ?? value.asDocument?.map(\.value) ?? []).contains(where: occurs)
     }

@@ -64,17 +64,19 @@ def test_a_folder_gives_the_empty_text(load, table_tools):
 @pytest.mark.parametrize(
     ("name", "log"), [("Delta", "_delta_log/0.json"), ("Iceberg", "metadata/00002-a.metadata.json"), ("Hudi", ".hoodie/1.commit")]
 )
-def test_a_table_format_is_refused_from_any_path_inside_it(load, db, tmp_path, name, log):
+def test_a_table_format_is_refused_unless_one_file_is_named(load, db, tmp_path, name, log):
     load("--documents --raw-files lake", {f"lake/{log}": '{"log": 1}', "lake/data/day=1/a.json": '{"_id": 1}'})
     assert list(db.t.find()) == [{"_id": 1, "day": 1}]
     (tmp_path / "link").symlink_to("lake/data")
     shutil.make_archive(tmp_path / "packed", "zip", tmp_path / "lake")
-    for path in ["lake", "lake/data", "l?ke/**/a.json", "lake/data/day=1/a.json", "link", "packed.zip"]:
+    for path in ["lake", "lake/data", "l?ke/**/a.json", "lake/data/day=1/a.json link/day=1/a.json", "link", "packed.zip"]:
         assert name in load(f"--documents {path}", code=2)
     for number, path in enumerate([tmp_path / "lake" / log, tmp_path / "lake/data/day=1/a.json", tmp_path / "lake/data/day=1"]):
         path.symlink_to(path.rename(tmp_path / f"cached{number}"))
-    for path in ["lake", "link/day=1/a.json"]:
-        assert name in load(f"--documents {path}", code=2)
+    assert name in load("--documents lake", code=2)
+    db.t.delete_many({})
+    assert f"{name} " in load("--documents link/day=1/a.json").partition("warning: ")[2]
+    assert list(db.t.find()) == [{"_id": 1, "day": 1}]
     load("--documents lake/../beside.json", {"beside.json": "{}"})
 
 
@@ -82,6 +84,11 @@ def test_a_column_of_documents_has_one_type_in_all_files(load, db):
     files = {"m=01/a.csv": "_id,zip\n1,10115\n", "m=10/b.csv": "_id,zip\n2,01067\n", "m=10/cc.csv": "_id\n3\n"}
     load("--documents m=*/?.csv", files)
     assert list(db.t.find().sort("_id")) == [{"_id": 1, "m": "01", "zip": "10115"}, {"_id": 2, "m": "10", "zip": "01067"}]
+
+
+def test_keys_of_two_files_that_are_one_number_stay_apart(load, db):
+    load("--documents --mode upsert a.csv b.csv", {"a.csv": "_id\n1.1\n", "b.csv": "_id\n1.10\n"})
+    assert sorted(db.t.distinct("_id")) == ["1.1", "1.10"]
 
 
 def test_records_that_overwrite_each_other_are_counted(load):

@@ -40,12 +40,14 @@ class Place:
         self.tools = tools
         self.flags = flags
         self.document_flags = document_flags or flags
+        self.errors = ""
 
     def __call__(self, verb, *arguments, data=b"", code=0):
         flags = self.document_flags if "--documents" in arguments else self.flags
         words = [BINARY, verb, *flags, *(word.replace("@", self.tools.database) for word in arguments)]
         done = subprocess.run(words, input=data, cwd=self.tools.folder, capture_output=True, timeout=120, check=False)
         assert done.returncode == code, (words, done.stdout + done.stderr)
+        self.errors = done.stderr.decode(errors="replace")
         return done.stderr if code > 1 else done.stdout
 
     def cql(self, text):
@@ -211,6 +213,8 @@ def test_a_legacy_regex_works_in_filters_and_is_a_document_in_data(db, remote, t
     said = remote("import", "--documents", "@.d", "-", data=json.dumps({"v": [regex]}).encode())
     assert b"is stored as a document" in said
     assert db.d.find_one()["v"] == [regex]
+    remote("import", "--documents", "--drop", "--legacy-regex", "@.d", "-", data=json.dumps({"v": [regex]}).encode())
+    assert db.d.find_one()["v"] == [bson.Regex("^a", "i")]
     dump = tmp_path / "dump" / db.name
     dump.mkdir(parents=True)
     (dump / "e.bson").touch()
@@ -248,6 +252,36 @@ def test_keys_that_are_one_number_stay_apart_behind_the_sample(db, remote):
     sample = "".join(f"{key},{'x' * (1 << 20)}\n" for key in ["1.1", "7", "8", "9", "10"])
     remote("import", "--documents", "--mode", "upsert", "@.c", "-", data=f"_id,v\n{sample}1.10,a\n7.0,b\n".encode())
     assert {each["_id"] for each in db.c.find({}, ["_id"])} == {1.1, 7, 8, 9, 10, "1.10", "7.0"}
+
+
+def test_padded_keys_that_do_not_collide_are_numbers(db, remote):
+    for mode in ("insert", "upsert"):
+        remote("import", "--documents", "--mode", mode, "@.c", "-", data=f"_id,v\n1.5,a\n19.90,{mode}\n7,c\n8.0,d\n".encode())
+        assert "--type _id=string" in remote.errors
+        assert {each["_id"]: each["v"] for each in db.c.find()} == {1.5: "a", 19.9: mode, 7: "c", 8: "d"}
+
+
+def test_padded_keys_stay_strings_beside_stored_strings(db, remote):
+    db.c.insert_one({"_id": "19.90"})
+    remote("import", "--documents", "@.c", "-", data=b"_id\n19.90\n7\n", code=1)
+    assert set(db.c.distinct("_id")) == {"19.90", "7"}
+
+
+def test_keys_after_the_sample_are_numbers_if_they_are_padded_like_it(db, remote):
+    sample = "".join(f"{key}.50,{'x' * (1 << 20)}\n" for key in range(4))
+    remote("import", "--documents", "--mode", "upsert", "@.c", "-", data=f"_id,v\n{sample}5.10,a\n5.1,b\n7.00,c\n".encode())
+    assert set(db.c.distinct("_id")) == {0.5, 1.5, 2.5, 3.5, 5.1, "5.1", 7}
+
+
+def test_create_names_the_types_of_earlier_releases(remote):
+    data = b'{"id": 1, "tags": []}\n{"id": 2, "tags": ["a"]}\n'
+    remote("import", "--create", "--key", "id", "@.t", "-", data=data)
+    assert "list<text>, which stores an empty one as null; --type tags=text" in remote.errors
+    remote("import", "--create", "--key", "id", "--type", "tags=text", "@.u", "-", data=data)
+    assert "warning" not in remote.errors
+    assert remote.cql("SELECT tags FROM u WHERE id = 1") == '{"tags": "[]"}\n'
+    remote("import", "--create", "--key", "id", "@.v", "-", data=b"id,sum\n1.5,1\n19.90,99999999999999.99\n")
+    assert all(f"--type {name}=double" in remote.errors for name in ("id", "sum"))
 
 
 def test_a_number_is_a_double_only_if_that_has_its_digits(db, remote):

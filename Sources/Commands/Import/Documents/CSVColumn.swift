@@ -52,8 +52,9 @@ struct CSVColumn {
     private var misfitLine: Int?
     /// Whether the first whole number among the sampled keys is written like `7.0`.
     private var writesWholeDoubles: Bool?
-    /// Whether a key such as `1.10` is a string only to keep its spelling.
-    private(set) var hasRespelledKey: Bool = false
+    var spellings: KeySpellings = KeySpellings()
+    /// Whether a key after the sample, such as `1.10`, is a string only to keep its spelling.
+    private var hasRespelledMisfit: Bool = false
 
     init(_ text: String, index: Int, options: ImportOptions, format: ValueFormat) throws(ImportError) {
         let typed = TypedName(text)
@@ -82,8 +83,13 @@ struct CSVColumn {
     ///
     /// One without values may still get numbers.
     var type: FieldType {
-        chosen ?? inherited ?? (exception != nil ? .string : candidate ?? (hasDefaultNull ? .string : .number))
+        let needsStrings = exception != nil || spellings.needsStrings
+        return chosen ?? inherited ?? (needsStrings ? .string : candidate ?? (hasDefaultNull ? .string : .number))
     }
+    /// Whether it has a key such as `1.10`, which earlier imports may have stored as a string or as a number.
+    var hasRespelledKey: Bool { hasRespelledMisfit || spellings.respelled != nil }
+    /// Whether it stores keys such as `19.90` as numbers.
+    var hasPaddedKeys: Bool { spellings.arePaddedNumbers && type == .number }
     var hasValues: Bool { candidate != nil || exception != nil }
     var hasDefaultNulls: Bool { hasDefaultNull && type != .string }
 
@@ -97,22 +103,37 @@ struct CSVColumn {
         {
             numberWithComma = (line, String(decoding: field.buffer, as: UTF8.self))
         }
-        let key = isInferredKey ? FieldType.number.value(of: field, isChosen: false, decimal: format.decimal) : nil
-        let isRespelled = key.map { self.isRespelled(field, as: $0) } == true
-        if let key, !isRespelled, key.asExactInt64 != nil { writesWholeDoubles = key.type == .double }
         if nulls.contains(field) {
             hasDefaultNull = !nulls.areChosen
-        } else if !isRespelled, let found = inferredType(of: field), found == candidate ?? found {
+            return
+        }
+        if isInferredKey { sampleKey(field, line: line) }
+        if let found = inferredType(of: field), found == candidate ?? found {
             candidate = found
             if found == .bool, field.buffer.contains(where: { $0 < UInt8(ascii: "a") }) { hasCapitals = true }
         } else if exception == nil {
-            hasRespelledKey = isRespelled
             exception = (line, ExtendedJSON.excerpt(.string(String(decoding: field.buffer, as: UTF8.self))))
         }
     }
 
+    private mutating func sampleKey(_ field: ByteView, line: Int) {
+        guard let number = FieldType.number.value(of: field, isChosen: false, decimal: format.decimal) else { return }
+        let isRespelled = isWrittenOtherwise(field, than: number)
+        if !isRespelled, number.asExactInt64 != nil { writesWholeDoubles = number.type == .double }
+        spellings.add(key(field, number), respelled: isRespelled ? "\(field.quoted) in line \(line)" : nil)
+    }
+
+    private func key(_ field: ByteView, _ number: Value) -> KeySpellings.Key? {
+        number.asDouble.flatMap { KeySpellings.Key(field, number: $0, decimal: format.decimal) }
+    }
+
     /// Whether a key's number stands for another text, as 1.1 does for `1.10`. As numbers, the two keys would be one.
     func isRespelled(_ field: ByteView, as number: Value) -> Bool {
+        guard hasPaddedKeys, let key = key(field, number) else { return isWrittenOtherwise(field, than: number) }
+        return !spellings.isUsual(key)
+    }
+
+    private func isWrittenOtherwise(_ field: ByteView, than number: Value) -> Bool {
         if let writesWholeDoubles, number.asExactInt64 != nil, writesWholeDoubles != (number.type == .double) { return true }
         if number.type == .decimal { return field.buffer.last == UInt8(ascii: "0") }
         return number.type == .double && FieldConverter.isRespelled(field, decimal: format.decimal)
@@ -130,7 +151,7 @@ struct CSVColumn {
         guard chosen == nil else { return try converter.chosen(field, line: line) }
         if let value = converter.inferred(field, line: line, isKey: isInferredKey) {
             guard isInferredKey, isRespelled(field, as: value) else { return value }
-            hasRespelledKey = true
+            hasRespelledMisfit = true
         }
         misfitLine = misfitLine ?? line
         return .string(String(decoding: field.buffer, as: UTF8.self))
@@ -154,8 +175,8 @@ struct CSVColumn {
     /// Why a column that has numbers is stored as strings.
     var mixtureNote: String? {
         guard inherited == nil else { return nil }
-        if hasRespelledKey, let (line, text) = exception {
-            return "\(quotedName) is not of type number, so that the key \(text) in line \(line) keeps its spelling; see --type"
+        if spellings.needsStrings, let key = spellings.respelled {
+            return "\(quotedName) is not of type number, so that the key \(key) keeps its spelling; see --type"
         }
         if chosen == nil, let (line, text) = numberWithComma, line == exception?.line {
             return "\(quotedName) has \(text) in line \(line); for numbers, name the decimal separator: --decimal , or --decimal ."
@@ -168,6 +189,12 @@ struct CSVColumn {
         guard chosen == nil, let candidate, let exception else { return nil }
         return
             "\(quotedName) is not of type \(candidate.rawValue) because of \(exception.text) in line \(exception.line); see --null and --type"
+    }
+
+    var paddingWarning: String? {
+        guard hasPaddedKeys, let key = spellings.respelled else { return nil }
+        return "the key \(quotedName) is read as a number, so \(key) is the same key as that number in any other spelling; "
+            + "for versions or codes, pass --type \(TableProposal.argument("\(name)=string"))"
     }
 
     func misfitNote(file: String) -> String? {

@@ -15,6 +15,12 @@ final class CSVDocumentReader: DocumentReader {
         var members: [Member] = []
     }
 
+    /// What the samples of several files say about their columns, by name.
+    struct SharedTypes {
+        fileprivate var types: [String: FieldType] = [:]
+        fileprivate var spellings: [String: KeySpellings] = [:]
+    }
+
     private let reader: RecordReader
     private let nulls: NullValues
     private let format: ValueFormat
@@ -119,6 +125,16 @@ final class CSVDocumentReader: DocumentReader {
         }
     }
 
+    /// Reads keys such as `19.90` as strings in the fields for which `holdsOnlyStrings` is true, since release 0.4.0 stored them so.
+    func keepStringKeys(where holdsOnlyStrings: (_ path: String) async -> Bool) async {
+        for index in columns.indices where columns[index].hasPaddedKeys {
+            if let path = columns[index].path, await holdsOnlyStrings(path) { columns[index].inherited = .string }
+        }
+    }
+
+    /// Warnings about how the columns will be read.
+    var columnWarnings: [String] { columns.compactMap(\.paddingWarning) }
+
     /// Makes the records tell the other readings of their keys, if stored documents may have them with other types.
     func readOtherKeys(mayDiffer: (_ path: String, FieldType) async -> Bool) async {
         for (index, column) in columns.enumerated() where column.isInferredKey {
@@ -127,16 +143,18 @@ final class CSVDocumentReader: DocumentReader {
     }
 
     /// Adds the types of the columns that have values to those of earlier files. Strings hold what no other type does.
-    func addTypes(to shared: inout [String: FieldType]) {
+    func addTypes(to shared: inout SharedTypes) {
         for column in columns where column.hasValues && column.inherited == nil {
-            shared[column.name] = shared[column.name] ?? column.type == column.type ? column.type : .string
+            shared.spellings[column.name, default: KeySpellings()].merge(column.spellings)
+            shared.types[column.name] = shared.types[column.name] ?? column.type == column.type ? column.type : .string
         }
     }
 
     /// Gives each column the type that it has in all files. Call it before the first record is read.
-    func useTypes(_ shared: [String: FieldType]) {
+    func useTypes(_ shared: SharedTypes) {
         for index in columns.indices where columns[index].inherited == nil {
-            if let type = shared[columns[index].name], type != columns[index].type { columns[index].inherited = type }
+            if let type = shared.types[columns[index].name], type != columns[index].type { columns[index].inherited = type }
+            if let spellings = shared.spellings[columns[index].name] { columns[index].spellings = spellings }
         }
     }
 

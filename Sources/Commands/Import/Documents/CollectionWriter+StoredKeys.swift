@@ -5,6 +5,11 @@ internal import BSON
 extension CollectionWriter {
     /// Each field with two readings doubles the keys to look for.
     private static let ambiguousCountMax: Int = 6
+    /// A comparison with one of these matches its type only, and an index answers it without a scan.
+    private static let leastValues: KeyValuePairs<FieldType, Value> = [
+        .string: .string(""), .number: .double(-.infinity), .bool: .bool(false),
+        .objectID: .objectID(ObjectID(seconds: 0, rest: 0)), .date: .date(.min),
+    ]
 
     /// Gives the keys of CSV records the types that they are stored with.
     ///
@@ -47,17 +52,16 @@ extension CollectionWriter {
 
     /// Whether a field may be stored with a type that another CSV file could have given it; true if a search takes too long.
     func mayHoldOtherType(than type: FieldType, at path: String, milliseconds: Int) async -> Bool {
-        // A comparison matches one type only, and an index answers it without a scan.
-        let least: [(type: FieldType, value: Value)] = [
-            (.string, .string("")), (.number, .double(-.infinity)), (.bool, .bool(false)),
-            (.objectID, .objectID(ObjectID(seconds: 0, rest: 0))), (.date, .date(.min)),
-        ]
-        for other in least where other.type != type {
-            if (try? await contains(Document([(path, ["$gte": other.value] as Value)]), milliseconds: milliseconds)) != false {
-                return true
-            }
+        for (other, _) in Self.leastValues where other != type {
+            if await holds(other, at: path, milliseconds: milliseconds) != false { return true }
         }
         return false
+    }
+
+    /// Whether a field is stored with a type that CSV can be inferred to have; nil if the search fails or takes too long.
+    func holds(_ type: FieldType, at path: String, milliseconds: Int = 60_000) async -> Bool? {
+        guard let least = Self.leastValues.first(where: { $0.key == type })?.value else { return nil }
+        return try? await contains(Document([(path, ["$gte": least] as Value)]), milliseconds: milliseconds)
     }
 
     /// The readings of a record's key; none if it has only one. Bit `i` of a reading's index selects `otherKeys[i]`.

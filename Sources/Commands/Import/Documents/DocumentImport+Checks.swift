@@ -10,7 +10,7 @@ extension DocumentImport {
         _ files: [InputFile],
         _ job: ImportJob,
         isResumed: Bool
-    ) throws(ImportError) -> (pipes: [Int: any DocumentReader], types: [String: FieldType]) {
+    ) throws(ImportError) -> (pipes: [Int: any DocumentReader], types: CSVDocumentReader.SharedTypes) {
         let (options, values) = (job.options, job.options.values)
         if options.drop, let file = files.first(where: \.isRejectFile) {
             throw .usage("\(file.path) is a reject file, so --drop would delete the documents of the first import; omit --drop")
@@ -24,7 +24,7 @@ extension DocumentImport {
         try checkFieldNames(in: headerless, job)
         if options.upsertFields != ["_id"] { try checkUpsertFields(in: headerless, job) }
         var pipes: [Int: any DocumentReader] = [:]
-        var types: [String: FieldType] = [:]
+        var types = CSVDocumentReader.SharedTypes()
         let sharesTypes = files.count { $0.header != nil } > 1
         var hasDates = options.fieldTypes.contains { $0.type == .date }
         for (index, file) in files.enumerated() {

@@ -36,6 +36,7 @@ final class DocumentImport {
     private let rules: FieldRules
     private var hasMadeIDs: Bool = false
     private var hasMissedKey: Bool = false
+    private var shownWarnings: Set<String> = []
     private var missedKeyParts: Set<String> = []
     /// Whether a remark has named an option, which invites a second import.
     private var hasAdvised: Bool
@@ -128,7 +129,8 @@ final class DocumentImport {
             return JSONDocumentReader(
                 try file.jsonRecords(job.environment, again: again, at: position),
                 syntax: ShellSyntax(clock: job.environment.clock, random: job.environment.random),
-                typedFields: job.options.fieldTypes.map { job.options.field(named: $0.name) }
+                typedFields: job.options.fieldTypes.map { job.options.field(named: $0.name) },
+                readsLegacyRegexes: job.options.readsLegacyRegexes
             )
         }
         return try BSONDumpReader(try file.open(job.environment, again: again), offset: position.offset, line: position.line)
@@ -137,6 +139,11 @@ final class DocumentImport {
     private func say(_ remark: String) {
         if remark.contains("--") { hasAdvised = true }
         ledger.say(remark)
+    }
+
+    private func warnOnce(_ warning: String) {
+        hasAdvised = true
+        if shownWarnings.insert(warning).inserted { job.output.warn(warning) }
     }
 
     /// Whether `True` and `False` stay strings in a field, because the programs that read the collection expect strings there.
@@ -170,6 +177,10 @@ final class DocumentImport {
                 "warning: cannot read the stored keys, so 7 does not find \"7\"; --type gives a key its stored type: \(error)"
             )
         }
+        await csv.keepStringKeys { path in
+            guard await writer.holds(.number, at: path) == false else { return false }
+            return await writer.holds(.string, at: path) == true
+        }
         // One search spares a lookup for each record, so its time limit grows with the file.
         let limit = min(20 + (file.identity?.size ?? 0) / 20_000, 60_000)
         await csv.readOtherKeys { path, type in
@@ -181,7 +192,11 @@ final class DocumentImport {
     /// A pipe can be opened only once, so its reader is the one that checked the header.
     ///
     /// - Parameter isNew: whether this run has created the collection.
-    private func readFiles(pipes: [Int: any DocumentReader], types: [String: FieldType], isNew: Bool) async throws(ImportError) {
+    private func readFiles(
+        pipes: [Int: any DocumentReader],
+        types: CSVDocumentReader.SharedTypes,
+        isNew: Bool
+    ) async throws(ImportError) {
         var position = done
         var shownTypes = ""
         var limiter = RateLimiter(rowsPerSecond: job.options.writes.rate, environment: job.environment)
@@ -199,6 +214,7 @@ final class DocumentImport {
                 say("fields of \(files[index].path):\n\(types)")
                 shownTypes = types
             }
+            csv?.columnWarnings.forEach(warnOnce)
             defer { for warning in csv?.warnings ?? [] { say(warning) } }
             var isAtEnd = false
             while !isAtEnd {

@@ -14,8 +14,10 @@ final class JSONDocumentReader: DocumentReader {
     /// Names may be data, so that each is a new one.
     private var warningsLeft: Int = 20
     private var watchesRegexes: Bool = true
+    private let readsLegacyRegexes: Bool
 
-    init(_ splitter: JSONSplitter, syntax: ShellSyntax, typedFields: [String] = []) {
+    init(_ splitter: JSONSplitter, syntax: ShellSyntax, typedFields: [String] = [], readsLegacyRegexes: Bool = false) {
+        self.readsLegacyRegexes = readsLegacyRegexes
         self.splitter = splitter
         self.syntax = syntax
         settledNames = Set(typedFields.compactMap { $0.split(separator: ".").last.map(String.init) })
@@ -33,6 +35,10 @@ final class JSONDocumentReader: DocumentReader {
         }
         if case .success = content, Self.mayBeRounded(record.text) { watchRounding(record) }
         if watchesRegexes, case .success(let document) = content, Self.hasOptions(record.text) {
+            guard !readsLegacyRegexes else {
+                let converted = LegacyRegex.converted(in: document)
+                return DocumentRecord(line: record.line, text: record.text.array, content: .success(converted))
+            }
             watchRegexes(in: document, line: record.line)
         }
         return DocumentRecord(line: record.line, text: record.text.array, content: content)
@@ -70,8 +76,7 @@ final class JSONDocumentReader: DocumentReader {
     private func watchRegexes(in document: Document, line: Int) {
         guard LegacyRegex.occurs(in: .document(document)) else { return }
         watchesRegexes = false
-        let form = #"{"$regularExpression": {"pattern": …, "options": …}}"#
-        warnings.append((line, "{$regex, $options} is stored as a document; for a regular expression, write \(form)"))
+        warnings.append((line, "{$regex, $options} is stored as a document; --legacy-regex makes it a regular expression"))
     }
 
     /// Whether a text has a number of 19 characters, or seconds with four decimals. Few records need a closer look.

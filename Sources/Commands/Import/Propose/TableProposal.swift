@@ -104,6 +104,17 @@ struct TableProposal {
         return [missing, column.isChosen ? nil : remark].compactMap { $0 }
     }
 
+    /// A sentence for each column that releases before 0.4.0 gave another type, which a program may still expect.
+    var changedTypes: [String] {
+        columns.filter { !$0.isChosen }.compactMap { column in
+            let isCode = column.type == .text && sample.columns[column.field].inference.hasNumericCodes
+            guard column.type.isCollection || column.type == .decimal || isCode else { return nil }
+            let option = "--type " + Self.argument("\(column.name)=\(column.type.isCollection ? "text" : "double")")
+            let empty = column.type.isMultiCell ? ", which stores an empty one as null" : ""
+            return "the column \(column.name) gets the type \(column.type)\(empty); \(option) gives that of Tholos before 0.4.0"
+        }
+    }
+
     /// A text as one word of a command line.
     static func argument(_ text: String) -> String {
         let isSafe = text.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" || $0 == "=" }

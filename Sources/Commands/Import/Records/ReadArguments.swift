@@ -47,6 +47,9 @@ package struct ReadArguments: ParsableArguments {
     @Flag(help: "Import the data files of a Delta Lake, Iceberg or Hudi table or a Spark stream, whatever its log says.")
     var rawFiles: Bool = false
 
+    @Flag(help: "With --documents, read {$regex, $options} in JSON as a regular expression.")
+    var legacyRegex: Bool = false
+
     @Option(
         help: ArgumentHelp(
             "The text encoding, such as windows-1252 or utf-16. (default: UTF-8; UTF-16 is detected)",
@@ -101,6 +104,7 @@ package struct ReadArguments: ParsableArguments {
         options.trims = trim
         options.padsShortRows = padRows
         options.takesRawFiles = rawFiles
+        options.readsLegacyRegexes = legacyRegex
         if let encoding { _ = try TranscodingSource(BytesSource([]), encoding: TranscodingSource.name(of: encoding)) }
         options.encoding = encoding
         if let decimal {

@@ -211,12 +211,8 @@ struct InputFile {
                 // Only empty names are dropped: the detector may have seen only the beginning of a long header.
                 let count = max(dialect.cleanup?.fieldCount ?? names.count, (names.lastIndex { !$0.isEmpty } ?? 0) + 1)
                 header = Array(names.prefix(count))
-            } else if let given = header, case let names = reader.fields.pointee.texts, names != given {
-                if names == job.options.obeyedHeader {
-                    header = names.map { given.contains($0) ? $0 : "-" }
-                } else if names.sorted() == given.sorted() {
-                    notes.append("warning: its header has another order, and is skipped; the fields are read as " + FieldName.list(given))
-                }
+            } else if let given = header, outcome == .record {
+                compare(reader.fields.pointee.texts, with: given, obeying: job.options.obeyedHeader)
             }
             text = reader.record.array
         }
@@ -229,6 +225,24 @@ struct InputFile {
         }
         dialect.isWatched = true
         start = (reader.offset, reader.line)
+    }
+
+    /// Compares the names of a header row that is to be skipped with the given columns, whatever their case and word separators.
+    private mutating func compare(_ names: [String], with given: [String], obeying other: [String]?) {
+        let known = other ?? given
+        let byFolded = Dictionary(known.map { (FieldName.folded($0), $0) }) { first, _ in first }
+        let named = names.map { known.contains($0) ? $0 : byFolded[FieldName.folded($0)] }
+        if let other, named == other {
+            header = other.map { given.contains($0) ? $0 : "-" }
+            return
+        }
+        let differing = zip(named, given).filter { $0 != $1 && $1 != "-" }
+        let fields = "the fields are read as " + FieldName.list(given)
+        if differing.contains(where: { $0.0 != nil }) {
+            notes.append("warning: its header has another order, and is skipped; \(fields). For another order, name the columns")
+        } else if let other, !differing.isEmpty {
+            notes.append("warning: \(fields). For the order of Tholos before 0.4.0, name the columns: " + FieldName.list(other))
+        }
     }
 
     /// The file's content from its start, decompressed and as UTF-8.

@@ -34,12 +34,12 @@ struct InputFinder {
         var files: [InputFile] = []
         for path in job.options.files {
             guard let all = try listedFiles(path) else {
-                if path != "-" { _ = try admits(path) }
+                if path != "-" { try checkNamedFile(path) }
                 files += try open(path, isListed: false)
                 continue
             }
             var listed: [String] = []
-            for file in try committed(all) where try admits(file) { listed.append(file) }
+            for file in try committed(all) where try admits(file, tables) { listed.append(file) }
             var found: [InputFile] = []
             let names = listed.map { String($0.trimmingPrefix(InputStore.join(path, ""))) }
             for index in select(names, in: path) { found += try open(listed[index], isListed: true) }
@@ -90,8 +90,17 @@ struct InputFinder {
 
     // MARK: Folders
 
+    /// One file of a table is the user's choice. Several may come from a shell's pattern, which also matches the replaced files.
+    private func checkNamedFile(_ path: String) throws(ImportError) {
+        let isAlone = job.options.files.count == 1
+        let finder = isAlone ? TableFormatFinder(takesRawFiles: true, names: store.names) : tables
+        _ = try admits(path, finder)
+        guard isAlone, !job.options.takesRawFiles, let format = finder.found else { return }
+        job.output.warn("\(path) belongs to \(format.rawValue) table, whose log is not read; the file may hold deleted rows")
+    }
+
     /// Any part of the path may be a link into a table, or out of one: DVC and Hugging Face keep the files in a cache.
-    private func admits(_ path: String) throws(ImportError) -> Bool {
+    private func admits(_ path: String, _ tables: TableFormatFinder) throws(ImportError) -> Bool {
         guard try tables.admits(InputStore.resolved(path)) else { return false }
         guard !InputStore.isInS3(path) else { return true }
         var parts = path.split(separator: "/")

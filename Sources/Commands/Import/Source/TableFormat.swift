@@ -61,6 +61,9 @@ final class TableFormatFinder {
         self.names = names
     }
 
+    /// The format of a table that an admitted file is in.
+    var found: TableFormat? { formats.values.lazy.compactMap(\.self).first }
+
     /// Refuses a file that is inside a table. If raw files are taken, it returns false for those of the table's log instead.
     func admits(_ path: String) throws(ImportError) -> Bool {
         let parts = path.split(separator: "/", omittingEmptySubsequences: false)

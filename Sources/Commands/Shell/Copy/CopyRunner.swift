@@ -34,9 +34,10 @@ final class CopyRunner {
             let inline = command.isImport && command.path == nil ? try spoolInlineData() : nil
             let options = try CopyOptions(command)
             let all = try await CopyColumns(of: command.table, shell.backend, options: statementOptions)
-            if command.columns.isEmpty, all.names != all.formerNames, try !options.flag("HEADER") {
+            // The import compares a header with both orders.
+            if command.columns.isEmpty, all.names != all.formerNames, try !command.isImport || !options.flag("HEADER") {
                 let lists = [all.names, all.formerNames].map { $0.map { CQLIdentifier.quotedIfNeeded($0) }.joined(separator: ", ") }
-                shell.note(
+                shell.warn(
                     "The columns are (\(lists[0])), as in cqlsh. For the order of Tholos before 0.4.0, name them: (\(lists[1]))."
                 )
             }
@@ -111,8 +112,9 @@ final class CopyRunner {
         var paths = try inline.map { [$0] } ?? Self.expand(command.path ?? "")
         var options = ImportOptions(table: all.table, files: paths)
         options.columns = command.columns.isEmpty ? all.names : command.columns
-        options.obeyedHeader = command.columns.isEmpty ? all.formerNames : nil
+        options.obeyedHeader = command.columns.isEmpty && all.names != all.formerNames ? all.formerNames : nil
         try copyOptions.apply(to: &options)
+        try copyOptions.skipWarnings(fileCount: paths.count).forEach(shell.warn)
         options.writes.consistency = shell.settings.consistency
         if let unknown = options.columns?.first(where: { name in name != "-" && !all.names.contains(name) }) {
             throw InputError("column \(unknown) does not exist in table \(options.table)")
@@ -125,7 +127,7 @@ final class CopyRunner {
             paths = try paths.map { try spoolPipe($0, interruption) ?? $0 }
             options.files = paths
             if hasOtherEscape {
-                if try hasEscapedTexts(options, environment, interruption) { options.values.dialect = .cqlsh }
+                if hasEscapedTexts(options, environment, interruption) { options.values.dialect = .cqlsh }
             } else if try isPlain(options, environment, interruption) {
                 options.escape = 0
                 options.values.dialect = nil
@@ -226,19 +228,22 @@ final class CopyRunner {
     }
 
     /// Whether files with another ESCAPE than the backslash have the backslashes that cqlsh adds to texts.
-    private func hasEscapedTexts(_ options: ImportOptions, _ environment: Environment, _ interruption: Interruption) throws -> Bool
-    {
+    private func hasEscapedTexts(_ options: ImportOptions, _ environment: Environment, _ interruption: Interruption) -> Bool {
         let scans = options.files.map { scanTexts(of: $0, options, environment, interruption) }
         guard let index = scans.firstIndex(where: { $0.hasBackslash && $0.mayBeFromCqlsh }) else { return false }
+        let command = "`tholos import --escape '\(Unicode.Scalar(options.escape ?? 0))'`"
         // Without a doubled backslash, `C:\temp\new` may as well have a tab and a line end.
         guard scans.contains(where: \.hasDoubledBackslash), scans.allSatisfy({ $0.mayBeFromCqlsh || !$0.hasBackslash }) else {
             let path = options.files[index]
-            throw InputError(
-                "the backslashes in '\(spooled[path] ?? path)' may be data or cqlsh's escapes; load it with "
-                    + "`tholos import --escape '\(Unicode.Scalar(options.escape ?? 0))'`, and add `--dialect cqlsh` if cqlsh wrote it"
+            shell.warn(
+                "the backslashes in '\(spooled[path] ?? path)' may be data or cqlsh's escapes, and are kept. If cqlsh wrote it, "
+                    + "load it with \(command) and `--dialect cqlsh`"
             )
+            return false
         }
-        shell.note("The data is escaped as cqlsh escapes it, so its backslashes and control characters are restored.")
+        shell.warn(
+            "the data is escaped as cqlsh escapes it, so its backslashes and control characters are restored; \(command) keeps them"
+        )
         return true
     }
 
