@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The shell's COPY and cqlsh's load the same rows from each other's files. THOLOS_TEST_SEEDS=20 draws more tables."""
 
+import csv
 import gzip
 import lzma
 import random
@@ -266,3 +267,23 @@ def test_skipped_rows_count_as_in_cqlsh_with_a_warning(session, warnings, tmp_pa
     assert sorted(session.execute("SELECT * FROM t")) == [(3,), (4,)]
     assert "one COPY for each" in warnings("COPY t FROM 'a, a' WITH SKIPROWS = 2")
     assert warnings("COPY t FROM 'a' WITH SKIPROWS = 2") == ""
+
+
+@pytest.mark.parametrize("options", ["", "WITH ESCAPE = '\\'"])
+def test_each_file_is_unescaped_as_often_as_it_was_escaped(session, warnings, tmp_path, options):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, v text)")
+    chance = random.Random(1)
+    texts = [r"C:\Users\team\reports", *("".join(chance.choices('\\\\tnx0",', k=6)) for _ in range(50))]
+    for first, backslash in [(0, "\\"), (100, "\\\\")]:
+        with (tmp_path / str(first)).open("w", newline="") as file:
+            records = enumerate((text.replace("\\", backslash) for text in texts), first)
+            csv.writer(file, escapechar="\\", doublequote=False).writerows(records)
+    assert re.findall("'(.*)' is read as cqlsh's", warnings(f"COPY t FROM '0, 100' {options}")) == ["100"]
+    assert [row.v for row in sorted(session.execute("SELECT * FROM t"))] == texts * 2
+
+
+def test_copy_to_warns_of_a_name_that_promises_another_format(session, warnings):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY)")
+    misnamed = ["t.parquet", "t.json", "t.csv.gz", "t.xlsx", "t.tsv"]
+    script = "".join(f"COPY t TO '{name}';" for name in [*misnamed, "t.csv", "t.txt", "t"])
+    assert re.findall("'(.*)' is plain CSV", warnings(script + r"COPY t TO 'u.tsv' WITH DELIMITER = '\t'")) == misnamed

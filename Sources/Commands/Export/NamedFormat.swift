@@ -37,3 +37,12 @@ struct NamedFormat {
         foreignEnding = endings.last.flatMap { (Self.foreignEndings + Self.foreignCompressions).contains($0) ? $0 : nil }
     }
 }
+
+extension ExportFile {
+    /// Whether the name of a file promises something else than uncompressed CSV with this delimiter.
+    package static func isMisnamed(_ path: String, forCSVWith delimiter: UInt8) -> Bool {
+        let named = NamedFormat(path: path)
+        let isCSV = named.format == nil || named.format == .csv || (named.format == .tsv && delimiter == 0x09)
+        return !isCSV || named.foreignEnding != nil || named.compression ?? Compression.none != Compression.none
+    }
+}

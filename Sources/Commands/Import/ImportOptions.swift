@@ -50,6 +50,8 @@ package struct ImportOptions: Equatable, Sendable {
     package var quote: UInt8?
     /// The byte that takes the meaning from a quote, delimiter or line end behind it; nil follows the dialect, 0 is none.
     package var escape: UInt8?
+    /// Those of `files` whose texts lack the second level of escapes that the dialect of cqlsh has.
+    package var onceEscapedFiles: [String] = []
     /// Whether spaces around unquoted fields are dropped; nil detects it.
     package var trims: Bool?
     /// Whether the fields that a short row of CSV lacks are null.

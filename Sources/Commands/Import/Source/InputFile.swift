@@ -115,6 +115,7 @@ struct InputFile {
             return
         }
         dialect.apply(options)
+        if options.onceEscapedFiles.contains(where: { path == $0 || path.hasPrefix(InputStore.join($0, "")) }) { dialect.writer = nil }
         if let declared, options.delimiter == nil { notes.append("delimiter \(DialectDetector.name(of: declared)), from its sep= line") }
         header = options.columns
         var hasHeader = options.columns == nil || options.hasHeader

@@ -95,6 +95,9 @@ final class CopyRunner {
         try file.finish()
         exportedPaths.insert(path)
         shell.answer("\(count) rows exported to '\(path)'.")
+        if ExportFile.isMisnamed(path, forCSVWith: export.style.delimiter) {
+            shell.warn("'\(path)' is plain CSV despite its name; `tholos export` writes TSV, JSON, Parquet and compressed files")
+        }
         if scan.isReadWithEscapes {
             shell.warn(
                 "the backslashes in '\(path)' are data; in another session, load it WITH ESCAPE = '\(Unicode.Scalar(export.style.quote))'"
@@ -109,7 +112,7 @@ final class CopyRunner {
         _ inline: String?,
         _ interruption: Interruption
     ) async throws {
-        var paths = try inline.map { [$0] } ?? Self.expand(command.path ?? "")
+        let paths = try inline.map { [$0] } ?? Self.expand(command.path ?? "")
         var options = ImportOptions(table: all.table, files: paths)
         options.columns = command.columns.isEmpty ? all.names : command.columns
         options.obeyedHeader = command.columns.isEmpty && all.names != all.formerNames ? all.formerNames : nil
@@ -122,19 +125,7 @@ final class CopyRunner {
         let background = ThreadPoolExecutor(threads: 1)
         defer { background.stop() }
         let environment = Environment(fileSystem: files, clock: shell.clock, random: SystemRandom(), background: background)
-        let hasOtherEscape = options.escape != 0 && options.escape != UInt8(ascii: "\\")
-        if !copyOptions.hasEscape || hasOtherEscape {
-            paths = try paths.map { try spoolPipe($0, interruption) ?? $0 }
-            options.files = paths
-            if hasOtherEscape {
-                if hasEscapedTexts(options, environment, interruption) { options.values.dialect = .cqlsh }
-            } else if try isPlain(options, environment, interruption) {
-                options.escape = 0
-                options.values.dialect = nil
-            }
-        } else if options.escape == 0 {
-            warnOfEscapedTexts(options, environment, interruption)
-        }
+        try chooseEscapes(&options, isChosen: copyOptions.hasEscape, environment, interruption)
         // The file may be one of cqlsh, which the import would refuse.
         if case .file(size: 1...)? = try? files.kind(options.rejects), !paths.contains(options.rejects) {
             try files.rename(options.rejects, to: "\(options.rejects).\(shell.clock.microsecondsSinceEpoch())")
@@ -164,9 +155,58 @@ final class CopyRunner {
         if summary.rejected > 0 { hasRejectedRows = true }
     }
 
-    /// Whether the files have to be read without cqlsh's escapes to keep their values.
-    private func isPlain(_ options: ImportOptions, _ environment: Environment, _ interruption: Interruption) throws -> Bool {
-        if options.files.allSatisfy(exportedPaths.contains) { return true }
+    /// Decides what the backslashes of the files mean.
+    ///
+    /// - Parameter isChosen: whether the command gives ESCAPE.
+    private func chooseEscapes(
+        _ options: inout ImportOptions,
+        isChosen: Bool,
+        _ environment: Environment,
+        _ interruption: Interruption
+    ) throws {
+        if isChosen, options.escape == 0 { return warnOfEscapedTexts(options, environment, interruption) }
+        let hasOtherEscape = isChosen && options.escape != UInt8(ascii: "\\")
+        if !isChosen || hasOtherEscape { options.files = try options.files.map { try spoolPipe($0, interruption) ?? $0 } }
+        if hasOtherEscape {
+            if hasEscapedTexts(options, environment, interruption) { options.values.dialect = .cqlsh }
+            return
+        }
+        if !isChosen {
+            let scan = options.files.allSatisfy(exportedPaths.contains) ? nil : try scanQuoting(options, environment, interruption)
+            if scan?.isPlain != false {
+                options.escape = 0
+                options.values.dialect = nil
+            }
+            guard scan?.isReadWithEscapes == true else { return }
+        }
+        options.onceEscapedFiles = onceEscapedFiles(options, environment, interruption)
+    }
+
+    /// The files that cqlsh cannot have written. It escapes a text and then its CSV, while other programs escape only once.
+    private func onceEscapedFiles(_ options: ImportOptions, _ environment: Environment, _ interruption: Interruption) -> [String] {
+        let scans = options.files.map { Self.isPipe($0) ? nil : scanTexts(of: $0, options, environment, interruption) }
+        if let index = scans.firstIndex(where: { $0?.hasBackslash != false && $0?.mayBeFromCqlsh != false }) {
+            let path = options.files[index]
+            shell.warn(
+                #"'\#(spooled[path] ?? path)' is read as cqlsh's COPY TO writes it, so \\t becomes a tab and \\\\ one backslash. "#
+                    + #"If another program wrote it, load it with `tholos import --escape '\'`"#
+            )
+        }
+        return zip(options.files, scans).filter { $1?.mayBeFromCqlsh == false }.map(\.0)
+    }
+
+    /// Whether a file can be read only once.
+    private static func isPipe(_ path: String) -> Bool {
+        var status = stat()
+        return stat(path, &status) != 0 || ![S_IFREG, S_IFDIR].contains(status.st_mode & S_IFMT)
+    }
+
+    /// Finds out whether the files have to be read without escapes to keep their values.
+    private func scanQuoting(
+        _ options: ImportOptions,
+        _ environment: Environment,
+        _ interruption: Interruption
+    ) throws -> QuotingScan {
         func scanned(_ paths: [String]) -> QuotingScan {
             var chosen = options
             chosen.files = paths
@@ -192,7 +232,7 @@ final class CopyRunner {
             )
         }
         if scan.hasLiteralBackslash { shell.note("The data is not escaped as cqlsh escapes it, so its backslashes are kept.") }
-        return scan.isPlain
+        return scan
     }
 
     private func scanTexts(
@@ -203,7 +243,7 @@ final class CopyRunner {
     ) -> TextEscapeScan {
         var chosen = options
         chosen.files = [path]
-        var scan = TextEscapeScan(mayBeFromCqlsh: !exportedPaths.contains(path))
+        var scan = TextEscapeScan(mayBeFromCqlsh: !exportedPaths.contains(path), isEscapedAgain: options.escape == 0x5C)
         // Errors are left for the import to report.
         try? InputText.read(chosen, environment, interruption) { bytes in
             scan.add(bytes)
@@ -214,10 +254,7 @@ final class CopyRunner {
 
     /// With the quote as ESCAPE, cqlsh writes `a\b` as any other program writes `a\\b`, so only the user knows which it is.
     private func warnOfEscapedTexts(_ options: ImportOptions, _ environment: Environment, _ interruption: Interruption) {
-        for path in options.files {
-            // A pipe cannot be read twice.
-            var status = stat()
-            guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { continue }
+        for path in options.files where !Self.isPipe(path) {
             let scan = scanTexts(of: path, options, environment, interruption)
             guard scan.hasBackslash, scan.mayBeFromCqlsh else { continue }
             return shell.warn(

@@ -9,11 +9,21 @@ struct TextEscapeScan {
     private var isAfterBackslash: Bool = false
     private var previous: UInt8 = 0x0A
     private var hexDigitsLeft: Int = 0
+    /// Whether the backslash is the ESCAPE of the CSV too, so that each one of a text is written twice.
+    ///
+    /// Line ends then prove nothing, because such files are read as cqlsh's by default, also from a script or an editor.
+    private let isEscapedAgain: Bool
+    private var isAfterEscape: Bool = false
 
-    init(mayBeFromCqlsh: Bool) { self.mayBeFromCqlsh = mayBeFromCqlsh }
+    init(mayBeFromCqlsh: Bool, isEscapedAgain: Bool) {
+        self.mayBeFromCqlsh = mayBeFromCqlsh
+        self.isEscapedAgain = isEscapedAgain
+    }
 
     mutating func add(_ bytes: some Sequence<UInt8>) {
         for byte in bytes {
+            isAfterEscape = isEscapedAgain && byte == 0x5C && !isAfterEscape
+            if isAfterEscape { continue }
             if hexDigitsLeft > 0 {
                 hexDigitsLeft -= 1
                 if !"0123456789abcdef".utf8.contains(byte) { mayBeFromCqlsh = false }
@@ -23,7 +33,7 @@ struct TextEscapeScan {
                 if !#"\nrtx"#.utf8.contains(byte) { mayBeFromCqlsh = false }
             }
             // `InputText` adds an LF behind the last line.
-            if previous != 0x0A, (previous == 0x0D) != (byte == 0x0A) { mayBeFromCqlsh = false }
+            if !isEscapedAgain, previous != 0x0A, (previous == 0x0D) != (byte == 0x0A) { mayBeFromCqlsh = false }
             previous = byte
             isAfterBackslash = byte == 0x5C && !isAfterBackslash
             if isAfterBackslash { hasBackslash = true }
