@@ -128,6 +128,23 @@ def test_quotes_around_every_field_do_not_hide_a_null(db, remote):
     assert [each["v"] for each in db.c.find().sort("_id")] == [None, -999]
 
 
+@pytest.mark.parametrize("header", ['"city","harbour"', 'A list of all cities\n\n"City Name","harbour"'])
+def test_a_file_that_quotes_every_field_has_nulls_in_every_record(db, remote, header):
+    data = f'{header}\n"Santa Fe","-999"\n"Graz, Styria","-999"\n"a, b","7"\n'.encode()
+    remote("import", "--null", "-999", "--create", "--row-number", "n", "@.t", "-", data=data)
+    assert remote.cql("SELECT sum(harbour) AS s FROM t") == '{"s": 7}\n'
+    remote("import", "--null", "-999", "--documents", "@.c", "-", data=data)
+    assert [each["harbour"] for each in db.c.find().sort("_id")] == [None, None, 7]
+
+
+def test_the_reject_file_remembers_that_every_field_is_quoted(db, remote):
+    command = ["import", "--documents", "--null", "NULL", "@.c"]
+    db.c.insert_one({"_id": "a,b"})
+    remote(*command, "--rejects", "rejects", "-", data=b'"_id","v"\n"a,b","NULL"\n', code=1)
+    remote(*command, "--mode", "upsert", "rejects")
+    assert list(db.c.find()) == [{"_id": "a,b", "v": None}]
+
+
 def test_a_file_of_one_column_keeps_its_header_and_its_nulls(db, remote):
     db.c.insert_many({"# of seats": value} for value in ["many", None, "few", None])
     exported = remote("export", "--documents", "--format", "csv", "--columns", "# of seats", "@.c")

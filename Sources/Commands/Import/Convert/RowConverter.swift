@@ -63,11 +63,10 @@ final class RowConverter {
     private let isComposite: Bool
     private let hasStatics: Bool
     private let deletesNulls: Bool
-    /// Nil unless the records are CSV.
-    private let delimiter: UInt8?
+    private let quoting: NullQuoting?
 
-    init(columns: [ImportColumn], format: ValueFormat, deletesNulls: Bool, delimiter: UInt8? = nil) {
-        self.delimiter = delimiter
+    init(columns: [ImportColumn], format: ValueFormat, deletesNulls: Bool, quoting: NullQuoting? = nil) {
+        self.quoting = quoting
         self.deletesNulls = deletesNulls && !columns.contains { $0.type == .counter }
         self.columns = columns.map { Column($0, format: format) }
         nulls = format.nulls
@@ -149,7 +148,7 @@ final class RowConverter {
         // An empty blob is empty in base64 too.
         if field.isEmpty, isQuoted, dialect == .dsbulk, column.converter.type == .blob { return false }
         guard kind != .composite, nulls.contains(field, isQuoted: isQuoted, isText: column.converter.isText) else { return false }
-        return !(isQuoted && nulls.isEscaped(column.slot, in: fields, delimiter: delimiter) && column.converter.accepts(field))
+        return !(isQuoted && quoting?.isValue(column.slot, in: fields, nulls) == true && column.converter.accepts(field))
     }
 
     private func isDeleted(_ column: Column, _ fields: borrowing FieldList) -> Bool {

@@ -31,7 +31,7 @@ final class RowMapper {
             columns: columns,
             format: format,
             deletesNulls: job.options.writes.deletesNulls,
-            delimiter: file.delimiter
+            quoting: file.nullQuoting
         )
         times = CellTimes(converter.columns, format: format, options: job.options.writes)
         let byName = Dictionary(zip(columns.map(\.name), 0...)) { first, _ in first }

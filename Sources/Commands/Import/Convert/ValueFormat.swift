@@ -71,26 +71,6 @@ struct NullTexts: Sendable {
         return field.isEmpty || isListed(field)
     }
 
-    /// Whether a field is a text of `--null` in quotes, which is how an export writes a value that looks like null.
-    ///
-    /// - Parameter delimiter: nil unless the record is CSV.
-    func isEscaped(_ slot: Int, in fields: borrowing FieldList, delimiter: UInt8?) -> Bool {
-        guard areChosen, let delimiter, fields.isQuoted(slot), isListed(fields.view(slot)),
-            !fields.view(slot).buffer.contains(where: { $0 == delimiter || $0 == 0x0A || $0 == 0x0D })
-        else { return false }
-        // Quotes mean nothing from a program that puts them around every field, also around plain words and numbers.
-        var hasNeedlessQuotes = false
-        for index in 0..<fields.count {
-            guard fields.isQuoted(index) else { return true }
-            let field = fields.view(index)
-            let isPlain = field.buffer.allSatisfy {
-                $0 != delimiter && $0 > 0x2C && $0 != UInt8(ascii: ";") && $0 != UInt8(ascii: "|")
-            }
-            if isPlain, !field.isEmpty, !isListed(field), !field.buffer.starts(with: "\u{FEFF}".utf8) { hasNeedlessQuotes = true }
-        }
-        return !hasNeedlessQuotes
-    }
-
     /// Whether `--null` names the text.
     func isChosen(_ field: ByteView) -> Bool { areChosen && isListed(field) }
 

@@ -24,7 +24,7 @@ final class CSVDocumentReader: DocumentReader {
     private let reader: RecordReader
     private let nulls: NullValues
     private let format: ValueFormat
-    private let delimiter: UInt8?
+    private let quoting: NullQuoting?
     private var columns: [CSVColumn]
     private var members: [Member] = []
     /// The columns for `DocumentRecord.otherKeys`. Unless `mayDiffer`, they are needed only for respelled keys.
@@ -40,7 +40,7 @@ final class CSVDocumentReader: DocumentReader {
         nulls = NullValues(options.nulls)
         let format = try ValueFormat(options)
         self.format = format
-        delimiter = file.delimiter
+        quoting = file.nullQuoting
         columns = try header.indices.map { (index) throws(ImportError) in
             try CSVColumn(header[index], index: index, options: options, format: format)
         }
@@ -52,7 +52,7 @@ final class CSVDocumentReader: DocumentReader {
         while sample.offset < sampleEnd, case let outcome = try sample.next(), outcome != .end {
             guard outcome == .record, sample.fields.pointee.count == columns.count else { continue }
             for index in columns.indices {
-                let isEscaped = nulls.areChosen && format.nulls.isEscaped(index, in: sample.fields.pointee, delimiter: delimiter)
+                let isEscaped = quoting?.isValue(index, in: sample.fields.pointee, format.nulls) == true
                 columns[index].sample(sample.fields.pointee.view(index), line: sample.recordLine, nulls: isEscaped ? .none : nulls)
             }
         }
@@ -227,7 +227,7 @@ final class CSVDocumentReader: DocumentReader {
     }
 
     private func value(at index: Int) throws(DocumentError) -> Value {
-        let isEscaped = nulls.areChosen && format.nulls.isEscaped(index, in: reader.fields.pointee, delimiter: delimiter)
+        let isEscaped = quoting?.isValue(index, in: reader.fields.pointee, format.nulls) == true
         return try columns[index].value(
             of: reader.fields.pointee.view(index),
             isQuoted: reader.fields.pointee.kind(index) == .quotedEmpty,

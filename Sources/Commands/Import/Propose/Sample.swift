@@ -88,7 +88,7 @@ struct Sample {
         // Each earlier record, also a malformed one, had at least one byte, so no row number repeats.
         let reader = try file.records(job.environment, again: true, at: ImportPosition(read: size))
         let isJSON = file.header == nil
-        let delimiter = file.delimiter
+        let quoting = file.nullQuoting
         var offset = reader.offset
         while recordCount < countMax, size <= sizeMax, recordCount * columns.count < cellCountMax {
             let outcome = try reader.next()
@@ -99,7 +99,7 @@ struct Sample {
             while places.count < reader.names.count { places.append(place(of: reader.names[places.count], taken: &taken)) }
             for (slot, place) in places.enumerated() {
                 let isDeclared = file.parquetFields != nil && slot >= firstOwn
-                let hash = observe(reader, slot, in: place, isDeclared: isDeclared, isJSON: isJSON, delimiter: delimiter)
+                let hash = observe(reader, slot, in: place, isDeclared: isDeclared, isJSON: isJSON, quoting: quoting)
                 columns[place].hashes.append(hash)
             }
             recordCount += 1
@@ -137,14 +137,14 @@ struct Sample {
         in index: Int,
         isDeclared: Bool,
         isJSON: Bool,
-        delimiter: UInt8?
+        quoting: NullQuoting?
     ) -> UInt64 {
         let kind = reader.fields.pointee.kind(slot)
         guard kind != .absent, kind != .null else { return 0 }
         let view = reader.fields.pointee.view(slot)
         let isQuoted = reader.fields.pointee.isQuoted(slot)
         if kind != .composite, format.nulls.contains(view, isQuoted: isQuoted, isText: false),
-            !format.nulls.isEscaped(slot, in: reader.fields.pointee, delimiter: delimiter)
+            quoting?.isValue(slot, in: reader.fields.pointee, format.nulls) != true
         {
             guard !format.nulls.contains(view, isQuoted: isQuoted, isText: true) else { return 0 }
             columns[index].textCount += 1

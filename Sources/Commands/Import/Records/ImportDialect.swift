@@ -39,6 +39,8 @@ extension RecordReader {
         var escape: UInt8?
         var writer: ImportDialect?
         var trims: Bool = false
+        /// Whether the first rows have quotes around every field, so that quotes do not tell a value from a text of `--null`.
+        var quotesAllFields: Bool = false
         var padsShortRows: Bool = false
         var lineEnd: UInt8 = 0x0A
         var framing: Framing = .lines

@@ -30,6 +30,7 @@ extension RejectLayout {
         if dialect.quote != 0x22 { words.append("quote=" + name(dialect.quote)) }
         if let escape = dialect.escape { words.append("escape=" + name(escape)) }
         if let writer = dialect.writer { words.append("dialect=\(writer)") }
+        if dialect.quotesAllFields { words.append("quoted=all") }
         if dialect.trims { words.append("trim=yes") }
         if let count = dialect.cleanup?.trailingCount, count > 0 { words.append("trailing=\(count)") }
         if !file.folderFields.isEmpty { words.append("folders=\(file.folderFields.count)") }
@@ -67,6 +68,7 @@ extension RejectLayout {
             case ("escape", let byte?): dialect.escape = byte
             case ("dialect", _): dialect.writer = ImportDialect(rawValue: String(value))
             case ("trim", _): dialect.trims = true
+            case ("quoted", _): dialect.quotesAllFields = true
             case ("trailing", _): dialect.cleanup?.trailingCount = Int(value) ?? 0
             case ("types", _), ("folders", _): break
             default: return nil

@@ -36,8 +36,11 @@ struct InputFile {
     var path: String { bytes.path }
     /// `ndjson` for every kind of JSON.
     var format: ImportOptions.Format { dialect.format }
-    /// Nil unless the file is CSV or TSV.
-    var delimiter: UInt8? { header == nil || parquetFields != nil ? nil : dialect.delimiter }
+    /// Nil unless the file is CSV or TSV whose quotes may tell a value from null.
+    var nullQuoting: NullQuoting? {
+        guard header != nil, parquetFields == nil, !dialect.quotesAllFields else { return nil }
+        return NullQuoting(dialect, addedCount: (rowNumber == nil ? 0 : 1) + folderFields.count)
+    }
     var origin: (path: String, isVerbatim: Bool)? { bytes.origin }
     var identity: FileIdentity? { bytes.identity }
     /// The identity for the state of an import.
@@ -95,7 +98,7 @@ struct InputFile {
         let declared = options.detects ? DialectDetector.declaredDelimiter(head) : nil
         dialect = RecordReader.Dialect(format: .csv)
         dialect.lineEnd = lineEnd
-        var skipped = max(options.skipLines ?? 0, declared == nil ? 0 : 1)
+        let skipped = max(options.skipLines ?? 0, declared == nil ? 0 : 1)
         if skipped > 0 {
             let reader = try RecordReader(try open(environment, again: true), dialect: dialect)
             try reader.skipLines(skipped)
@@ -119,6 +122,7 @@ struct InputFile {
         if let declared, options.delimiter == nil { notes.append("delimiter \(DialectDetector.name(of: declared)), from its sep= line") }
         header = options.columns
         var hasHeader = options.columns == nil || options.hasHeader
+        var titleLines = 0
         if options.detects {
             if head.count == InputBytes.headSize, head.count(where: { $0 == lineEnd }) < 10 {
                 head = try self.bytes.head(environment, at: start.offset, size: 16 * InputBytes.headSize)
@@ -127,10 +131,13 @@ struct InputFile {
             let layout = detector.layout(firstLine: skipped + 1)
             dialect = layout.dialect
             notes += layout.notes
-            skipped += layout.titleLines
+            titleLines = layout.titleLines
             if let columns = layout.columns { (header, hasHeader) = (columns, false) }
         }
-        try readHeader(after: skipped, hasHeader: hasHeader, job)
+        if let nulls = options.nulls, nulls != [""] {
+            dialect.quotesAllFields = try NullQuoting.quotesAllFields(in: head, after: titleLines, dialect, NullTexts(nulls))
+        }
+        try readHeader(after: skipped + titleLines, hasHeader: hasHeader, job)
         try addRowNumberToHeader()
     }
 
