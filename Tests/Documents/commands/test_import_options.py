@@ -266,3 +266,47 @@ def test_capitalized_booleans_stay_strings_only_beside_stored_strings(load, db):
     ]
     load("a\nTrue\n", "--drop")
     assert stored(db) == [{"a": True}]
+
+
+def test_a_merge_sets_only_the_embedded_fields_that_the_file_names(load, db):
+    homes = [{"street": "Quay", "at": {"city": "Olso", "zip": 1}}, None, {"street": "Mill", "at": "?"}, [{"street": "Dock"}]]
+    db.c.insert_many({"_id": key, "home": home} for key, home in enumerate(homes))
+    load("_id,home.at.city\n" + "".join(f"{key},Oslo\n" for key in range(5)), "--mode merge", code=1)
+    load('{"_id": 0, "zip": 2}', "--mode merge --map zip=home.at.zip")
+    oslo = {"at": {"city": "Oslo"}}
+    expected = [{"street": "Quay", "at": {"city": "Oslo", "zip": 2}}, oslo, {"street": "Mill"} | oslo, homes[3], oslo]
+    assert [each["home"] for each in stored(db)] == expected
+    load('{"_id": 0, "home": {"n": 1}}', "--mode merge")
+    assert stored(db)[0] == {"home": {"n": 1}}
+
+
+def test_a_merge_keeps_the_order_of_the_fields_of_an_id(load, db):
+    load("_id.b,_id.a,v\n1,2,3\n1,2,4\n", "--mode merge")
+    assert db.c.find_one({"_id": {"b": 1, "a": 2}})["v"] == 4
+
+
+def test_an_upsert_finds_dates_and_object_ids_by_their_text(load, db):
+    db.c.insert_one({"_id": ObjectId(ID), "shop": "north", "day": DAY})
+    assert "--type _id=objectId" in load(f"_id,n\n{ID},1\n", "--mode merge")
+    for day in ("2024-03-05", "2024-03-05T00:00:00.000Z"):
+        assert "--type day=date" in load(f"shop,day,text\nnorth,{day},{day}\n", "--upsert-fields shop,day")
+        assert list(db.c.find()) == [{"_id": ObjectId(ID), "shop": "north", "day": DAY, "text": day}]
+
+
+def test_a_decimal_comma_keeps_addresses_and_names_grouped_digits(load, db, remote_tools):
+    content = "id;host;phone;sum\n1;192.168.100.101;600 100 200;1.100.200.100\n2;192.168.100.102;600 100 201;1.999\n"
+    for said in (load(content, "--decimal ,"), load(content, "--decimal , --key id", table=True)):
+        assert re.search('"600 100 200".* becomes 600100200; --type phone=', said)
+    expected = {"id": 1, "host": "192.168.100.101", "phone": 600100200, "sum": 1100200100}
+    assert stored(db)[0] == remote_tools.query("SELECT * FROM t WHERE id = 1")[0] == expected
+
+
+def test_dots_that_may_belong_to_a_name_get_a_warning(load, db):
+    content = "Avg. Temp,Amount,Amount.1,year,year.2024\n3,1,2,,5\n4,,3,x,\n"
+    advice = re.findall("--map '[^']*'", load(content))
+    assert stored(db) == [
+        {"Avg": {" Temp": 3}, "Amount": 1, "Amount.1": 2, "year": {"2024": 5}},
+        {"Avg": {" Temp": 4}, "Amount": None, "Amount.1": 3, "year": "x"},
+    ]
+    load(content, " ".join(["--drop", *advice]))
+    assert stored(db)[0] == {"avg_temp": 3, "Amount": 1, "amount_1": 2, "year": {"2024": 5}}

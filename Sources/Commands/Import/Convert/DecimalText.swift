@@ -50,6 +50,18 @@ struct DecimalText {
             && unsigned.buffer.count { $0 &- 0x30 <= 9 } == unsigned.count - 1
     }
 
+    /// Whether a number with thousands separators is also an IPv4 address.
+    static func isAddress(_ view: ByteView) -> Bool {
+        guard view.buffer.count(where: { $0 == UInt8(ascii: ".") }) == 3 else { return false }
+        return view.buffer.split(separator: UInt8(ascii: ".")).allSatisfy { UInt8(String(decoding: $0, as: UTF8.self)) != nil }
+    }
+
+    /// Whether a number is whole and has thousands separators, as a phone number such as `600 100 200` seems to have.
+    static func isGrouped(_ view: ByteView, decimal: UInt8) -> Bool {
+        guard view.firstIndex(of: decimal) == nil, !FieldParser.hasExponent(view) else { return false }
+        return view.buffer.dropFirst().contains { $0 &- 0x30 > 9 }
+    }
+
     /// Rewrites a number with the given decimal separator and optional thousands separators as CQL writes it.
     ///
     /// Nil if a thousands separator stands in a wrong place: `1.5` is no number in a file with decimal commas.

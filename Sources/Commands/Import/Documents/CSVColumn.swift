@@ -52,6 +52,10 @@ struct CSVColumn {
     private var misfitLine: Int?
     /// Whether the first whole number among the sampled keys is written like `7.0`.
     private var writesWholeDoubles: Bool?
+    /// The type that the first string among the keys could be read as, if `--type` named it.
+    private(set) var resembledType: FieldType?
+    /// Whether all sampled numbers look like 192.168.100.101, which `--decimal ,` reads as one; nil before the first.
+    private var areAddresses: Bool?
     var spellings: KeySpellings = KeySpellings()
     /// Whether a key after the sample, such as `1.10`, is a string only to keep its spelling.
     private var hasRespelledMisfit: Bool = false
@@ -83,7 +87,7 @@ struct CSVColumn {
     ///
     /// One without values may still get numbers.
     var type: FieldType {
-        let needsStrings = exception != nil || spellings.needsStrings
+        let needsStrings = exception != nil || spellings.needsStrings || areAddresses == true
         return chosen ?? inherited ?? (needsStrings ? .string : candidate ?? (hasDefaultNull ? .string : .number))
     }
     /// Whether it has a key such as `1.10`, which earlier imports may have stored as a string or as a number.
@@ -110,8 +114,10 @@ struct CSVColumn {
         if isInferredKey { sampleKey(field, line: line) }
         if let found = inferredType(of: field), found == candidate ?? found {
             candidate = found
+            if found == .number, areAddresses != false { areAddresses = DecimalText.isAddress(field) }
             if found == .bool, field.buffer.contains(where: { $0 < UInt8(ascii: "a") }) { hasCapitals = true }
         } else if exception == nil {
+            if isInferredKey { resembledType = namedType(of: field) }
             exception = (line, ExtendedJSON.excerpt(.string(String(decoding: field.buffer, as: UTF8.self))))
         }
     }
@@ -157,11 +163,18 @@ struct CSVColumn {
         return .string(String(decoding: field.buffer, as: UTF8.self))
     }
 
-    /// The value that a file with other rows could have made of a field: a string for a number, or the reverse.
+    /// The other value that a field may be stored as: a string for a number, date or ObjectId, or the reverse.
     func otherValue(of field: ByteView, besides value: Value) -> Value? {
         guard !value.isNullish else { return nil }
         guard value.type == .string else { return .string(String(decoding: field.buffer, as: UTF8.self)) }
-        return inferredType(of: field).flatMap { FieldConverter(name, type: $0, format: format).inferred(field, line: 0) }
+        guard let type = inferredType(of: field) ?? namedType(of: field) else { return nil }
+        return try? FieldConverter(name, type: type, format: format).chosen(field, line: 0)
+    }
+
+    /// The type of a date, or of an ObjectId in plain digits. Neither is inferred, but a stored key may have it.
+    private func namedType(of field: ByteView) -> FieldType? {
+        if field.count == 24, FieldType.objectID.value(of: field, isChosen: true, decimal: nil) != nil { return .objectID }
+        return !field.trimmed.isEmpty && TimeConverter(format: format).recognize(field.trimmed) != nil ? .date : nil
     }
 
     private func inferredType(of field: ByteView) -> FieldType? {
@@ -175,6 +188,7 @@ struct CSVColumn {
     /// Why a column that has numbers is stored as strings.
     var mixtureNote: String? {
         guard inherited == nil else { return nil }
+        if chosen == nil, areAddresses == true { return "\(quotedName) has IP addresses, so it is not of type number; see --type" }
         if spellings.needsStrings, let key = spellings.respelled {
             return "\(quotedName) is not of type number, so that the key \(key) keeps its spelling; see --type"
         }

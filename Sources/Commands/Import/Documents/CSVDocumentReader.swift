@@ -27,6 +27,7 @@ final class CSVDocumentReader: DocumentReader {
     private let quoting: NullQuoting?
     private var columns: [CSVColumn]
     private var members: [Member] = []
+    private var nameWarnings: [String] = []
     /// The columns for `DocumentRecord.otherKeys`. Unless `mayDiffer`, they are needed only for respelled keys.
     private var keyColumns: [(index: Int, mayDiffer: Bool)] = []
 
@@ -48,9 +49,11 @@ final class CSVDocumentReader: DocumentReader {
         if file.documentTypes.count == columns.count {
             for index in columns.indices { columns[index].inherited = file.documentTypes[index] }
         }
+        var numbered = NumberedNames(columns.map(\.path))
         let sampleEnd = sample.offset + (infersTypes ? Self.sampleSizeMax : 4096)
         while sample.offset < sampleEnd, case let outcome = try sample.next(), outcome != .end {
             guard outcome == .record, sample.fields.pointee.count == columns.count else { continue }
+            numbered.sample(sample.fields.pointee, nulls: nulls)
             for index in columns.indices {
                 let isEscaped = quoting?.isValue(index, in: sample.fields.pointee, format.nulls) == true
                 columns[index].sample(sample.fields.pointee.view(index), line: sample.recordLine, nulls: isEscaped ? .none : nulls)
@@ -68,7 +71,12 @@ final class CSVDocumentReader: DocumentReader {
             guard let name = column.path else { continue }
             let path = name.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
             // "No." and "a..b" are no paths.
-            let isPath = !path.contains("") && path.count < Document.depthMax
+            let isPath = !path.contains("") && path.count < Document.depthMax && !numbered.plain.contains(index)
+            if numbered.plain.contains(index) || (isPath && name.contains(". ")) {
+                let effect = isPath ? "makes an embedded document" : "stays in the name, which a query's path cannot reach"
+                let option = "--map " + TableProposal.argument("\(column.name)=\(FieldName.folded(name))")
+                nameWarnings.append("the dot in \(ExtendedJSON.quoted(name)) \(effect); \(option) gives a plain field")
+            }
             guard Self.add(isPath ? path[...] : [name], column: index, to: &members) else {
                 throw .usage(
                     "\(file.path): the field \(ExtendedJSON.quoted(name)) repeats another one; \(file.renamingAdvice)"
@@ -116,6 +124,11 @@ final class CSVDocumentReader: DocumentReader {
     var offset: Int { reader.offset }
     var line: Int { reader.line }
     var types: [FieldType] { columns.map(\.type) }
+    var paths: [String] { columns.compactMap(\.path) }
+    /// The keys that are read as strings, although they look like dates or ObjectIds.
+    var resembledKeyTypes: [(path: String, type: FieldType)] {
+        columns.compactMap { column in column.resembledType.flatMap { type in column.path.map { ($0, type) } } }
+    }
     var consumed: Int { reader.source.consumed }
 
     /// Reads `True` and `False` as strings in the fields for which `holdsStrings` is true. Call it before the first record is read.
@@ -133,7 +146,7 @@ final class CSVDocumentReader: DocumentReader {
     }
 
     /// Warnings about how the columns will be read.
-    var columnWarnings: [String] { columns.compactMap(\.paddingWarning) }
+    var columnWarnings: [String] { nameWarnings + columns.compactMap(\.paddingWarning) }
 
     /// Makes the records tell the other readings of their keys, if stored documents may have them with other types.
     func readOtherKeys(mayDiffer: (_ path: String, FieldType) async -> Bool) async {

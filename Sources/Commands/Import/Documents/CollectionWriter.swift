@@ -78,11 +78,11 @@ struct CollectionWriter: Sendable {
         return values.allSatisfy(\.isNullish) ? nil : Document(zip(fields, values.map { ["$eq": $0] as Value }))
     }
 
-    /// Replaces the stored documents with the same values of `fields`, or sets their top-level fields, and inserts the others.
+    /// Replaces the stored documents with the same values of `fields`, or sets their `merged` fields, and inserts the others.
     ///
     /// The writes are ordered, so the last record with a key wins and a batch can be repeated. A document without those fields
     /// must have an `_id`.
-    func upsert(_ records: inout [DocumentRecord], fields: [String], merges: Bool) async throws(ImportError) {
+    func upsert(_ records: inout [DocumentRecord], fields: [String], merged: MergedFields?) async throws(ImportError) {
         var pending: ArraySlice<(index: Int, update: Document)> = []
         for index in records.indices {
             guard case .success(let document) = records[index].content else { continue }
@@ -91,13 +91,14 @@ struct CollectionWriter: Sendable {
                 continue
             }
             let filter = Self.filter(for: document, fields: fields) ?? ["_id": ["$eq": document["_id"] ?? .null]]
-            let change: Value = merges ? ["$set": .document(document)] : .document(document)
+            let change: Value = merged.map { ["$set": .document($0.changes(for: document))] } ?? .document(document)
             pending.append((index, ["q": .document(filter), "u": change, "upsert": true]))
         }
         let command: Document = [
             "update": .string(name.table), "bypassEmptyTsReplacement": true, "writeConcern": ["w": "majority", "j": true],
             "$db": .string(name.keyspace),
         ]
+        var prepared: Int?
         while !pending.isEmpty {
             let failures = ServerFailure.ofWrites(in: try await run(command, updates: pending.map(\.update)))
             guard let failure = failures.first(where: { $0.index == nil }) ?? failures.first else { return }
@@ -105,6 +106,12 @@ struct CollectionWriter: Sendable {
                 throw self.failure(failure.description)
             }
             pending = pending.dropFirst(index)
+            if failure.code == .pathNotViable, let merged, let first = pending.first, first.index != prepared {
+                prepared = first.index
+                let updates = merged.preparations(for: first.update)
+                if !updates.isEmpty { _ = try await run(command, updates: updates) }
+                continue
+            }
             records[pending.removeFirst().index].reject(failure.description)
         }
     }

@@ -183,6 +183,13 @@ final class DocumentImport {
         }
         // One search spares a lookup for each record, so its time limit grows with the file.
         let limit = min(20 + (file.identity?.size ?? 0) / 20_000, 60_000)
+        for (path, type) in csv.resembledKeyTypes {
+            guard await writer.holds(type, at: path, milliseconds: max(limit, 5000)) == true else { continue }
+            warnOnce(
+                "\(ExtendedJSON.quoted(path)) is stored with the type \(type.rawValue), but new documents get strings; "
+                    + "--type \(TableProposal.argument("\(path)=\(type.rawValue)")) converts them"
+            )
+        }
         await csv.readOtherKeys { path, type in
             if isInsert { return false }
             return await writer.mayHoldOtherType(than: type, at: path, milliseconds: path == "_id" ? 60_000 : limit)
@@ -216,6 +223,8 @@ final class DocumentImport {
             }
             csv?.columnWarnings.forEach(warnOnce)
             defer { for warning in csv?.warnings ?? [] { say(warning) } }
+            let paths = csv?.paths ?? Array(job.options.values.fieldColumns.values)
+            let merged = job.options.mode == .merge ? MergedFields(paths: paths, keys: job.options.upsertFields) : nil
             var isAtEnd = false
             while !isAtEnd {
                 if job.interruption.isRequested { throw .interrupted("stopped") }
@@ -225,7 +234,7 @@ final class DocumentImport {
                 (reader.takeRemarks(path: path, isAtEnd: isAtEnd) + rules.takeWarnings(path: path)).forEach(say)
                 if writer != nil { await limiter.wait(for: records.count) }
                 try await settle()
-                write(Batch(records: records, end: position, consumed: reader.consumed))
+                write(Batch(records: records, end: position, consumed: reader.consumed), merged: merged)
             }
             try await settle()
             ledger.finishFile(files[index])
@@ -310,7 +319,7 @@ final class DocumentImport {
         record.content = .success(document)
     }
 
-    private func write(_ batch: Batch) {
+    private func write(_ batch: Batch, merged: MergedFields?) {
         inFlight = Task { [writer, mayBeStored, mode = job.options.mode, fields = job.options.upsertFields] in
             var batch = batch
             do throws(ImportError) {
@@ -318,7 +327,7 @@ final class DocumentImport {
                 if mode == .insert {
                     batch.isNew = try await writer?.insert(&batch.records, mayBeStored: mayBeStored) ?? true
                 } else {
-                    try await writer?.upsert(&batch.records, fields: fields, merges: mode == .merge)
+                    try await writer?.upsert(&batch.records, fields: fields, merged: merged)
                 }
                 return .success(batch)
             } catch {

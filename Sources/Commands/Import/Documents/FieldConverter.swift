@@ -63,17 +63,26 @@ final class FieldConverter {
     func inferred(_ field: ByteView, line: Int, isKey: Bool = false) -> Value? {
         guard FieldType.inferred.contains(type) else { return try? chosen(field, line: line) }
         let value = type.value(of: field, isChosen: false, decimal: format.decimal)
+        if watchesSpelling, let decimal = format.decimal, let whole = value?.asExactInt64,
+            DecimalText.isGrouped(field, decimal: decimal)
+        {
+            warnOfSpelling(of: field, stored: "\(whole)", line: line)
+        }
         guard case .double(let number)? = value else { return value }
         if watchesSpelling, !isKey, Self.isRespelled(field.trimmed, decimal: format.decimal) {
-            watchesSpelling = false
-            let option = "--type " + TableProposal.argument("\(name)=string")
-            warnings.append((line, "\(field.quoted) becomes \(number); \(option) keeps the spelling"))
+            warnOfSpelling(of: field, stored: "\(number)", line: line)
         }
         if watchesThousands, DecimalText.mayHaveThousandsPoint(field.trimmed) {
             watchesThousands = false
             warnings.append((line, "if the point in \(field.quoted) separates thousands, pass --decimal ,"))
         }
         return value
+    }
+
+    private func warnOfSpelling(of field: ByteView, stored: String, line: Int) {
+        watchesSpelling = false
+        let option = "--type " + TableProposal.argument("\(name)=string")
+        warnings.append((line, "\(field.quoted) becomes \(stored); \(option) keeps the spelling"))
     }
 
     static func isRespelled(_ field: ByteView, decimal: UInt8?) -> Bool {

@@ -56,6 +56,8 @@ struct TypeInference {
     private var examples: [(form: Form, value: Example)] = []
     /// The first value that its type would write in another way.
     private var respelled: Example?
+    /// Whether all values look like 192.168.100.101, which `--decimal ,` reads as a number.
+    private var areAddresses: Bool = true
     private var mayHaveThousands: Bool = false
     /// The fewest decimal places among the doubles, and the most among those that end with 0.
     private var placesMin: Int = .max
@@ -105,6 +107,7 @@ struct TypeInference {
             mayHaveThousands = DecimalText.mayHaveThousandsPoint(field.trimmed)
         }
         if look.form == .double, kind == .text { noteSpelling(of: field.trimmed) }
+        if areAddresses { areAddresses = look.isRespelled && DecimalText.isAddress(field.trimmed) }
         seen |= look.form.bit
         counts[look.form.rawValue] += 1
         valueCount += 1
@@ -177,7 +180,8 @@ struct TypeInference {
         guard field[0] < UInt8(ascii: ":") else { return Look(form: .other) }
         if let look = time(field) { return look }
         if usesDecimal, let decimal = format.decimal {
-            let look = DecimalText.normalized(field, decimal: decimal)?.withView { Self.integer($0) ?? Self.fraction($0) }
+            var look = DecimalText.normalized(field, decimal: decimal)?.withView { Self.integer($0) ?? Self.fraction($0) }
+            if DecimalText.isGrouped(field, decimal: decimal) { look?.isRespelled = true }
             return look ?? Look(form: .other)
         }
         if let look = Self.fraction(field) { return look }
@@ -238,7 +242,7 @@ struct TypeInference {
     /// The type; text where nothing else fits and where there was no value at all.
     var type: CQLType {
         // "Nan" and "INF" alone are names.
-        guard seen != 0, seen != Form.nonFinite.bit else { return .text }
+        guard seen != 0, seen != Form.nonFinite.bit, !areAddresses else { return .text }
         if seen == Form.composite.bit, let inner = elements.first, case let element = inner.type.frozen, element != .text || inner.areStrings {
             return bracket == UInt8(ascii: "[") ? .list(element, frozen: false) : .map(.text, element, frozen: false)
         }
@@ -258,6 +262,7 @@ struct TypeInference {
     func remark(option: (String) -> String) -> String? {
         if type.isCollection, hasEmptyCollection { return "an empty one is stored as null; \(option("\(type.frozen)")) keeps it" }
         guard type == .text else { return spellingRemark(option) }
+        if areAddresses, let respelled { return "text, because \(respelled.description) is an IP address; \(option("bigint")) converts it" }
         // The type that most values have.
         let nearest = Self.types.reduce(Self.types[0]) { count(of: $1.forms) > count(of: $0.forms) ? $1 : $0 }
         guard let (form, odd) = examples.first(where: { nearest.forms & $0.form.bit == 0 }) else { return nil }
