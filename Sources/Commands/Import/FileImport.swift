@@ -9,6 +9,8 @@ final class FileImport {
     enum Progress: Equatable {
         /// There is more.
         case more
+        /// The batch is one record that the database may find too large, and there may be more.
+        case largeRecord
         /// The file is at its end.
         case end
         /// More records are rejected than allowed.
@@ -17,6 +19,8 @@ final class FileImport {
 
     /// A batch is full with so many bytes of values, too: several are in memory at a time, and rows may have megabytes.
     private static let batchSizeMax = 4 << 20
+    /// An element of two bytes in a file takes up to 50 as a cell, so a record above this size may exceed the limit of a write.
+    private static let largeRecordSize: Int = 256 << 10
 
     private let file: InputFile
     private let options: ImportOptions
@@ -28,6 +32,9 @@ final class FileImport {
     private let keyCells: [Int]
     /// Whether the fields of `--map` are checked at the end, because only then are all names of the file known.
     private let checksNames: Bool
+    private let hasCollections: Bool
+    /// Where the reader's record begins, if it waits for a batch of its own.
+    private var heldRecord: (offset: Int, line: Int)?
 
     /// Opens `file` at `position`.
     ///
@@ -47,6 +54,7 @@ final class FileImport {
         self.ledger = ledger
         self.repeats = repeats
         keyCells = columns.indices.filter { columns[$0].role.isKey }
+        hasCollections = columns.contains { $0.type.isCollection && $0.type.isMultiCell }
         checksNames = file.header == nil && !file.isRejectFile && position.offset == 0
         reader = try file.records(job.environment, at: position)
         mapper = try RowMapper(file, job: job, table: table, columns: columns, ledger: ledger)
@@ -64,37 +72,47 @@ final class FileImport {
     func fill(_ batch: RowBatch, _ position: inout ImportPosition) throws(ImportError) -> Progress {
         var progress = Progress.more
         batch.rows.removeAll()
-        while batch.rowCount < options.batchRows, batch.byteCount < FileImport.batchSizeMax {
-            let outcome = position.read == options.maxRecords ? .end : try reader.next()
+        while progress == .more, batch.rowCount < options.batchRows, batch.byteCount < FileImport.batchSizeMax {
+            let start = (reader.offset, reader.line)
+            let outcome = heldRecord.take() != nil ? .record : position.read == options.maxRecords ? .end : try reader.next()
             if outcome == .end {
                 progress = .end
+                break
+            }
+            let isLarge = hasCollections && outcome == .record && reader.record.count > Self.largeRecordSize
+            if isLarge, batch.rowCount > 0 {
+                heldRecord = start
                 break
             }
             position.read += 1
             let row = batch.rowCount
             if let reason = convert(outcome, into: batch) {
-                position.rejected += 1
-                try ledger.reject(reader.record, isCut: reader.isRecordCut, at: position, line: reader.recordLine, reason: reason)
-                if position.rejected > options.maxRejects {
-                    progress = .tooManyRejects
-                    break
-                }
+                progress = try reject(because: reason, &position)
             } else {
                 position.written += 1
+                if isLarge { progress = .largeRecord }
                 if row < batch.rowCount { ledger.repeatedKeys?.add(keyHash(batch, row), at: "\(file.path):\(reader.recordLine)") }
             }
         }
-        reader.takeRemarks(path: file.path, isAtEnd: progress != .more).forEach(ledger.say)
+        reader.takeRemarks(path: file.path, isAtEnd: progress == .end || progress == .tooManyRejects).forEach(ledger.say)
         if progress == .end, checksNames {
             for field in Set(options.values.fieldColumns.keys).subtracting(reader.names).sorted() {
                 ledger.say("warning: --map names \"\(field)\", which is no field of \(file.path)")
             }
         }
-        position.offset = reader.offset
-        position.line = reader.line
+        position.offset = heldRecord?.offset ?? reader.offset
+        position.line = heldRecord?.line ?? reader.line
         // Without a file now, what an interrupted run has kept in one still counts.
         if let rejects = ledger.rejects { position.rejectBytes = rejects.size }
         return progress
+    }
+
+    /// Rejects the record that was read last.
+    func reject(because reason: String, _ position: inout ImportPosition) throws(ImportError) -> Progress {
+        position.rejected += 1
+        try ledger.reject(reader.record, isCut: reader.isRecordCut, at: position, line: reader.recordLine, reason: reason)
+        if let rejects = ledger.rejects { position.rejectBytes = rejects.size }
+        return position.rejected > options.maxRejects ? .tooManyRejects : .more
     }
 
     private func keyHash(_ batch: RowBatch, _ row: Int) -> UInt64 {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import ArgumentParser
+internal import Assembly
 internal import Bytes
 internal import Client
 internal import ClientOptions
@@ -62,7 +63,7 @@ extension ImportCommand {
         do { return try security.load() } catch { throw .usage(error.message) }
     }
 
-    /// Opens the database that the arguments name; nil in a dry run that names none.
+    /// Opens the database that the arguments name; nil in a dry run without one.
     private func connect(
         _ options: ImportOptions,
         _ security: ConnectionSecurity,
@@ -71,6 +72,7 @@ extension ImportCommand {
         if options.isDocuments { return nil }
         if options.dryRun, embedded == nil, host == nil { return nil }
         if let folder = embedded {
+            if options.dryRun, !EmbeddedDatabase.exists(in: folder) { return nil }
             return try await EmbeddedImportTarget(folder: folder, environment: environment)
         }
         let node = try address(forDocuments: false)

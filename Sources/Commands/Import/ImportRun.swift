@@ -118,11 +118,11 @@ final class ImportRun {
         while true {
             if job.interruption.isRequested { return .interrupted("stopped") }
             let batch = freeBatches.popLast() ?? RowBatch(columnCount: columns.count)
-            let outcome = try reading.fill(batch, &position)
-            try await write(batch, &group)
+            var outcome = try reading.fill(batch, &position)
+            if outcome == .largeRecord { outcome = try await writeAlone(batch, from: reading) } else { try await write(batch, &group) }
             ledger.showProgress(written: window.position.written, rejected: position.rejected, consumed: reading.consumed)
             switch outcome {
-            case .more: try ledger.saveIfDue(reached(isWriting: true))
+            case .more, .largeRecord: try ledger.saveIfDue(reached(isWriting: true))
             case .end: return nil
             case .tooManyRejects: return ledger.tooManyRejects(position.rejected)
             }
@@ -135,10 +135,7 @@ final class ImportRun {
             settle(Written(number: window.begin(endingAt: position), batch: batch))
             return
         }
-        await limiter.wait(for: batch.rowCount)
-        let clock = job.environment.clock.microsecondsSinceEpoch()
-        batch.firstTimestamp = max(clock, position.lastTimestamp + 1)
-        position.lastTimestamp = batch.firstTimestamp + Int64(batch.rowCount)
+        await stamp(batch)
         let number = window.begin(endingAt: position)
         group.addTask {
             try await target.write(batch)
@@ -148,6 +145,32 @@ final class ImportRun {
             guard let written = try await nextWritten(&group) else { return }
             settle(written)
         }
+    }
+
+    /// Writes a batch of one record, and rejects it if it is too large. Only the database knows its limit and the size of the cells.
+    private func writeAlone(_ batch: RowBatch, from reading: FileImport) async throws -> FileImport.Progress {
+        var progress = FileImport.Progress.more
+        if let target = job.target, !job.options.dryRun {
+            await stamp(batch)
+            do {
+                try await target.write(batch)
+            } catch {
+                // CQL has no error code of its own for a write that is too large.
+                guard "\(error)".contains(" bytes is above the ") else { throw error }
+                position.written -= 1
+                progress = try reading.reject(because: "the row is too large, since each element is a cell: \(error)", &position)
+            }
+        }
+        settle(Written(number: window.begin(endingAt: position), batch: batch))
+        return progress
+    }
+
+    /// Waits for the rate limit, and gives the rows their write times.
+    private func stamp(_ batch: RowBatch) async {
+        await limiter.wait(for: batch.rowCount)
+        let clock = job.environment.clock.microsecondsSinceEpoch()
+        batch.firstTimestamp = max(clock, position.lastTimestamp + 1)
+        position.lastTimestamp = batch.firstTimestamp + Int64(batch.rowCount)
     }
 
     private func settle(_ written: Written) {

@@ -350,3 +350,21 @@ def test_an_embedded_command_finishes_its_views_and_indexes(embedded):
     embedded.cql("CREATE MATERIALIZED VIEW m AS SELECT * FROM t WHERE v IS NOT NULL AND id IS NOT NULL PRIMARY KEY (v, id)")
     embedded("import", "@.t", "-", data=b"id,v\n0,8\n-1,8\n")
     assert embedded("export", "--no-header", "@.m").count(b"\n") == 2001
+
+
+def test_a_row_whose_cells_are_too_large_is_one_reject(remote, embedded, tmp_path):
+    # The values have less than 15 MiB, and the cells more than 16.
+    lists = [["a"], ["b" * 300_000], ["c" * 250] * 61_000, ["d"]]
+    data = "".join(json.dumps({"id": key, "v": value}) + "\n" for key, value in enumerate(lists))
+    (tmp_path / "in.json").write_text(data)
+    for place in (remote, embedded):
+        place.cql("CREATE TABLE t (id int PRIMARY KEY, v list<text>) WITH default_time_to_live = 1000000")
+        place("import", "--rejects", "rejects", "--max-rejects", "0", "@.t", "in.json", code=3)
+        assert b"written 3 + rejected 1" in place("import", "--rejects", "rejects", "@.t", "in.json", code=1)
+        assert 'in.json,3,"the row is too large' in (tmp_path / "rejects").read_text()[:200]
+        assert sorted(place.cql("SELECT id FROM t").splitlines()) == [f'{{"id": {key}}}' for key in (0, 1, 3)]
+
+
+def test_a_dry_run_creates_no_database(embedded, tmp_path):
+    assert b"CREATE TABLE" in embedded("import", "--dry-run", "@.t", "-", data=b"id,v\n1,a\n")
+    assert not (tmp_path / "data").exists()

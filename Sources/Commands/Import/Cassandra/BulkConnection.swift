@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Assembly
 internal import Bytes
 internal import CQLProtocol
 internal import Client
@@ -22,7 +23,7 @@ struct BulkConnection: Sendable {
         self.table = table
         self.environment = environment
         if let embedded {
-            guard (try? environment.fileSystem.kind(embedded)) != nil else {
+            guard EmbeddedDatabase.exists(in: embedded) else {
                 throw .usage(
                     "there is no database in \(embedded); create the table first, with `tholos shell --embedded \(embedded)`"
                 )
