@@ -127,6 +127,8 @@ final class TableLocator {
     /// With `withSiblings`, the other live files of a data folder are opened beside those that were named.
     func open(_ schema: TableSchema, withSiblings: Bool = false) -> OpenTable {
         var table: OpenTable = OpenTable(schema: schema, title: title(of: schema))
+        // A table that was never flushed has no file that leads to its folder.
+        if byID[schema.id] == nil { table.folders = dataFolders.all.filter { $0.schema.tables.contains { $0.id == schema.id } } }
         var seen: [UInt64: [TokenRange]] = [:]
         for source in byID[schema.id]?.sources ?? [] {
             var opened: [(path: String, result: Result<OpenFile, StorageError>)] = open(source, withSiblings)
