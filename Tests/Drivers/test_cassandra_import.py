@@ -17,6 +17,7 @@ from cassandra import InvalidRequest
 from nodes import BINARY
 
 FIXTURES = pathlib.Path(__file__).parent / "cassandra"
+MOVES = FIXTURES / "moves"
 EXPECTED = json.loads((FIXTURES / "expected.json").read_text())
 SCHEMA = [text.strip() for text in re.sub(r"(?m)^--.*", "", (FIXTURES / "schema.cql").read_text()).split(";")][:-1]
 VECTORS = os.environ.get("THOLOS_TEST_VECTORS")
@@ -212,6 +213,84 @@ def test_subfolders_are_loaded_only_by_name(session, load, tmp_path):
     assert rows(session, "counters") == EXPECTED["counters"]["rows"]
     (table / "k-t-ka-1-Data.db").touch()
     assert "version ka is not supported" in load("counters", table, code=2)
+
+
+def notes(session):
+    return {row.id: row.note for row in session.execute("SELECT id, note FROM t") if row.note}
+
+
+def edited(folder, tmp_path, name, old, new):
+    """Copies a snapshot, and replaces a pattern in one of its files."""
+    copy = shutil.copytree(MOVES / folder, tmp_path / "edited", dirs_exist_ok=True)
+    (copy / name).write_text(re.sub(old, new, (copy / name).read_text()))
+    return copy
+
+
+def test_a_table_remembers_the_drops_of_its_source(session, load, tmp_path):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, name text, note text) WITH extensions = {'mine': 0xcafe}")
+    for folder in ("snapshot", "backups", "snapshot"):
+        assert not re.search("gc_grace_seconds|Cassandra dropped|cannot record", load("t", MOVES / "people" / folder))
+    assert notes(session) == {4: "new"}
+    stored = session.execute(f"SELECT extensions FROM system_schema.tables WHERE keyspace_name = '{session.keyspace}'").one()[0]
+    assert {key.split(".", 2)[-1]: value.hex() for key, value in stored.items()} == {
+        "mine": "cafe",
+        "table": "450d57f0055811f2a9f60fda15934351",
+        "snapshot": f"{1798748745050000:016x}",
+        "dropped.note": f"{1798748730881000:016x}",
+    }
+    other_table = edited("people/snapshot", tmp_path, "schema.cql", "450d57f0|ALTER TABLE.*", "00000000")
+    load("t", other_table)
+    assert len(notes(session)) == 4
+
+
+def test_a_drop_between_two_imports_gets_statements_that_apply_it(session, load):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, name text, note text)")
+    load("t", MOVES / "people/backups")
+    for statement in re.search("run `(.*)`, and import again", load("t", MOVES / "people/snapshot"))[1].split(";"):
+        session.execute(statement)
+    assert notes(session) == {4: "new"}
+
+
+def test_a_late_catch_up_warns_until_the_table_is_truncated(session, load, tmp_path):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, body text)")
+    assert "gc_grace_seconds" not in load("t", MOVES / "jobs/first")
+    for _ in range(2):
+        assert "more than gc_grace_seconds (0) apart" in load("t", MOVES / "jobs/second")
+    assert "If that is more than gc_grace_seconds" in load("t", edited("jobs/second", tmp_path, "manifest.json", "created_at", "x"))
+    in_time = edited("jobs/second", tmp_path, "schema.cql", "gc_grace_seconds = 0", "gc_grace_seconds = 37")
+    assert "gc_grace_seconds" not in load("t", in_time, "--dry-run")
+    session.execute("TRUNCATE t")
+    assert "gc_grace_seconds" not in load("t", MOVES / "jobs/second")
+    assert sorted(session.execute("SELECT id FROM t")) == [(1,), (3,)]
+
+
+def test_the_copies_of_a_former_owner_get_a_warning(session, load):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, name text)")
+    assert "nodetool cleanup" in load("t", MOVES / "users/node1", MOVES / "users/node2", "--dry-run")
+
+
+def test_key_columns_may_be_renamed_but_not_swapped(session, load):
+    session.execute("CREATE TABLE t (a int, b int, v text, PRIMARY KEY (b, a))")
+    assert "(a, b) in schema.cql, but (b, a) in the table" in load("t", MOVES / "pairs/snapshot", code=2)
+    session.execute("CREATE TABLE u (x int, b int, v text, PRIMARY KEY (x, b))")
+    assert "matched by position" in load("u", MOVES / "pairs/snapshot")
+    assert [list(session.execute(f"SELECT * FROM {table}")) for table in "tu"] == [[], [(1, 2, "x")]]
+
+
+def test_one_run_names_every_partition_that_cannot_be_loaded(session, load):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, body text)")
+    assert sorted(re.findall(r"id=(\d)", load("t", MOVES / "posts/snapshot", code=3))) == ["4", "5"]
+    assert not list(session.execute("SELECT * FROM t"))
+
+
+@pytest.mark.parametrize("column", ["s", "v"])
+def test_the_rows_and_range_deletions_of_a_refused_partition_are_passed_over(session, load, column):
+    create(session, "deletions")
+    session.execute(f"ALTER TABLE deletions DROP {column} USING TIMESTAMP 1")
+    session.execute(f"ALTER TABLE deletions ADD {column} int")
+    output = load("deletions", FIXTURES / "deletions", code=3)
+    named = re.findall(r"(me-\d).* k=(\d+)", output)
+    assert f"{len(set(named))} partitions cannot be loaded" in output
 
 
 def kill_midway(load, state, *options):

@@ -13,6 +13,8 @@ package struct CassandraError: Error, Equatable, CustomStringConvertible {
 
     package let kind: Kind
     package let description: String
+    /// Whether it concerns only one well-formed partition, so that the others can still be read.
+    package var isOfPartition: Bool = false
 
     static func mismatch(_ message: String) -> CassandraError { CassandraError(kind: .mismatch, description: message) }
 

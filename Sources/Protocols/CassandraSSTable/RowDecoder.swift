@@ -53,6 +53,7 @@ final class RowDecoder {
         originalKeys: [UInt32: [UInt8]] = [:],
         into row: inout ByteWriter
     ) throws(MalformedBytes) {
+        problem = nil
         liveness = nil
         if flags.hasTimestamp {
             let timestamp = try readTimestamp(&reader)

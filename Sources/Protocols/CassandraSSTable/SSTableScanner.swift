@@ -111,7 +111,10 @@ package final class SSTableScanner {
         let comparison = order.view.compare(previousOrder.view)
         guard comparison > 0 || (comparison == 0 && wasMarker) else {
             if entry != .partition, header.clustering.contains(where: \.isCustom) {
-                throw refusal("a clustering column has a custom type, whose order Tholos lacks; move this table as CSV")
+                throw refusal(
+                    "a clustering column has a custom type, whose order Tholos lacks; move this table as CSV",
+                    isOfPartition: false
+                )
             }
             throw stream.damaged(at: entryOffset, "keys are out of order")
         }
@@ -131,13 +134,36 @@ package final class SSTableScanner {
     func verifyEnd() throws(CassandraError) { try stream.verifyEnd() }
 
     /// The error for a well-formed entry that the table cannot hold.
-    func refusal(_ reason: String) -> CassandraError {
+    ///
+    /// - Parameter isOfPartition: false if the reason holds for the whole file.
+    func refusal(_ reason: String, isOfPartition: Bool = true) -> CassandraError {
         let partition = KeyText(table: table).describe(Key.partition(of: key.view).array)
         return CassandraError(
             kind: .damage,
             description:
-                "\(sstable.dataPath) cannot be loaded at \(stream.place(of: entryOffset)), in the partition \(partition): \(reason)"
+                "\(sstable.dataPath) cannot be loaded at \(stream.place(of: entryOffset)), in the partition \(partition): \(reason)",
+            isOfPartition: isOfPartition
         )
+    }
+
+    /// Passes over the rest of a refused partition without decoding its values.
+    func skipPartition() throws(CassandraError) {
+        // The refusal may have come in the middle of an entry.
+        if entry != .partition { stream.seek(to: entryOffset) }
+        while case let flags = RowFlags(bits: try stream.readInteger(UInt8.self)), !flags.isEndOfPartition {
+            var count = clusteringLengths.count
+            if flags.isMarker {
+                _ = try stream.readInteger(UInt8.self)
+                count = min(count, Int(try stream.readInteger(UInt16.self)))
+            } else if flags.isExtended, try stream.readInteger(UInt8.self) & 1 == 1 {
+                count = 0
+            }
+            var bits: UInt64 = 0
+            for index in 0..<count { _ = try readComponent(index, &bits) }
+            _ = try stream.read(try stream.readVInt())
+        }
+        partitionLengths = nil
+        openRange = nil
     }
 
     private func readPartition() throws(CassandraError) {
@@ -180,7 +206,9 @@ package final class SSTableScanner {
         entry = .row
         originalKeys.removeAll()
         let extended = flags.isExtended ? try stream.readInteger(UInt8.self) : 0
-        guard extended <= 1 else { throw refusal("the row belongs to a materialized view; import the view's base table") }
+        guard extended <= 1 else {
+            throw refusal("the row belongs to a materialized view; import the view's base table", isOfPartition: false)
+        }
         let isStatic = extended == 1
         if isStatic, !mapping.isStaticCompact {
             append(Key.staticRow)
@@ -220,19 +248,21 @@ package final class SSTableScanner {
     }
 
     /// Each run of 32 values follows a vint with two bits for each value: empty, and null.
+    private func readComponent(_ index: Int, _ bits: inout UInt64) throws(CassandraError) -> ByteView? {
+        bits = index % 32 == 0 ? try stream.readVInt() : bits >> 2
+        guard bits & 3 == 0 else { return bits & 2 == 0 ? ByteView.empty : nil }
+        if let length = clusteringLengths[index] { return try stream.read(length) }
+        return try stream.read(try stream.readVInt())
+    }
+
     private func readClustering(count: Int) throws(CassandraError) {
         guard count <= table.clustering.count else { throw refusal("a row has a clustering key, but the table has none") }
         append(Key.clustered)
         var bits: UInt64 = 0
         for index in 0..<count {
-            bits = index % 32 == 0 ? try stream.readVInt() : bits >> 2
             let column = table.clustering[index]
-            guard bits & 2 == 0 else { throw refusal("a row has no value for \(column.name), which Tholos requires") }
-            var component = ByteView.empty
-            if bits & 1 == 0, let length = clusteringLengths[index] {
-                component = try stream.read(length)
-            } else if bits & 1 == 0 {
-                component = try stream.read(try stream.readVInt())
+            guard let component = try readComponent(index, &bits) else {
+                throw refusal("a row has no value for \(column.name), which Tholos requires")
             }
             if let reason = column.type.validate(component) { throw refusal("column \(column.name): \(reason)") }
             if column.type.hasDecimal, column.type.canonical(component) != component.array {
@@ -253,7 +283,9 @@ package final class SSTableScanner {
             try decode(&reader)
             guard reader.isAtEnd else { throw reader.failure("the end of the row") }
         } catch {
-            if let column = mapping.assumedFrozen { throw refusal("the row is damaged, or \(column) is frozen in the table only") }
+            if let column = mapping.assumedFrozen {
+                throw refusal("the row is damaged, or \(column) is frozen in the table only", isOfPartition: false)
+            }
             throw stream.damaged(
                 at: stream.offset - reader.view.count + min(error.offset, reader.view.count),
                 "expected \(error.expected)"

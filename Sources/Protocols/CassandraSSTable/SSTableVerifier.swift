@@ -8,6 +8,8 @@ package final class SSTableVerifier {
     package private(set) var rowCount: Int = 0
     private let scanner: SSTableScanner
     private let validator: EntryValidator
+    /// The digest cannot be checked after a part of the file was read twice.
+    private var hasSkipped: Bool = false
 
     /// - Parameter scanner: one that has read no entry yet.
     package init(_ scanner: SSTableScanner, table: TableSchema) {
@@ -21,12 +23,25 @@ package final class SSTableVerifier {
     package func step() throws(CassandraError) -> Bool {
         for _ in 0..<256 {
             guard try scanner.advance() else {
-                try scanner.verifyEnd()
+                if !hasSkipped { try scanner.verifyEnd() }
                 return false
             }
             if let problem = problem() { throw scanner.refusal(problem) }
         }
         return true
+    }
+
+    /// Like `step`, but it reports a partition that cannot be loaded, and then continues with the next one.
+    package func step(refused: (CassandraError) -> Void) throws(CassandraError) -> Bool {
+        do {
+            return try step()
+        } catch {
+            guard error.isOfPartition else { throw error }
+            refused(error)
+            hasSkipped = true
+            try scanner.skipPartition()
+            return true
+        }
     }
 
     private func problem() -> String? {

@@ -66,6 +66,15 @@ struct BulkConnection: Sendable {
         }
     }
 
+    func hasRows() async -> Bool { await target.hasRows(table) }
+
+    /// Stores the record, unless the table has it already or was truncated since `original` was read.
+    func remember(_ record: SourceRecord, in original: TableSchema) async throws {
+        let current = try await schema()
+        guard current.storageID == original.storageID, SourceRecord(of: current) != record else { return }
+        _ = try await connection.query("ALTER TABLE \(table.cql) WITH extensions = \(record.extensions(of: current))")
+    }
+
     /// Returns a function that writes a mutation.
     ///
     /// Writes are idempotent, so it retries when the database is overloaded or slow, or a connection breaks.

@@ -16,6 +16,9 @@ internal import ToolSupport
 struct CassandraImport {
     private static let batchBytes: Int = 256 << 10
     private static let checkpointInterval: UInt64 = 1_000_000_000
+    private static let ringWarning: String =
+        "SSTables do not show the ring. Rows are missing unless you name the folders of all nodes, and deleted rows return unless "
+        + "`nodetool cleanup` has run since the ring last changed"
 
     let options: ImportOptions
     let environment: Environment
@@ -72,10 +75,13 @@ struct CassandraImport {
                     + "load the SSTables first, and set the option afterwards"
             )
         }
-        for folder in Set(finder.sstables.map(\.folder)) {
-            try SnapshotFolder.readDrops(in: folder, environment.fileSystem, into: &destination)
+        let folders = try Set(finder.sstables.map(\.folder)).sorted().map { (path) throws(ImportError) in
+            try SnapshotFolder(path, environment.fileSystem)
         }
+        let catchUp = CatchUp(of: destination.table, hasRows: await connection.hasRows(), from: folders)
+        for (column, time) in catchUp.begun.dropTimes { destination.noteDrop(of: column, at: time) }
         let scanners = try finder.sstables.map { (sstable) throws(ImportError) in try scanner(sstable, destination) }
+        let keyWarnings = try folders.map { (folder) throws(ImportError) in try folder.compareKey(with: destination.table) }
         let size = scanners.reduce(0) { $0 + $1.size }
         let versions = Set(finder.sstables.map(\.version)).sorted().joined(separator: ", ")
         output.line("Found \(Text.count(scanners.count, "SSTable")) (\(versions)), \(Text.count(size, "byte"))")
@@ -92,6 +98,7 @@ struct CassandraImport {
             output.line("Resuming after \(Text.count(saved.counts.rows, "row")); --fresh starts over")
         } else {
             try verify(finder.sstables, destination, size: size)
+            (Set(keyWarnings.compactMap(\.self)).sorted() + catchUp.warnings + [Self.ringWarning]).forEach(output.warn)
         }
         let merge = try reading { () throws(CassandraError) in
             try SSTableMerge(scanners, table: destination.table, from: checkpoint.offsets, counts: checkpoint.counts)
@@ -99,8 +106,16 @@ struct CassandraImport {
         guard !options.dryRun else {
             return output.line("Dry run: the SSTables are intact and match \(options.table); nothing was written")
         }
+        // A failure is reported once, by the second attempt.
+        try? await connection.remember(catchUp.begun, in: destination.table)
         let insert = try await connection.prepareInsert(at: options.writes.consistency)
         try await write(merge, to: destination.table, size: size, checkpoint, insert)
+        do { try await connection.remember(catchUp.completed, in: destination.table) } catch {
+            output.warn(
+                "cannot record the snapshot in the table's extensions, so copy its schema.cql into each backups folder that you "
+                    + "import, or the values of dropped columns return: \(error)"
+            )
+        }
         try? stateFile.remove()
         let counts = merge.counts
         let seconds = Int((now - start + 999_999_999) / 1_000_000_000)
@@ -134,10 +149,18 @@ struct CassandraImport {
         var (rows, bytes) = (0, 0)
         var skipped: [String: Int] = [:]
         var warnings: [String] = []
+        var refusedCount = 0
         for sstable in sstables {
             let scanner = try scanner(sstable, destination)
             let verifier = SSTableVerifier(scanner, table: destination.table)
-            while try reading("\nNothing was written.", verifier.step) {
+            func step() throws(CassandraError) -> Bool {
+                try verifier.step { refusal in
+                    refusedCount += 1
+                    progress.clear()
+                    output.warn(refusal.description)
+                }
+            }
+            while try reading("\nNothing was written.", step) {
                 guard !interruption.isRequested else { throw .interrupted("interrupted; nothing was written") }
                 progress.update(now: now, rows: rows + verifier.rowCount, rejected: 0, bytes: bytes + scanner.bytesRead)
             }
@@ -148,11 +171,15 @@ struct CassandraImport {
             }
         }
         progress.clear()
+        guard refusedCount == 0 else {
+            throw .failure(
+                "\(Text.count(refusedCount, "partition")) cannot be loaded; correct or delete each in Cassandra, compact, and take a "
+                    + "new snapshot\nNothing was written."
+            )
+        }
         warnings.forEach(output.line)
         for (column, count) in skipped.sorted(by: <) {
-            let time = destination.dropTimes[column].map {
-                ValueCoding.timestamp(milliseconds: $0 / 1000).withView(CQLType.timestamp.literal)
-            }
+            let time = destination.dropTimes[column].map(CatchUp.text)
             let reason = time.map { "was dropped at \($0)" } ?? "is not in the table"
             output.line("Skipping \(Text.count(count, "value")) of the column \(column), which \(reason)")
             guard destination.table.column(column) != nil, !destination.droppedInSource.contains(column) else { continue }

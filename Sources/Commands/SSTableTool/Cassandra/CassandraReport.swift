@@ -147,10 +147,8 @@ struct CassandraReport {
         var declared = SSTableContents.Declaration()
         let bytes = try? SmallFile(path: FilePath.join(folder, "schema.cql"), fileSystem: fileSystem).read(limit: 16 << 20)
         let text = String(decoding: bytes ?? [], as: UTF8.self)
-        guard let start = text.firstRange(of: "CREATE TABLE")?.lowerBound else { return declared }
-        // The options, which may hold semicolons in strings, are not needed.
-        let end = text[start...].firstMatch(of: #/\)\s*(WITH\b|;)/#).map { text.index(after: $0.range.lowerBound) } ?? text.endIndex
-        guard case .createTable(let table)? = try? CQLParser.parse(String(text[start..<end])).statement else { return declared }
+        guard let schema = SnapshotSchema(text), case .createTable(let table)? = try? CQLParser.parse(schema.createTable).statement
+        else { return declared }
         declared.partitionKey = table.primaryKeys.first?.partitionKey.map(\.name) ?? []
         declared.clustering = table.primaryKeys.first?.clusteringColumns.map(\.name) ?? []
         for column in table.columns {

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import CassandraSSTable
+internal import Environment
+internal import Model
+internal import TextFormat
+internal import ToolSupport
+
+/// Compares the folders of an import with what the table has taken before, to find data that Cassandra has removed without a trace.
+struct CatchUp {
+    /// What the table should remember while the import runs, and once it is complete.
+    private(set) var begun: SourceRecord
+    private(set) var completed: SourceRecord = SourceRecord()
+    private(set) var warnings: [String] = []
+
+    init(of table: TableSchema, hasRows: Bool, from folders: [SnapshotFolder]) {
+        begun = SourceRecord(of: table)
+        let hasData = hasRows || begun != SourceRecord()
+        if let id = folders.compactMap({ $0.schema?.tableID }).min() {
+            // The drops of one table say nothing about another.
+            if begun.tableID ?? id != id { begun = SourceRecord() }
+            begun.tableID = id
+        }
+        let drops = Dictionary(folders.flatMap { $0.dropTimes.map { ($0, $1) } }, uniquingKeysWith: max)
+        for (name, time) in drops.sorted(by: <) where time > begun.dropTimes[name] ?? .min {
+            begun.dropTimes[name] = time
+            if hasData { warnOfDrop(of: name, at: time, in: table) }
+        }
+        // Incremental backups have every flushed tombstone, however old they are.
+        let snapshots = folders.filter { FilePath.name(of: InputStore.resolved($0.path)) != "backups" }
+        if !hasData { begun.snapshotTime = snapshots.compactMap(\.time).min() }
+        completed = begun
+        if hasData, !snapshots.isEmpty { compareTimes(of: snapshots, table) }
+    }
+
+    private mutating func warnOfDrop(of name: String, at time: Int64, in table: TableSchema) {
+        guard let column = table.column(name), !table.droppedColumns.contains(where: { $0.name == name && $0.droppedTime >= time })
+        else { return }
+        let alter = "ALTER TABLE \(TableName(keyspace: table.keyspace, table: table.name).cql)"
+        let quoted = CQLIdentifier.quotedIfNeeded(name)
+        let type = column.type.description + (column.kind == .static ? " static" : "")
+        warnings.append(
+            "Cassandra dropped the column \(name) at \(Self.text(time)), but values that were loaded earlier stay. To remove them, "
+                + "run `\(alter) DROP \(quoted) USING TIMESTAMP \(time); \(alter) ADD \(quoted) \(type)`, and import again"
+        )
+    }
+
+    private mutating func compareTimes(of snapshots: [SnapshotFolder], _ table: TableSchema) {
+        let times = snapshots.compactMap(\.time)
+        let grace = snapshots.compactMap { $0.schema?.graceSeconds }.min() ?? Int(table.options.gcGraceSeconds)
+        let effect =
+            "the table may have rows that were deleted in between; for an exact copy, TRUNCATE it and import one whole snapshot"
+        guard let previous = begun.snapshotTime, let oldest = times.min(), times.count == snapshots.count else {
+            completed.snapshotTime = begun.snapshotTime ?? times.min()
+            return warnings.append(
+                "the table already has data. If that is more than gc_grace_seconds (\(grace.grouped)) older than these files, \(effect)"
+            )
+        }
+        guard oldest != previous else { return }
+        guard let late = times.first(where: { abs(Double($0) - Double(previous)) > Double(grace) * 1e6 }) else {
+            completed.snapshotTime = max(previous, oldest)
+            return
+        }
+        // The remembered time stays, because no later snapshot has the purged tombstones either.
+        warnings.append(
+            "this snapshot is of \(Self.text(late)), and the table has one of \(Self.text(previous)). "
+                + "They are more than gc_grace_seconds (\(grace.grouped)) apart, so \(effect)"
+        )
+    }
+
+    static func text(_ microseconds: Int64) -> String {
+        ValueCoding.timestamp(milliseconds: microseconds / 1000).withView(CQLType.timestamp.literal)
+    }
+}

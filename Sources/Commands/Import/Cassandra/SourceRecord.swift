@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Model
+
+/// What a table remembers of the snapshots that it has taken, in its option `extensions`.
+///
+/// The keys have the table's storage id, so the record ends with a TRUNCATE, and does not pass to a copy of the definition.
+struct SourceRecord: Equatable {
+    private static let family: String = "cassandra_import."
+
+    /// The hexadecimal digits of the source table's id.
+    var tableID: String?
+    /// The table has all deletions up to this time, in microseconds since 1970.
+    var snapshotTime: Int64?
+    /// When the source dropped columns, in microseconds since 1970.
+    var dropTimes: [String: Int64] = [:]
+
+    init() {}
+
+    init(of table: TableSchema) {
+        let prefix = Self.prefix(table)
+        for (key, digits) in table.options.extensions where key.hasPrefix(prefix) {
+            let name = key.trimmingPrefix(prefix)
+            let time = UInt64(digits, radix: 16).map(Int64.init(bitPattern:))
+            if name == "table" { tableID = digits }
+            if name == "snapshot" { snapshotTime = time }
+            if name.hasPrefix("dropped.") { dropTimes[String(name.trimmingPrefix("dropped."))] = time }
+        }
+    }
+
+    /// The table's `extensions` with this record, as a literal of CQL.
+    func extensions(of table: TableSchema) -> String {
+        let prefix = Self.prefix(table)
+        var entries = table.options.extensions.filter { !$0.key.hasPrefix(Self.family) }
+        entries[prefix + "table"] = tableID
+        entries[prefix + "snapshot"] = snapshotTime.map(Self.digits)
+        for (column, time) in dropTimes { entries[prefix + "dropped." + column] = Self.digits(time) }
+        return "{" + entries.sorted(by: <).map { "\(CQLIdentifier.stringLiteral($0)): 0x\($1)" }.joined(separator: ", ") + "}"
+    }
+
+    private static func prefix(_ table: TableSchema) -> String { "\(family)\(table.storageID)." }
+
+    private static func digits(_ time: Int64) -> String {
+        TextDigits.hexadecimal(withUnsafeBytes(of: time.bigEndian) { Array($0) })
+    }
+}
