@@ -46,6 +46,17 @@ def test_matches_have_the_collation_of_the_index(db):
     assert list(db.c.find()) == [{"_id": 1, "mail": "ann"}]
 
 
+@pytest.mark.parametrize(("mode", "error"), [("insert", 11000), ("discard", 51183), ("fail", 13113)])
+def test_an_index_of_another_collation_serves_keys_that_are_spelled_alike(db, mode, error):
+    db.c.create_index("mail", unique=True, collation=ANY_CASE)
+    db.c.insert_one({"_id": 1, "mail": "Ann"})
+    new = [] if mode == "fail" else [{"_id": 2, "mail": "Bob"}]
+    merge(db, [{"mail": "Ann", "n": 1}, *new], on="mail", whenNotMatched=mode)
+    assert code(merge, db, [{"mail": "ann", "n": 2}], on="mail", whenNotMatched=mode) == error
+    assert list(db.c.find()) == [{"_id": 1, "mail": "Ann", "n": 1}, *(new if mode == "insert" else [])]
+    assert code(merge, db, [{"n": 1}], on="n") == 51183
+
+
 def test_out_keeps_the_collations_of_indexes(db):
     db.create_collection("c", collation=ANY_CASE).create_index("name")
     for key in ("code", [("body", "text")]):

@@ -24,9 +24,15 @@ struct MergeStage: Stage {
         var allowsNull: Bool = true
         /// Nil for the target's default.
         var collation: Value?
+        /// The index's collation, if neither the pipeline nor the target has it. MongoDB refuses such an index, but 0.3.0 took it.
+        var otherCollation: Value?
     }
 
     private static let simple: Value = ["locale": "simple"]
+    private static let missingIndex: DocumentError = DocumentError(
+        51183,
+        "$merge needs a unique index on exactly the fields of on, with the collation of the pipeline"
+    )
 
     private let target: OutputCollection
     private let keyPaths: [ExpressionPath]
@@ -113,7 +119,8 @@ struct MergeStage: Stage {
             guard let index = fitting.first else { continue }
             return Matching(allowsNull: fitting.contains { !$0["sparse"].isTruthy }, collation: index["collation"] ?? Self.simple)
         }
-        throw DocumentError(51183, "$merge needs a unique index on exactly the fields of on, with the collation of the pipeline")
+        guard let index = unique.first else { throw Self.missingIndex }
+        return Matching(allowsNull: unique.contains { !$0["sparse"].isTruthy }, otherCollation: index["collation"] ?? Self.simple)
     }
 
     /// Nil if the key includes `_id` and the document has none, so that it matches nothing.
@@ -142,6 +149,12 @@ struct MergeStage: Stage {
             let filter = try filter(for: document, allowsNull: matching.allowsNull)
             return (document, update == nil ? nil : filter)
         }[...]
+        // A key that matches only by the index's collation must not be dropped in silence. The other modes fail on it anyway.
+        if whenNotMatched == "discard", let other = matching.otherCollation {
+            let filters = rest.compactMap(\.filter)
+            let indexed = try await matchCount(of: filters, collation: other, database, access)
+            guard try await matchCount(of: filters, collation: [:], database, access) >= indexed else { throw Self.missingIndex }
+        }
         var writtenCount = 0
         while !rest.isEmpty {
             let new = rest.prefix { $0.filter == nil }.map { Value.document($0.document) }
@@ -164,6 +177,18 @@ struct MergeStage: Stage {
         guard whenNotMatched != "fail" || writtenCount == batch.count else {
             throw DocumentError(13113, "$merge found no matching document in \(target.name.excerpt)")
         }
+    }
+
+    /// Counts the filters that match, by updates that change nothing: `$merge` needs no permission to read its target.
+    private func matchCount(
+        of filters: [Document],
+        collation: Value,
+        _ database: String,
+        _ access: any CollectionAccess
+    ) async throws -> Int {
+        if filters.isEmpty { return 0 }
+        let updates: [Value] = filters.map { ["q": .document($0), "u": [["$replaceWith": "$$ROOT"]], "collation": collation] }
+        return try await run(["update": .string(target.name), "updates": .array(updates)], database, access)
     }
 
     /// Returns how many documents a write command has matched or inserted.
