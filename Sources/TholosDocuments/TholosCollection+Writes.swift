@@ -21,7 +21,7 @@ extension TholosCollection {
     /// Inserts documents in their order, and returns their `_id`s. After a failure, those before it stay.
     @discardableResult
     public func insert(contentsOf elements: some Sequence<Element>) async throws(TholosError) -> [TholosBSON] {
-        let isKeyedByID = Self.isKeyedByID
+        let isKeyedByID = self.isKeyedByID
         let documents = try elements.map { (element) throws(TholosError) in
             try checked { () throws(TholosError) in
                 let fields = try Value(encoding: element).document(for: "\(Element.self)")
@@ -40,15 +40,20 @@ extension TholosCollection {
             let batch = Array(rest.prefix(Swift.max(count, 1)))
             rest = rest.dropFirst(batch.count)
             let scope = OwnWrites.Scope.partitions(batch.map { CacheKey(id: $0["_id"] ?? .null).partition }, of: table)
-            _ = try await run(
-                .init(body: ["insert": .string(name)], database: database, documents: batch, scope: scope, retry: .numbered)
-            )
+            do throws(TholosError) {
+                _ = try await run(
+                    .init(body: ["insert": .string(name)], database: database, documents: batch, scope: scope, retry: .numbered)
+                )
+            } catch {
+                guard isKeyedByID, error.reason == .duplicateKey else { throw error }
+                let advice = "The id of \(Element.self) is its _id; if ids may repeat, use the collection's generatingKeys()"
+                throw TholosError(error.kind, "\(error). \(advice)", reason: error.reason)
+            }
         }
         return documents.map { TholosBSON($0["_id"] ?? .null) }
     }
 
-    /// Only `Identifiable` promises that `id` is unique.
-    private static var isKeyedByID: Bool { Element.self is any Identifiable.Type && hasPlainID }
+    private var isKeyedByID: Bool { !generatesKeys && Element.self is any Identifiable.Type && Self.hasPlainID }
 
     /// Changes the first document that matches a filter. `update` has operators such as `$set`, or is a pipeline.
     @discardableResult
@@ -84,7 +89,7 @@ extension TholosCollection {
             guard let name = document.first?.name, name.utf8.first == UInt8(ascii: "$") else { return document }
             throw TholosError(.invalidArgument, "a replacement cannot begin with the field \(name); use updateOne for operators")
         }
-        guard filter["_id"] == nil, Self.isKeyedByID, let id = document.plainID else {
+        guard filter["_id"] == nil, isKeyedByID, let id = document.plainID else {
             return try await update(filter, .document(document), upsert: upsert, isMany: false)
         }
         if filter["id"] != TholosBSON(id), let key = try await derivedKey(matching: filter), key != id {

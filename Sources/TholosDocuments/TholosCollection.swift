@@ -36,7 +36,15 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
     /// Its name.
     public let name: String
     private(set) var transaction: TholosTransaction?
-    private(set) var joinsEnclosingTransaction: Bool = true
+    /// Nil unless the program has chosen. The collection then joins, and warns if that undoes a write.
+    private var joinsEnclosingTransaction: Bool?
+    private(set) var generatesKeys: Bool = false
+
+    fileprivate init(session: TholosSession, database: String, name: String) {
+        self.session = session
+        self.database = database
+        self.name = name
+    }
 
     var table: OwnWrites.Table { OwnWrites.Table(keyspace: database, name: name) }
 
@@ -44,6 +52,22 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
     public func `in`(_ transaction: TholosTransaction) -> TholosCollection {
         var copy = self
         copy.transaction = transaction
+        return copy
+    }
+
+    /// The same collection, which does or does not take part in an enclosing transaction without `in(_:)`. By default it does.
+    ///
+    /// Pass false for writes that must survive a rollback, such as those of an audit log.
+    public func joiningTransactions(_ joins: Bool) -> TholosCollection {
+        var copy = self
+        copy.joinsEnclosingTransaction = joins
+        return copy
+    }
+
+    /// The same collection, in which an `Identifiable` value without an `_id` gets a generated one. Its `id` may then repeat.
+    public func generatingKeys() -> TholosCollection {
+        var copy = self
+        copy.generatesKeys = true
         return copy
     }
 
@@ -157,8 +181,11 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
 
     func run(_ command: DocumentSession.Command) async throws(TholosError) -> Document {
         try await withActiveTransaction { (transaction) async throws(TholosError) in
-            if let transaction { return try await transaction.run(command).document }
-            return try await session.documentSession.run(command).document
+            guard let transaction else { return try await session.documentSession.run(command).document }
+            if command.scope != nil, self.transaction == nil, joinsEnclosingTransaction == nil {
+                transaction.noteImplicitWrite(to: "\(database).\(name)")
+            }
+            return try await transaction.run(command).document
         }
     }
 
@@ -183,15 +210,11 @@ public struct TholosCollection<Element: Codable & Sendable>: Sendable {
     }
 
     /// The same collection, in a transaction only by `in(_:)`. It is for schema changes and caches, which one cannot contain.
-    var explicitOnly: TholosCollection {
-        var copy = self
-        copy.joinsEnclosingTransaction = false
-        return copy
-    }
+    var explicitOnly: TholosCollection { joiningTransactions(false) }
 
     func activeTransaction() throws(TholosError) -> TholosTransaction? {
         let own = try session.documentSession
-        guard let transaction else { return joinsEnclosingTransaction ? .current(of: own) : nil }
+        guard let transaction else { return joinsEnclosingTransaction == false ? nil : .current(of: own) }
         guard transaction.session !== own else { return transaction }
         let text = "\(database).\(name) belongs to another session than the transaction; get it from the transaction's session"
         let error = TholosError(.invalidArgument, text)

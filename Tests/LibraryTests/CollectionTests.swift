@@ -38,6 +38,41 @@ import TholosEmbedded
         }
     }
 
+    @Test func generatedKeysLetAnIDRepeat() async throws {
+        struct Version: Codable, Identifiable { var id: Int }
+        try await withSession(on: .folder) { session in
+            let keyed = session.collection("versions", in: "shop", of: Version.self)
+            let error = await failure { try await keyed.insert(contentsOf: [Version(id: 1), Version(id: 1)]) }
+            #expect(error?.description.contains("generatingKeys()") == true)
+            let versions = keyed.generatingKeys()
+            try await versions.insert(contentsOf: [Version(id: 1), Version(id: 1)])
+            try await versions.replaceOne(["id": 2], with: Version(id: 2), upsert: true)
+            #expect(try await versions.count(["_id": ["$type": "objectId"]]) == 3)
+        }
+    }
+
+    @Test func aRollbackWarnsOfWritesThatJoinedByDefault() async throws {
+        let result = await #expect(processExitsWith: .success, observing: [\.standardErrorContent]) {
+            try await withSession(on: .folder) { session in
+                let logs = ["outside", "joined", "explicit", "default"].map {
+                    session.collection($0, in: "shop", of: TholosBSON.self)
+                }
+                for _ in 0..<2 {
+                    try? await session.transaction { transaction in
+                        try await logs[0].joiningTransactions(false).insert([:])
+                        try await logs[1].joiningTransactions(true).insert([:])
+                        try await logs[2].joiningTransactions(false).in(transaction).insert([:])
+                        try await logs[3].insert([:])
+                        throw CancellationError()
+                    }
+                }
+                for log in logs where try await log.count() != (log.name == "outside" ? 2 : 0) { exit(1) }
+            }
+        }
+        let lines = String(decoding: try #require(result).standardErrorContent, as: UTF8.self).split(separator: "\n")
+        #expect(lines.filter { $0.contains("rolled back") }.map { $0.contains("shop.default") } == [true])
+    }
+
     @Test func aTransactionHasAllStatementsOfItsBodyAndSession() async throws {
         try await withSession(on: .folder) { session in
             let items = session.collection("items", in: "shop", of: Item.self)
