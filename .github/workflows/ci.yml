@@ -25,6 +25,9 @@ jobs:
       # With git present, the checkout is a clone, which the linter needs.
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git rsync zstd
       - uses: actions/checkout@v6
+        with:
+          # A test takes the files of a release from the history.
+          fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # tools/test installs Biome and MinIO with it.
       - uses: mamba-org/setup-micromamba@v3

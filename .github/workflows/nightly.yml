@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Runs the long checks with fresh seeds for an hour each night.
+# Runs the long checks with fresh seeds for an hour each night, and the tests of earlier releases.
 name: Nightly
 
 on:
@@ -29,3 +29,25 @@ jobs:
           post-cleanup: none
       - run: micromamba create --quiet --yes --prefix /opt/mongodb --channel conda-forge mongodb=7.0.34
       - run: .build-venv/tests/bin/python tools/checks/soak --minutes 60 --mongod /opt/mongodb/bin/mongod
+
+  released-tests:
+    runs-on: ubuntu-24.04
+    container:
+      image: swift:6.3-bookworm
+      options: --init --privileged
+    timeout-minutes: 120
+    steps:
+      # With git present, the checkout is a clone, whose history has the releases.
+      - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+          post-cleanup: none
+      - run: tools/test install && tools/build quick
+      - run: tools/checks/released-tests

@@ -90,7 +90,7 @@ def test_a_tool_obeys_the_variable_and_raises_no_folder_without_it(node, monkeyp
         node.kill()
 
 
-@pytest.mark.parametrize("value", ["2", "6", "0.2.0", ""])
+@pytest.mark.parametrize("value", ["2", "7", "0.2.0", ""])
 def test_a_tool_refuses_a_level_that_it_cannot_hold(tmp_path, monkeypatch, value):
     monkeypatch.setenv("THOLOS_FEATURE_LEVEL", value)
     done = Tools(tmp_path, "test").shell("-e", "use test", code=2)
