@@ -72,6 +72,8 @@ def test_a_lone_node_is_the_primary_of_its_set(new_node):
         assert client.shop.get_collection("items", read_preference=ReadPreference.SECONDARY_PREFERRED).count_documents({}) == 1
         status = client.admin.command("replSetGetStatus")
         assert (status["set"], status["myState"], status["members"][0]["self"]) == ("rs0", 1, True)
+        started = client.admin.command("getCmdLineOpts")
+        assert (started["argv"][-2:], started["parsed"]["replication"]) == (["--replSet", "rs0"], {"replSet": "rs0"})
         assert [each["host"] for each in client.admin.command("replSetGetConfig")["config"]["members"]] == [host]
         assert client.admin.command("serverStatus")["repl"]["setName"] == "rs0"
         for command, name in [("isdbgrid", "CommandNotFound"), ("replSetInitiate", "AlreadyInitialized")]:

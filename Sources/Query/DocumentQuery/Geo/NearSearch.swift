@@ -120,7 +120,9 @@ final class NearSearch: Sendable {
     var missingIndex: DocumentError {
         let kind = metric == .plane ? "2d" : "2dsphere"
         let advice = "create a \(kind) index on \(path?.text.excerpt ?? "the field"), or filter on the fields before it"
-        return DocumentError(.noQueryExecutionPlans, "unable to find index for $geoNear query; \(advice)")
+        // Parse Server reads the name between "field=" and a blank, and creates the index.
+        let subject = path.map { " on field=\(String(decoding: $0.text.utf8.prefix(1024), as: UTF8.self)) of the collection" } ?? ""
+        return DocumentError(.noQueryExecutionPlans, "unable to find index for $geoNear query\(subject); \(advice)")
     }
 
     /// The location of a document that is closest to the center.

@@ -15,14 +15,22 @@ enum DiagnosticCommands {
     static let all: [Command] = [
         Command("serverStatus", needs: .monitorNode) { serverStatus($0) },
         Command("hostInfo", needs: .monitorNode, fields: []) { hostInfo($0) },
-        Command("getCmdLineOpts", needs: .monitorNode, fields: [], isAdminOnly: true) { invocation in
-            let process = invocation.service.settings.process
-            return ["argv": .array(process.arguments.map(Value.string)), "parsed": .document(process.options)]
-        },
+        Command("getCmdLineOpts", needs: .monitorNode, fields: [], isAdminOnly: true) { commandLine(of: $0.service) },
         Command("getLog", needs: .monitorNode, fields: [], isAdminOnly: true, run: getLog),
         Command("top", needs: .monitorNode, isAdminOnly: true) { await top($0) },
         Command("profile", needs: .inspectDatabase, fields: ["slowms", "sampleRate", "filter"], run: profile),
     ]
+
+    private static func commandLine(of service: DocumentService) -> Document {
+        var arguments = service.settings.process.arguments
+        var options = service.settings.process.options
+        // Programs look for mongod's option to learn whether they can use transactions.
+        if let name = service.replicaSet?.name {
+            arguments += ["--replSet", name]
+            options = PlanReport.joined(options, ["replication": ["replSet": .string(name)]])
+        }
+        return ["argv": .array(arguments.map(Value.string)), "parsed": .document(options)]
+    }
 
     private static func serverStatus(_ invocation: Invocation) -> Document {
         let service = invocation.service
