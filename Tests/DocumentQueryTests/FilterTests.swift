@@ -43,6 +43,10 @@ func queryDocument(_ text: String) throws -> Document {
     @Test(arguments: [
         ("{'a': {'$GT': 1}}", 2), ("{'$or': []}", 2), ("{'a': {'$type': []}}", 9), ("{'a': {'$regex': '['}}", 51091),
         ("{'$where': 'true'}", 2), ("{'a': {'$near': [0, 0]}}", 5_626_500), ("{'$jsonSchema': {'required': [1]}}", 14),
+        ("{'$jsonSchema': {'not': {'encrypt': 1}}}", 14), ("{'$jsonSchema': {'not': {'encrypt': {}, 'type': 'string'}}}", 9),
+        ("{'$jsonSchema': {'encryptMetadata': {}}}", 9), ("{'$jsonSchema': {'encryptMetadata': {'bsonType': 'int'}}}", 40415),
+        ("{'$jsonSchema': {'encryptMetadata': {'keyId': [1]}}}", 2),
+        ("{'$jsonSchema': {'encryptMetadata': {'algorithm': 'x'}}}", 2),
     ])
     func refusesInvalidFilters(text: String, code: Int32) {
         #expect(#expect(throws: DocumentError.self) { try filter(text) }?.code.number == code)

@@ -120,7 +120,7 @@ def wide(client):
         {"find": "c", "filter": {"a": {"$bitsAnySet": [41] * 100_000}}},
         {"find": "c", "filter": {"$expr": {"$in": [BLOB, "$b"]}}},
         {"find": "c", "filter": {"$expr": {"$in": ["x" * 100_000, "$t"]}}, "collation": {"locale": "en"}},
-        {"find": "c", "filter": {"$jsonSchema": {"properties": {"o": {"required": NAMES}}}}},
+        {"find": "c", "filter": {"$jsonSchema": {"properties": {"o": {"allOf": [{"required": [name]} for name in NAMES]}}}}},
         {"findAndModify": "c", "update": {"$rename": {f"o.{name}": f"p.{name}" for name in NAMES}}},
         {"findAndModify": "c", "update": {"$min": {"t.$[]": "x" * 100_000}}, "collation": {"locale": "en"}},
         {

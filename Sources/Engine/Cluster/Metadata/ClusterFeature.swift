@@ -69,6 +69,8 @@ package enum ClusterFeature: String, Sendable {
     case deletionsOnFullDisks = "conditional deletes on a full disk"
     case transactions = "transactions, snapshot reads and change streams"
     case historyDeltas = "histories of differences"
+    case streamStarts = "marking watched databases, and holding writes for a first change stream"
+    case encryptedSchemas = "encrypt and encryptMetadata in $jsonSchema"
     case paxosSurveys = "unique indexes and first transactions while a node is down"
 
     package var level: FeatureLevel {
@@ -84,6 +86,7 @@ package enum ClusterFeature: String, Sendable {
         case .clockOffsets, .restoreEvents: .majorities
         case .writeMarks, .scanSeries: .safeguards
         case .tableLineage: .safeguards
+        case .streamStarts, .encryptedSchemas: .exactAnswers
         case .documentRoles: .replicationChanges
         case .pendingIndexes, .writeIntents: .majorities
         case .exactRestores: .safeguards

@@ -82,6 +82,7 @@ struct JSONSchema: Sendable {
         case "required": return try requiredRule(keyword)
         case "properties", "dependencies": return try propertiesRule(keyword)
         case "patternProperties", "additionalProperties": return try otherPropertiesRule(keyword, in: schema)
+        case "encrypt", "encryptMetadata": return try encryptionRule(keyword, in: schema)
         case "title", "description":
             guard keyword.type == .string else { throw keyword.unexpected("a string", code: .typeMismatch) }
             return nil
@@ -147,6 +148,11 @@ struct JSONSchema: Sendable {
 
     private static func typeRule(_ keyword: Field, in schema: Document) throws(DocumentError) -> Rule {
         guard schema["type"] == nil || schema["bsonType"] == nil else { throw invalid(keyword, "conflicts: give type or bsonType") }
+        let types = try types(keyword)
+        return { types.contains($0.type) }
+    }
+
+    private static func types(_ keyword: Field) throws(DocumentError) -> [BSONType] {
         let jsonNames = [
             "object": "object", "array": "array", "number": "number", "boolean": "bool", "string": "string", "null": "null",
         ]
@@ -157,7 +163,20 @@ struct JSONSchema: Sendable {
             guard !found.isEmpty else { throw keyword.unexpected("the name of a type") }
             types += found
         }
-        return { [types] in types.contains($0.type) }
+        return types
+    }
+
+    private static func encryptionRule(_ keyword: Field, in schema: Document) throws(DocumentError) -> Rule? {
+        let options = try EncryptionKeywords.options(of: keyword)
+        guard keyword.name == "encrypt" else {
+            if options.isEmpty { throw invalid(keyword, "needs algorithm or keyId") }
+            return nil
+        }
+        if let other = ["type", "bsonType", "encryptMetadata"].first(where: { schema.field($0) != nil }) {
+            throw invalid(keyword, "conflicts with \(other) beside it")
+        }
+        let clearTypes = try options.field("bsonType").map(types)
+        return { EncryptionKeywords.isCiphertext($0, of: clearTypes) }
     }
 
     private static func enumRule(_ keyword: Field) throws(DocumentError) -> Rule {
@@ -236,24 +255,59 @@ struct JSONSchema: Sendable {
         }
     }
 
+    /// Finds the values of some properties in a document, without a search for each name if they are many.
+    ///
     /// As in MongoDB, a dot in a property's name leads into embedded documents, also those in an array.
-    private static func values(named name: String, in document: Value) throws(DocumentError) -> [Value] {
-        guard let fields = document.asDocument else { return [] }
-        try charge(32 + name.utf8.count)
-        let parts = name.utf8.split(separator: UInt8(ascii: "."), maxSplits: ValueLimits.depthMax, omittingEmptySubsequences: false)
-        try charge(parts.count * fields.size / 16)
-        return parts.reduce([document]) { parents, part in
-            parents.flatMap { $0.asArray ?? [$0] }.compactMap { $0.asDocument?[String(decoding: part, as: UTF8.self)] }
+    private struct Properties {
+        /// With more names, hashing each field costs less than a search for each name.
+        private static let searchCountMax: Int = 16
+
+        private var paths: [[String]] = []
+        /// The positions in `paths`, by their first part.
+        private var positions: [[UInt8]: [Int]] = [:]
+
+        init(_ names: [String]) throws(DocumentError) {
+            for name in names {
+                let dot = UInt8(ascii: ".")
+                let parts = name.utf8.split(separator: dot, maxSplits: ValueLimits.depthMax, omittingEmptySubsequences: false)
+                try charge(32 + name.utf8.count)
+                try allocate(128 + 16 * parts.count + 2 * name.utf8.count)
+                if names.count > Self.searchCountMax { positions[Array(parts[0]), default: []].append(paths.count) }
+                paths.append(parts.map { String(decoding: $0, as: UTF8.self) })
+            }
+        }
+
+        /// `test` gets the position of each name, and its values.
+        func allSatisfy(in value: Value, _ test: (Int, [Value]) throws(DocumentError) -> Bool) throws(DocumentError) -> Bool {
+            guard let document = value.asDocument else { return true }
+            let hashed = positions.isEmpty ? nil : try firstFields(in: document)
+            for (position, path) in paths.enumerated() {
+                let first = if let hashed { hashed[position] } else { document.field(path[0]) }
+                try charge(32 + ((hashed == nil ? document.size : 0) + path.count * (first?.bytes.count ?? 0)) / 16)
+                let values = path.dropFirst().reduce(first.map { [$0.value] } ?? []) { parents, part in
+                    parents.flatMap { $0.asArray ?? [$0] }.compactMap { $0.asDocument?[part] }
+                }
+                guard try test(position, values) else { return false }
+            }
+            return true
+        }
+
+        /// The field at which each path begins.
+        private func firstFields(in document: Document) throws(DocumentError) -> [Field?] {
+            try charge(paths.count)
+            var fields = [Field?](repeating: nil, count: paths.count)
+            for field in document {
+                try charge(16 + field.nameBytes.count / 4)
+                guard let found = positions[field.nameBytes.array], fields[found[0]] == nil else { continue }
+                for position in found { fields[position] = field }
+            }
+            return fields
         }
     }
 
     private static func requiredRule(_ keyword: Field) throws(DocumentError) -> Rule {
-        let required = try names(keyword)
-        return { value throws(DocumentError) in
-            guard value.type == .document else { return true }
-            for name in required where try values(named: name, in: value).isEmpty { return false }
-            return true
-        }
+        let required = try Properties(names(keyword))
+        return { value throws(DocumentError) in try required.allSatisfy(in: value) { !$1.isEmpty } }
     }
 
     /// If a named field is there, `properties` checks the field and `dependencies` the document that has it.
@@ -261,17 +315,14 @@ struct JSONSchema: Sendable {
         guard let entries = keyword.subdocument else { throw keyword.unexpected("a document", code: .typeMismatch) }
         let checksParent = keyword.name == "dependencies"
         let schemas = try Array(entries).map { entry throws(DocumentError) in
-            (entry.name, try checksParent && entry.type == .array ? JSONSchema(rules: [requiredRule(entry)]) : JSONSchema(entry))
+            try checksParent && entry.type == .array ? JSONSchema(rules: [requiredRule(entry)]) : JSONSchema(entry)
         }
+        let properties = try Properties(entries.map(\.name))
         return { value throws(DocumentError) in
-            guard value.type == .document else { return true }
-            for (name, schema) in schemas {
-                let children = try values(named: name, in: value)
-                var isAccepted = children.isEmpty
-                for child in children where !isAccepted { isAccepted = try schema.accepts(checksParent ? value : child) }
-                guard isAccepted else { return false }
+            try properties.allSatisfy(in: value) { position, children throws(DocumentError) in
+                for child in children where try schemas[position].accepts(checksParent ? value : child) { return true }
+                return children.isEmpty
             }
-            return true
         }
     }
 

@@ -37,7 +37,7 @@ struct ValidationFailure {
         ("additionalItems", ["items"]), ("properties", []), ("patternProperties", []),
         ("additionalProperties", ["properties", "patternProperties"]), ("required", []), ("minProperties", []),
         ("maxProperties", []), ("dependencies", []), ("allOf", []), ("anyOf", []), ("oneOf", []), ("not", []), ("enum", []),
-        ("type", []), ("bsonType", []),
+        ("type", []), ("bsonType", []), ("encrypt", []),
     ]
 
     let context: QueryContext
@@ -185,6 +185,9 @@ struct ValidationFailure {
                 .document(Document([("index", .integer($0)), details(schemas[$0], value)]))
             }
             return [("schemasNotSatisfied", .array(entries))]
+        case "encrypt":
+            // The value is not quoted, since it was meant to be secret.
+            return [("reason", test(["encrypt": [:]])(value) ? "encrypted value has wrong type" : "value was not encrypted")]
         case "not": return [("reason", "child expression matched")]
         default: return nil
         }
