@@ -77,6 +77,8 @@ package final class DocumentService: Sendable {
     private let nextID: Atomic<UInt64>
     private let replicaSetStatus: Mutex<ReplicaSetStatus?>
     private let loggedWarnings: Mutex<Set<String>> = Mutex([])
+    /// One bit for each `Difference` that is in the log.
+    let loggedDifferences: Atomic<UInt64> = Atomic(0)
 
     package init(node: Node, settings: DocumentSettings = DocumentSettings(), admission: AdmissionControl? = nil) {
         self.node = node
@@ -140,8 +142,10 @@ package final class DocumentService: Sendable {
                 if started.clientTime > node.clock.now() {
                     await started.operation.proxy.advanceClock(toClientTime: started.clientTime)
                 }
+                await started.chooseReplicasForCopy()
                 try await started.catchUpIfCollectionIsMissing()
             }
+            if !changeFeeds.holds.isEmpty { await changeFeeds.holds.admit(started) }
             let isPlain: Bool = started.step == nil && started.operation.snapshot == nil
             let result: Document = isPlain ? try await admission.run(started) : try await started.runIsolated()
             let hasOK: Bool = result.field("ok") != nil

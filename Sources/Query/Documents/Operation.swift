@@ -32,7 +32,7 @@ struct RetryID: Equatable, Sendable {
 /// What the reads and writes of one command or background job share: consistency levels and a time limit.
 final class Operation: MeteredRequest {
     let service: DocumentService
-    let readLevel: Consistency
+    private let requestedLevel: Consistency
     let commitLevel: Consistency
     /// How many nanoseconds a decided write waits for `commitLevel`; nil if the client has set no limit.
     let commitTimeout: UInt64?
@@ -74,6 +74,8 @@ final class Operation: MeteredRequest {
     private let latestTime: Atomic<Int64> = Atomic(0)
     private let unconfirmed = Mutex<DocumentError?>(nil)
     private let keptImages: Mutex<[Document]> = Mutex([])
+    /// Whether it asks a majority although its client is content with one replica (`Invocation.chooseReplicasForCopy`).
+    let isRaisedToMajority: Atomic<Bool> = Atomic(false)
 
     /// - Parameter timeLimit: in nanoseconds.
     init(
@@ -97,7 +99,7 @@ final class Operation: MeteredRequest {
         self.connection = connection
         self.permissions = permissions
         self.service = service
-        self.readLevel = isWrite ? .quorum : readLevel
+        requestedLevel = isWrite ? .quorum : readLevel
         self.commitLevel = commitLevel
         self.commitTimeout = commitTimeout
         self.isDurable = isDurable
@@ -121,6 +123,8 @@ final class Operation: MeteredRequest {
     deinit { releaseMemory() }
 
     var environment: Environment { service.node.environment }
+
+    var readLevel: Consistency { isRaisedToMajority.load(ordering: .relaxed) ? .quorum : requestedLevel }
 
     var pool: ComputePool { service.pool }
 
@@ -179,7 +183,7 @@ final class Operation: MeteredRequest {
     var proxy: StorageProxy {
         var proxy: StorageProxy = service.node.proxy
         proxy.deadline = end
-        proxy.preference = replicaPreference
+        if readLevel == .one { proxy.preference = replicaPreference }
         return proxy
     }
 

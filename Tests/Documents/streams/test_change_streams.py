@@ -239,6 +239,16 @@ def test_a_stream_from_the_time_of_a_write_has_its_event(client, db):
             assert keys(take(stream, 1)) == [1]
 
 
+def test_an_update_that_leaves_documents_unchanged_has_the_time_of_its_last_event(client, db):
+    db.c.insert_many({"_id": key} for key in range(4))
+    with db.c.watch() as stream:
+        for turn, unchanged in enumerate(itertools.combinations(range(4), 2)):
+            db.c.update_many({"_id": {"$in": unchanged}}, {"$set": {"turn": turn}})
+            with client.start_session() as session:
+                db.c.update_many({}, {"$set": {"turn": turn}}, session=session)
+                assert take(stream, 4)[-1]["clusterTime"] == session.operation_time
+
+
 def test_a_short_batch_ends_at_its_last_event(db):
     start = open_cursor(db, {})["postBatchResumeToken"]
     db.c.insert_many({"_id": n} for n in range(3))
@@ -314,6 +324,19 @@ def test_a_drop_invalidates_the_stream_of_its_collection(db):
     for stream in [db.c.watch(start_after=events[2]["_id"]), db.watch(resume_after=events[1]["_id"])]:
         with stream:
             assert keys(take(stream, 1)) == [2]
+
+
+@pytest.mark.parametrize("shown", [["delete"], ["insert", "delete"], ["drop", "delete"]])
+def test_the_last_token_leads_past_a_drop_whose_invalidate_is_filtered_out(db, shown):
+    stages = [{"$match": {"operationType": {"$in": shown}}}]
+    with db.c.watch(stages) as stream:
+        db.c.insert_one({"_id": "old"})
+        db.c.drop()
+        assert [event["operationType"] for event in stream] == shown[:-1]
+    db.c.insert_one({"_id": "new"})
+    db.c.delete_one({})
+    with db.c.watch(stages, start_after=stream.resume_token) as reopened:
+        assert keys(take(reopened, 1)) == ["new"]
 
 
 def test_a_database_stream_ends_only_with_its_database(client, db):

@@ -6,7 +6,7 @@ package import Model
 /// A request about a node's hybrid clock or its open writes (docs/internals/transactions.md).
 ///
 ///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) 2 ballots (16 each) | 04
-///          | 10 key (4)* | 11 keyspace (UTF-8) | 12 storage-id (16) | 13 time (8) keyspace (UTF-8)
+///          | 10 key (4)* | 11 keyspace (UTF-8) | 12 storage-id (16) | 13 time (8) keyspace (UTF-8) | 14 keyspace (UTF-8)
 package enum ClockMessage: MessageBody, Hashable {
     /// Asks for a `ClockAnswer` at once.
     case read
@@ -32,6 +32,9 @@ package enum ClockMessage: MessageBody, Hashable {
     case activity(String)
     /// Asks for one with a number that changes with each write to a collection. It needs `ClusterFeature.writeMarks`.
     case writeMark(storageID: UUID)
+    /// Delays the writes of a keyspace, or of all if it is empty, while a change stream starts the history.
+    /// The answer is empty. It needs `ClusterFeature.streamStarts`.
+    case holdWrites(String)
 
     package func append(to writer: inout ByteWriter) {
         switch self {
@@ -44,6 +47,9 @@ package enum ClockMessage: MessageBody, Hashable {
             writer.append(isEnd ? 1 : 0)
         case .activity(let keyspace):
             writer.append(0x11)
+            writer.append(utf8: keyspace)
+        case .holdWrites(let keyspace):
+            writer.append(0x14)
             writer.append(utf8: keyspace)
         case .writeMark(let storageID):
             writer.append(0x12)
@@ -75,6 +81,7 @@ package enum ClockMessage: MessageBody, Hashable {
         case 5: self = .turn(try TablePartition(from: &reader), try reader.readBigEndian(), isEnd: try reader.readByte() != 0)
         case 0x11: self = .activity(String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
         case 0x12: self = .writeMark(storageID: UUID(high: try reader.readBigEndian(), low: try reader.readBigEndian()))
+        case 0x14: self = .holdWrites(String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
         case 0x10:
             var keys: [UInt32] = []
             while !reader.isAtEnd { keys.append(try reader.readBigEndian()) }

@@ -83,6 +83,13 @@ extension StorageProxy {
         return time > 0
     }
 
+    /// Calls `ChangeRecorder.holdWrites` on all nodes, and waits for no answer.
+    package func holdWrites(in keyspace: String?) {
+        node.changeRecorder?.holdWrites(in: keyspace, of: node)
+        guard isEnabled(.streamStarts) else { return }
+        node.coordinator?.askResponsive(otherOwners, .clock, ClockMessage.holdWrites(keyspace ?? "").bytes) { _ in }
+    }
+
     /// The answers of this node and of the others that do not hang; nil if some cannot be asked.
     private func activities(in keyspace: String) async -> [(lastChange: Int64, watched: Int64)]? {
         guard isAlone || isEnabled(.historyDeltas) else { return nil }

@@ -51,6 +51,9 @@ package protocol ChangeRecorder: Sendable {
 
     /// Writes the listed events of a keyspace. After a failure, the next write of their table does it.
     func writeEvents(in keyspace: String, of node: Node) async
+
+    /// Briefly delays the writes of a keyspace's collections until it has a history. Nil stands for all keyspaces.
+    func holdWrites(in keyspace: String?, of node: Node)
 }
 
 /// A write of a table with `cdc` is refused, since it cannot be recorded. Nothing was written.

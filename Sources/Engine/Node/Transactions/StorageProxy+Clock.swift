@@ -169,6 +169,21 @@ extension StorageProxy {
         _ = try await askMajorities(.read, in: nil, needsSchema: true)
     }
 
+    /// Whether a majority of every range of a keyspace answers soon. It takes at most half of the time until the deadline.
+    package func reachesMajority(in keyspace: String) async -> Bool {
+        let silent = node.coordinator?.silentNodes ?? []
+        let groups = silent.isEmpty ? [] : node.placement(of: keyspace)?.groups ?? []
+        let seemsCutOff = groups.contains { group in group.count { isAlive($0) && !silent.contains($0) } <= group.count / 2 }
+        var probe = self
+        probe.deadline = node.environment.clock.monotonicNanoseconds() + limit(seemsCutOff ? 500_000_000 : 4_000_000_000) / 2
+        do {
+            _ = try await probe.askMajorities(.read, in: keyspace)
+            return true
+        } catch {
+            return false
+        }
+    }
+
     /// Waits for the groups that this node is applying in a keyspace, so that a lone node's plain reads see each whole.
     package func awaitLocalCommits(in keyspace: String) async { await node.transactions.awaitCommits(in: keyspace) }
 
@@ -348,6 +363,9 @@ extension ReplicaService {
         case .read: reply(nil)
         case .activity(let keyspace): node.activity(in: keyspace) { answer(.clockAnswer, $0.bytes) }
         case .writeMark(let storageID): node.writeMark(of: storageID) { answer(.clockAnswer, $0.bytes) }
+        case .holdWrites(let keyspace):
+            node.changeRecorder?.holdWrites(in: keyspace.isEmpty ? nil : keyspace, of: node)
+            answer(.clockAnswer, [])
         case .writeTimes(let keys):
             let times = node.writeTimes.times(of: keys, on: node)
             if let failure = staleness(of: RequestTerms(epoch: epoch)) { return answer(.failure, failure.bytes) }

@@ -18,6 +18,7 @@ final class ChangeFeeds: Sendable {
     private let feeds: Mutex<[String?: (feed: ChangeFeed, streamCount: Int)]> = Mutex([:])
     private let count: Atomic<Int> = Atomic(0)
     private let isPolling: Atomic<Bool> = Atomic(false)
+    let holds: WriteHolds = WriteHolds()
 
     var streamCount: Int { count.load(ordering: .relaxed) }
 

@@ -88,6 +88,16 @@ struct ChangeLog: Sendable {
             || schema.keyspaces[database]?.tables.values.contains { $0.isVisibleCollection || $0.options.cdc } == true
     }
 
+    /// The time after which it has every write; nil if a history is missing.
+    func horizon(in schema: Schema) -> Int64? {
+        var latest = Int64.min
+        for name in followedDatabases(in: schema) {
+            guard let history = History(name, in: schema) else { return nil }
+            latest = max(latest, history.horizon)
+        }
+        return latest
+    }
+
     /// Starts the histories that are missing.
     func start(_ operation: Operation) async throws(DocumentError) {
         _ = try await History.start(database ?? Self.markDatabase, operation)
@@ -96,6 +106,11 @@ struct ChangeLog: Sendable {
         for name in Self.databases(in: operation.service.node.schema) {
             operation.service.node.clock.raise(to: try await History.start(name, operation).horizon)
         }
+    }
+
+    /// Call it before a client gets a position. A stream must also open while the schema cannot be changed, as on a full disk.
+    func markWatched(_ service: DocumentService) async {
+        do { try await service.catalog.markWatched(database ?? Self.markDatabase) } catch { service.note(.copyWithoutMajority) }
     }
 
     /// Refuses to resume if there is no history, since starting one could not help and would make all writes dearer.
@@ -158,8 +173,8 @@ struct ChangeLog: Sendable {
             let (name, horizon): (String, Value) = (ExtendedJSON.quoted(name), Value(clusterTime: history.horizon + 1))
             throw Self.lost(
                 "the history of \(name) begins at \(ExtendedJSON.text(horizon)), after the stream's position: it starts with a "
-                    + "database's first change stream unless document_history is always, and is limited by "
-                    + "document_history_retention and document_history_space"
+                    + "database's first change stream unless document_history is always or 'tholos admin enablehistory' was run, "
+                    + "and is limited by document_history_retention and document_history_space"
             )
         }
     }

@@ -82,21 +82,30 @@ final class ChangeStream: DocumentStream {
         let request = try await invocation.parse { () throws(DocumentError) in try ChangeStreamRequest(invocation) }
         let (log, operation): (ChangeLog, Operation) = (ChangeLog(database: request.database), invocation.operation)
         var closed: Int64?
+        // A stream that has to start a history must not begin later for that.
+        var backdated: Int64?
         if case .token(let token) = request.start { try await log.requireHistory(from: token, operation) }
         if !log.mustAwaitDatabase(operation) {
+            let node = invocation.service.node
+            let arrival = node.clock.now()
+            let isFirst = log.horizon(in: node.schema) == nil
+            if isFirst { operation.proxy.holdWrites(in: log.database) }
             try await log.start(operation)
+            if isFirst { backdated = log.horizon(in: node.schema).map { max($0, arrival) } }
             let closes: Bool = !invocation.service.planted.contains(.watchWithoutClose)
             closed = closes ? try await log.closePresent(operation) : invocation.service.node.clock.now()
+            await log.markWatched(invocation.service)
         }
         let present: Int64 = closed ?? invocation.service.node.clock.now()
         operation.noteTime(present)
         let start: ResumeToken =
             switch request.start {
-            case .now: ResumeToken(History.position(after: present))
+            case .now: ResumeToken(History.position(after: backdated ?? present))
             case .time(let time): ResumeToken(History.position(after: time - 1))
             case .token(let token): token
             }
         if closed != nil { try log.histories(from: start.position, operation) }
+        if request.isExpanded { invocation.service.note(.expandedEvents) }
         let stream: ChangeStream = ChangeStream(request, at: start, closed: closed, invocation)
         return try await invocation.service.cursors.open(
             Cursor(stream, namespace: request.namespace, invocation),
@@ -191,6 +200,7 @@ final class ChangeStream: DocumentStream {
             try check()
         }
         try await feed.log.start(operation)
+        await feed.log.markWatched(service)
         feed.note(closed: try await feed.log.closePresent(operation))
         try feed.log.histories(from: position, operation)
         awaitsDatabase = false
@@ -280,8 +290,8 @@ final class ChangeStream: DocumentStream {
         var (batch, size): ([Document], Int) = ([], 0)
         while size < Self.chunkSize, let output = chunk?.output {
             guard let results = try await output.next(wanted: .max) else {
-                // If the stages have dropped the event `invalidate`, its token must not become one that drivers resume with.
-                if batch.isEmpty, !isInvalidated, let last = chunk?.tokens.last { token = last }
+                // Only the token of `invalidate` leads past the stream's end, so it is given even if the stages have dropped that event.
+                if batch.isEmpty || isInvalidated, let last = chunk?.tokens.last { token = last }
                 chunk = nil
                 break
             }

@@ -89,7 +89,7 @@ final class Invocation: Sendable {
             outer: outer
         )
         operation.snapshot = read.snapshot
-        if operation.readLevel == .one { operation.replicaPreference = preference.replicas }
+        operation.replicaPreference = preference.replicas
         if let permissions { try command.needs.check(permissions, self) }
     }
 

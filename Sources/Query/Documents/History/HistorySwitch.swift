@@ -12,6 +12,7 @@ extension DocumentService {
     package func enableHistory(of database: String) async throws(DocumentError) {
         try Namespace.validate(database: database)
         _ = try await History.start(database, Operation(self))
+        try await catalog.markWatched(database)
     }
 
     /// Deletes the history of a database, whose writes then add none until its next transaction or change stream.

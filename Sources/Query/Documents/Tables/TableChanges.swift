@@ -73,6 +73,8 @@ final class TableChanges: ChangeRecorder {
 
     func isWatched(_ keyspace: String) -> Bool { feeds.isWatched(keyspace) }
 
+    func holdWrites(in keyspace: String?, of node: Node) { feeds.holds.begin(for: ChangeLog(database: keyspace), on: node) }
+
     // MARK: Schema changes
 
     func delaysWrites(to table: TableSchema, in schema: Schema, of node: Node) -> Bool {

@@ -65,6 +65,7 @@ final class DocumentWriter {
             try operation.checkDeadline()
             let batch = try await applyBatch(changes[outcomes.count...].prefix(size), isOrdered: isOrdered)
             if isOrdered, let failed = batch.firstIndex(where: { $0.error != nil }) {
+                if batch[failed...].contains(where: \.isDone) { operation.service.note(.writesAfterError) }
                 if batch[failed].error?.endsCommand == false, !changes[outcomes.count + failed].isTentative {
                     try await skip(changes[(outcomes.count + batch.count)...])
                 }
@@ -119,7 +120,7 @@ final class DocumentWriter {
         guard pin != nil || !plans.allSatisfy(\.keepsDocument) else { return nil }
         var options = operation.updateOptions
         options.isOrdered = changes.count > 1 && collection.history != nil
-        if try await commit(parts, hasAttempt: pin != nil, options) { return plans.map(\.result) }
+        if try await commit(parts, of: plans, hasAttempt: pin != nil, options) { return plans.map(\.result) }
         for change in changes { proxy.noteContention(at: DocumentRow.key(change.id)) }
         return nil
     }
@@ -388,7 +389,8 @@ final class DocumentWriter {
             size += plan.size + plan.gained.count * (update.key.count + 256)
             guard size <= Self.togetherSizeMax, update.appendParts(to: &parts, now: now) else { return nil }
         }
-        guard try await commit(parts, hasAttempt: updates[0].change.attempt != nil, options) else { return nil }
+        let plans = updates.lazy.compactMap(\.plan)
+        guard try await commit(parts, of: plans, hasAttempt: updates[0].change.attempt != nil, options) else { return nil }
         return updates.compactMap { update in
             guard let plan = update.plan else { return nil }
             if !plan.lost.isEmpty {
@@ -400,7 +402,12 @@ final class DocumentWriter {
 
     /// Writes parts with one record, and returns false if it has written none.
     @inline(__always)
-    private func commit(_ parts: [GroupPart], hasAttempt: Bool, _ options: UpdateOptions) async throws(DocumentError) -> Bool {
+    private func commit(
+        _ parts: [GroupPart],
+        of plans: some BidirectionalCollection<PlannedChange>,
+        hasAttempt: Bool,
+        _ options: UpdateOptions
+    ) async throws(DocumentError) -> Bool {
         switch await operation.proxy.writeTogether(parts, options: options) {
         case .aborted: return false
         case .unknown(let error):
@@ -408,7 +415,10 @@ final class DocumentWriter {
             try error.checkRepeatable(failures: .max, hasAttempt: hasAttempt)
             return false
         case .committed(let time):
-            if collection.history != nil { operation.noteTime(time) }
+            if collection.history != nil, let last = plans.lastIndex(where: { !$0.keepsDocument }) {
+                // Clients wait for the event at a write's time. An unchanged document has none, but its part takes a timestamp.
+                operation.noteTime(options.isOrdered ? time - Int64(plans[last...].count - 1) : time)
+            }
             operation.noteWrite(to: collection)
             return true
         }
@@ -483,6 +493,9 @@ final class DocumentWriter {
                 case .failed(let error): outcomes[index] = .failed(error)
                 }
             }
+        }
+        if options.isOrdered, outcomes.drop(while: { $0 != nil }).contains(where: { $0?.isDone == true }) {
+            operation.service.note(.eventsOutOfOrder)
         }
         if let stale { throw DocumentError(.queryPlanKilled, stale.description) }
         if refusedSize > 0 { try await operation.waitForTurn(size: refusedSize) }

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import DocumentQuery
+internal import Synchronization
+
+/// A way in which an answer can differ from MongoDB's without an error (docs/documents.md).
+///
+/// Replies have no place for warnings that drivers show, so a node logs each when it first meets it.
+enum Difference: UInt64 {
+    case naturalOrder, unsortedOrder, cappedOrder, cappedCopy, idCollation, touchingShapes, antimeridian
+    case writesAfterError, eventsOutOfOrder, earlierImages, expandedEvents, renameEvents, copyWithoutMajority
+
+    fileprivate var text: String {
+        switch self {
+        case .naturalOrder: "$natural is the order of _id, not of insertion; sort by a time field, or use a capped collection"
+        case .unsortedOrder:
+            "a query without a sort gives the order of _id or of an index, not of insertion; add a sort if it matters"
+        case .cappedOrder:
+            "a capped collection orders equal index keys by _id, and a transaction gets its changed documents last; add a sort"
+        case .cappedCopy: "a capped copy of a collection keeps the documents with the greatest _id, not the newest"
+        case .idCollation: "_id is unique without regard to the collection's collation; use another field with a unique index"
+        case .touchingShapes: "shapes that only touch may or may not intersect; let them overlap if it matters"
+        case .antimeridian: "$nearSphere with a 2d index also finds places beyond the 180th meridian"
+        case .writesAfterError:
+            "a concurrent write failed a statement of an ordered batch, and later ones were applied; a transaction prevents that"
+        case .eventsOutOfOrder:
+            "a write of an ordered batch was repeated, so its event may follow those of later ones; a transaction prevents that"
+        case .earlierImages: "switching changeStreamPreAndPostImages also affects the events of earlier writes"
+        case .expandedEvents: "the event modify has all options of the collection or index, not only the changed ones"
+        case .renameEvents: "change streams show a rename into another database as a drop of the source"
+        case .copyWithoutMajority:
+            "a secondary read of a watched database cannot always ask a majority, so a copy may lack writes from before its change "
+                + "stream; copy with the read concern 'majority'"
+        }
+    }
+}
+
+extension DocumentService {
+    /// Logs a difference once. Later calls are cheap enough for every query.
+    func note(_ difference: Difference) {
+        let bit = UInt64(1) << difference.rawValue
+        guard loggedDifferences.load(ordering: .relaxed) & bit == 0 else { return }
+        loggedDifferences.bitwiseOr(bit, ordering: .relaxed)
+        warn("Unlike in MongoDB, \(difference.text)")
+    }
+}
+
+extension Operation {
+    /// Notes if MongoDB would give a client's query another order.
+    func noteOrder(of query: Query, on collection: Collection) {
+        guard connection != nil, query.needsOrder else { return }
+        if collection.capped != nil {
+            if query.sort == nil, snapshot != nil || collection.indexes.count > 1 { service.note(.cappedOrder) }
+        } else if query.naturalDirection != nil {
+            service.note(.naturalOrder)
+        } else if query.sort == nil, query.hint == nil, !isWrite, !query.filter.needsIndex, query.filter.source.field("_id") == nil
+        {
+            service.note(.unsortedOrder)
+        }
+    }
+}
