@@ -19,7 +19,13 @@ struct IndexRequest: Sendable {
         let arguments = invocation.arguments
         let specifications = try arguments.require("indexes", invocation.documents("indexes"))
         guard !specifications.isEmpty else { throw DocumentError(.badValue, "createIndexes.indexes needs at least one index") }
-        for specification in specifications { invocation.warn(ofIgnored: Self.ignoredOptions, in: specification) }
+        for specification in specifications {
+            invocation.warn(ofIgnored: Self.ignoredOptions, in: specification)
+            for field in specification["key"]?.asDocument ?? Document() {
+                if field.value == "2d" { invocation.service.note(.antimeridian) }
+                if field.value == "2dsphere" { invocation.service.note(.touchingShapes) }
+            }
+        }
         let isLenient = try arguments.flag("ignoreUnknownIndexOptions") ?? false
         let collation = try invocation.service.catalog.collection(invocation.namespace())?.collation
         definitions = try specifications.map { (specification) throws(DocumentError) in
@@ -79,9 +85,13 @@ struct IndexRequest: Sendable {
         if code == .indexOptionsConflict, wanted.hasSameName(as: other), hasSameOptions { return true }
         let conflict = wanted.hasSameName(as: other) ? "with different options" : "with a different name"
         let existing = ExtendedJSON.text(.document(other.specification), .relaxed)
+        // Meteor searches for MongoDB's sentence, and then creates the index again.
+        let opening =
+            code == .indexOptionsConflict && wanted.hasSameName(as: other)
+            ? "An equivalent index already exists with the same name but different options. The " : ""
         throw DocumentError(
             code,
-            "index \(ExtendedJSON.quoted(wanted.name)) already exists \(conflict): \(existing); drop it first"
+            "\(opening)index \(ExtendedJSON.quoted(wanted.name)) already exists \(conflict): \(existing); drop it first"
         )
     }
 }

@@ -203,6 +203,7 @@ final class QueryStream: FoldableStream {
             } else {
                 await operation.awaitCommits(to: collection)
             }
+            operation.noteOrder(of: query, on: collection)
             input = try await open(collection, wanted: wanted)
         case .table(let table) where operation.snapshot != nil:
             let name: String = "\(table.keyspace).\(table.name)"

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Cluster
 internal import DocumentQuery
+internal import Node
 
 /// Checks the options of `create` and `collMod`.
 ///
@@ -54,11 +56,20 @@ enum CollectionOptions {
         // Dumps of old servers have it, and MongoDB gives it no meaning any more.
         _ = try arguments.integer("flags")
         invocation.warn(ofIgnored: ["flags", "storageEngine", "indexOptionDefaults"])
+        if collation != nil { invocation.service.note(.idCollation) }
         var kept = DocumentBuilder()
         kept.append(contentsOf: limits)
         if let collation { kept.append("collation", .document(collation.specification)) }
         if let validator = try arguments.document("validator") {
             _ = try Filter(validator, context: invocation.operation.context)
+            // Earlier releases could not open the collection.
+            guard invocation.operation.proxy.isEnabled(.encryptedSchemas) || !EncryptionKeywords.occur(in: validator) else {
+                let feature = ClusterFeature.encryptedSchemas.rawValue
+                throw DocumentError(
+                    .failedToParse,
+                    "\(feature) can be used once all nodes are upgraded and none holds the feature level"
+                )
+            }
             guard validator.isEmpty || !["admin", "config", "local"].contains(namespace.database) else {
                 throw DocumentError(.invalidOptions, "collections in the database \(namespace.database) cannot have a validator")
             }
@@ -79,6 +90,7 @@ enum CollectionOptions {
         if let images = try arguments.document(imagesName).map({ Arguments($0, of: imagesName) }) {
             try images.allow(only: ["enabled"])
             let isEnabled: Bool = try images.require("enabled", images.bool("enabled"))
+            if arguments.owner == "collMod" { invocation.service.note(.earlierImages) }
             // `collMod` removes the option when it is disabled.
             if isEnabled || arguments.owner == "collMod" { kept.append(imagesName, ["enabled": .bool(isEnabled)]) }
         }
@@ -105,10 +117,12 @@ enum CollectionOptions {
             throw DocumentError(.invalidOptions, "timeseries is for time series collections, which are not supported")
         }
         let isClustered = arguments.value("clusteredIndex")?.isTruthy == true
+        // Drivers create these clustered collections before the encrypted one.
+        let isEncryptionState = isClustered && arguments.body.first?.value.asString?.hasPrefix("enxcol_.") == true
         let asked: [(isAsked: Bool, feature: String)] = [
             (try member("timeField", of: "timeseries") != nil, "time series collections"),
+            (try arguments.document("encryptedFields") != nil || isEncryptionState, "the encrypted fields of Queryable Encryption"),
             (isClustered, "clustered collections"),
-            (try arguments.document("encryptedFields") != nil, "encrypted fields"),
         ]
         if let feature = asked.first(where: \.isAsked)?.feature {
             throw DocumentError(.notImplemented, "\(arguments.owner): \(feature) are not supported")

@@ -115,6 +115,7 @@ struct Rename: Sendable {
     /// The source keeps its name until the copy is complete, so a crash leaves only a partial copy behind. It is marked, and
     /// writers remove the mark before they write: a copy that may lack a write never replaces it.
     private func runByCopying() async throws(DocumentError) -> Document {
+        invocation.service.note(capping == nil ? .renameEvents : .cappedCopy)
         let name = invocation.service.temporaries.reserve(for: .rename)
         defer { invocation.service.temporaries.release(name) }
         let copy = try Namespace(database: target.database, collection: name)
