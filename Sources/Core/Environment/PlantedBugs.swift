@@ -107,6 +107,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case commitOnUnsyncedRow = "commit-on-unsynced-row"
     /// A commit ends its latches when its sync fails.
     case unlatchInDoubt = "unlatch-in-doubt"
+    /// A read by key takes a dropped table for an empty one.
+    case readDroppedAsEmpty = "read-dropped-as-empty"
+    /// An index scan leaves a row that has moved out of its first page to the second.
+    case loseMovedRow = "lose-moved-row"
 }
 
 /// A set of planted bugs in one word, so that asking for one costs next to nothing.

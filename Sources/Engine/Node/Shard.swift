@@ -86,6 +86,12 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
         return truncated.last { $0.storageID == storageID }.flatMap { schema.table(id: $0.table) }
     }
 
+    /// The data that a `SELECT` reads. After a `TRUNCATE` it goes on with the new data, as replicas do; after a `DROP` it fails.
+    package func currentTable(storageID: UUID) throws(StorageError) -> TableStore {
+        if let table = store.table(storageID: storageID) { return table }
+        return try store.requireTable(storageID: table(everWith: storageID)?.storageID ?? storageID)
+    }
+
     /// Runs `body` on the shard's executor: at once when the caller is on it, later otherwise.
     package func run(_ body: @escaping @Sendable (Shard) -> Void) {
         if executor.isCurrent {

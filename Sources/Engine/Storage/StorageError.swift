@@ -25,6 +25,8 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A block isn't in memory, and the read doesn't wait for the disk: `ShardStore.read` has it read
     /// and tries again.
     case wouldBlock
+    /// The table was dropped or truncated after the read was planned.
+    case tableDropped
 
     /// Whether the disk was full: there may be room later.
     package var isOfFullDisk: Bool {
@@ -50,6 +52,7 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
             "rows were deleted from a materialized view, and the nodes that now own them cannot be reached;"
                 + " try again when they are up"
         case .wouldBlock: "a block is not in memory, and this read does not wait for the disk"
+        case .tableDropped: "the table was dropped or truncated during the read"
         }
     }
 

@@ -50,7 +50,7 @@ package indirect enum ProxyError: Error, Sendable, CustomStringConvertible {
         switch self {
         case .overloaded, .largeRow, .locked: .overloaded
         case .staleSchema: .staleSchema
-        case .tableDropped, .write(.unknownTable): .tableDropped
+        case .tableDropped, .storage(.tableDropped), .write(.unknownTable): .tableDropped
         case .write(.closed), .write(.drained), .write(.commitLog(.closed)): .shuttingDown
         case .write(let error): Self.kind(of: RequestFailure(error))
         case .storage(.commitLog(.noRoom)): .diskFull
@@ -83,7 +83,7 @@ package indirect enum ProxyError: Error, Sendable, CustomStringConvertible {
         case .caller(let error): "\(error)"
         case .largeRow(let size): "this node has no memory free for a row of \(size) bytes; try again"
         case .staleSchema: "an index was added to the table while the write was under way; nothing was written, try again"
-        case .tableDropped: "the table was dropped or truncated during the read"
+        case .tableDropped: StorageError.tableDropped.description
         case .replicaRead(.malformed(let id, let error)): "the answer of node \(id) cannot be decoded: \(error)"
         case .replicaRead(.outcome(let outcome)), .replicaWrite(let outcome): Self.describe(outcome)
         case .paxos(let outcome): Self.describe(outcome)

@@ -28,7 +28,7 @@ package enum RowLookup {
     ) throws(StorageError) -> Output {
         switch self {
         case .shard(let shard):
-            guard let store = shard.store.table(storageID: table.storageID) else { return try body(nil) }
+            let store = try shard.store.requireTable(storageID: table.storageID)
             return try key.withView { (view) throws(StorageError) in
                 try body(store.get(view, partitionLength: partitionLength, wanted: wanted))
             }

@@ -188,10 +188,6 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
             let tracked: TrackedKeyspace? = clock == 0 ? nil : shard.tracking(of: update.table)
             do throws(Update.Failure) {
                 if options.fencesIndexes, shard.hasNewerIndexes(than: update.table) { throw update.failure(.staleSchema) }
-                // A table that is gone reads as empty, so the update would report that nothing matched.
-                if options.fencesIndexes, shard.store.table(storageID: update.table.storageID) == nil {
-                    throw update.failure(.tableDropped)
-                }
                 if shard.latches.covers(update), !proxy.node.environment.planted.contains(.writeThroughLock) {
                     proxy.noteContention(at: update.partition)
                     let holder = update.partition.withView { shard.latches.holder(of: $0, in: update.table) }

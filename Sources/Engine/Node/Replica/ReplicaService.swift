@@ -447,6 +447,7 @@ extension RequestFailure {
     init(_ error: StorageError) {
         switch error {
         case .corruption: self.init(.corruption, error.descriptionForClients)
+        case .tableDropped: self.init(.incompatibleSchema, error.description)
         default: self.init(.unknown, error.description)
         }
     }

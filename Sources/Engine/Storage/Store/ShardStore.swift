@@ -180,6 +180,12 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     /// The data of a table; nil when the shard doesn't know it (any more).
     package func table(storageID: UUID) -> TableStore? { tables.find(storageID) }
 
+    /// The data of a table for a read, which must not take a table that is gone for an empty one.
+    package func requireTable(storageID: UUID) throws(StorageError) -> TableStore {
+        guard let table = tables.find(storageID) else { throw .tableDropped }
+        return table
+    }
+
     /// Whether a table is still there: it may have been dropped or truncated since it was looked up.
     func has(_ table: TableStore) -> Bool { self.table(storageID: table.schema.storageID) === table }
 

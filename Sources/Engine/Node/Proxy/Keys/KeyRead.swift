@@ -169,6 +169,8 @@ final class KeyRead: Sendable {
         } done: { [self] result in
             shard.store.endRead(measured)
             switch result {
+            case .failure(.tableDropped) where proxy.node.environment.planted.contains(.readDroppedAsEmpty):
+                batch.finish(indices) { _ in .success(nil) }
             case .failure(let error): batch.finish(indices) { _ in .failure(.storage(error)) }
             case .success(let rows):
                 let (read, rest) = (indices.prefix(rows.count), indices.dropFirst(rows.count))

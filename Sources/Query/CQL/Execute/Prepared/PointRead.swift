@@ -137,7 +137,8 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
         _ request: PointRequest
     ) throws(CQLError) -> Int? {
         figures = ReadFigures()
-        guard let table = shard.store.table(storageID: storageID) else { return 0 }
+        let table: TableStore
+        do { table = try shard.currentTable(storageID: storageID) } catch { throw CQLError(storage: error) }
         let measured = shard.store.beginRead(of: table)
         let blocksBefore: Int = shard.store.blocks.seen.blocks
         var deletion: Deletion?

@@ -53,10 +53,10 @@ extension SelectExecution {
                 try decoder.enterStatic(cursor.value, now: now)
             }
         }
-        guard let table = shard?.store.table(storageID: plan.table.storageID) else { return }
+        guard let shard else { return }
         try key.withView { (view) throws(CQLError) in
             let fragment = try storage { () throws(StorageError) in
-                try table.get(view, partitionLength: view.count - 1)
+                try shard.currentTable(storageID: plan.table.storageID).get(view, partitionLength: view.count - 1)
             }
             guard let fragment else { return }
             try malformed { () throws(MalformedBytes) in

@@ -135,6 +135,7 @@ extension CQLError {
         switch error {
         case .corruption, .file, .unsupported:
             self.init(.readFailure(Answers(.one, 0, 1), Failures(count: 1), dataPresent: false), error.descriptionForClients)
+        case .tableDropped: self = .droppedTable
         default: self.init(.server, error.description)
         }
     }

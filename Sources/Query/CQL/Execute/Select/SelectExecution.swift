@@ -486,7 +486,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
                 )
             )
         }
-        guard let table = shard?.store.table(storageID: plan.table.storageID) else {
+        guard let table = try shard?.currentTable(storageID: plan.table.storageID) else {
             return .all(MergeCursor(sources: [], lower: lower, upper: upper))
         }
         if !conditions.isEmpty {

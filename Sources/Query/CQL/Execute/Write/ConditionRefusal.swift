@@ -114,8 +114,8 @@ struct ConditionRefusal: Sendable {
 
     /// The partition's first row in the store of the shard on whose executor the call is.
     func firstRow(on shard: Shard) throws(CQLError) -> Row? {
-        guard let store = shard.store.table(storageID: table.storageID) else { return nil }
         do throws(StorageError) {
+            let store = try shard.store.requireTable(storageID: table.storageID)
             return try firstRow(try store.cursor(lower: bounds.lower, upper: bounds.upper, now: now))
         } catch {
             throw CQLError(storage: error)

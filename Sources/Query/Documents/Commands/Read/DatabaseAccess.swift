@@ -6,10 +6,16 @@ internal import Synchronization
 
 /// The other collections of a pipeline, on behalf of its client.
 struct DatabaseAccess: CollectionAccess {
+    /// The collections that the pipeline has found. A join looks its collection up again for each document.
+    private final class FoundNames: Sendable {
+        let names: Mutex<Set<String>> = Mutex([])
+    }
+
     let invocation: Invocation
     let context: QueryContext
     /// For `explain`.
     var observer: StageQueries?
+    private let found: FoundNames = FoundNames()
 
     var database: String { invocation.database }
     var host: String { invocation.service.settings.process.host }
@@ -38,12 +44,13 @@ struct DatabaseAccess: CollectionAccess {
     private func stream(of query: Query, in collection: String) throws(DocumentError) -> any DocumentStream {
         try invocation.permissions?.require(.read, on: collection, in: database)
         let namespace: Namespace = try Namespace(database: database, collection: collection)
-        let stream = QueryStream(
-            query,
-            on: try invocation.service.catalog.source(namespace),
-            named: namespace,
-            invocation.operation
-        )
+        let source = try invocation.service.catalog.source(namespace)
+        if source != nil {
+            found.names.withLock { _ = $0.insert(collection) }
+        } else if invocation.operation.snapshot == nil, found.names.withLock({ $0.contains(collection) }) {
+            throw DocumentError(.queryPlanKilled, "\(namespace) was dropped or renamed during the query; run it again")
+        }
+        let stream = QueryStream(query, on: source, named: namespace, invocation.operation)
         stream.observer = observer
         return stream
     }

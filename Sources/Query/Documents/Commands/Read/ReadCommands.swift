@@ -68,8 +68,16 @@ enum ReadCommands {
 
     private static func find(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let namespace = try invocation.namespace()
-        let source = try invocation.service.catalog.source(namespace)
-        if let read = PointRead(invocation, on: source) { return try await read.run(invocation.operation) }
+        var source = try invocation.service.catalog.source(namespace)
+        if let read = PointRead(invocation, on: source) {
+            do {
+                return try await read.run(invocation.operation)
+            } catch {
+                // Nothing has been returned yet, so the collection that has replaced a dropped one can answer.
+                guard error.code == .queryPlanKilled else { throw error }
+                source = try invocation.service.catalog.source(namespace)
+            }
+        }
         let arguments = invocation.arguments
         let cursor: Cursor = try await invocation.parse { () throws(DocumentError) in
             let query = try findQuery(invocation)
