@@ -14,22 +14,10 @@ package import Model
 package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the shard's executor.
     /// A page ends after this many bytes of rows read, so that other requests get their turn.
     private static let examinedBytesMax = 8 << 20
-    /// The most bytes of overlong terms that are sorted at once.
-    private static let sortedBytesMax = 16 << 20
-    /// The work, in units of roughly 10 ns, up to which a row is not worth remembering.
-    private static let cheapRowWork: Int = 400
-    /// A row that takes more is extracted off the shard.
-    private static let rowWorkMax: Int = 1 << 17
     /// A page ends after this much.
     private static let pageWorkMax: Int = 1 << 18
     /// What a wait for the disk counts as. Without it, a page of cold rows could take longer than its request may.
     private static let waitWork: Int = pageWorkMax / 64
-    /// What checking and passing a counted block counts as.
-    private static let blockWork: Int = 64
-    /// A count of more ranges uses no blocks, since it would open its sources again for each.
-    private static let countedRangesMax: Int = 8
-    /// A multikey row that takes more is not extracted once for each of its groups.
-    private static let groupedRowWorkMax: Int = 4096
     /// After so many terms that fail the test, a seek is cheaper than going on.
     private static let failuresBeforeSeek: Int = 16
     /// How many postings `requestBlocks` looks at.
@@ -37,49 +25,49 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     /// To copy larger rows in vain costs more than to come back for those that are needed.
     private static let eagerRowSizeMax: Int = 16 << 10
 
-    private let scan: OrderedScan
-    private let tokens: [TokenRange]
-    private let secondaryTokens: [TokenRange]
+    let scan: OrderedScan
+    let tokens: [TokenRange]
+    let secondaryTokens: [TokenRange]
     /// The numbers of the page's rows that need their fragment.
     private var neededRows: Range<Int> = 0..<0
     /// Set by `readRows`.
     private var givenRows: ArraySlice<IndexRow>?
-    private let now: Int64
+    let now: Int64
     private let buffer = IndexRowBuffer()
-    private var page = IndexPage()
-    private var examinedBytes = 0
+    var page = IndexPage()
+    var examinedBytes = 0
     /// The last term that is done with; empty before the first.
-    private var position = ByteWriter(capacity: 64)
+    var position = ByteWriter(capacity: 64)
     private var deadRun = DeadRun()
     /// The range of `deadRun`, and the runs of the other ranges of an interleaved scan.
     private var rangeNumber: Int = 0
     private var otherDeadRuns: [DeadRun]
-    private var hasMetLivePosting = false
+    var hasMetLivePosting = false
     /// Whether no row can have several live postings in the scan.
-    private var hasOnePosting: Bool = false
+    var hasOnePosting: Bool = false
     /// `TableStore.lastWriteTime` in the last turn.
     private var writeTime: UInt64 = 0
     /// Set while a count walks between known blocks.
-    private var newBlocks: CountedBlockBuilder?
+    var newBlocks: CountedBlockBuilder?
     /// The postings in the blocks that were passed at once.
-    private var passedCount: Int = 0
+    var passedCount: Int = 0
     /// Whether the last attempt to rebuild a row from its term has failed.
     private var isAmbiguous: Bool = false
-    private var work: Int = 0
+    var work: Int = 0
     private var failureCount: Int = 0
     /// The prefix of the last group of which a row was given.
     private var givenGroup: [UInt8] = []
-    private var isGroupingRefused: Bool = false
+    var isGroupingRefused: Bool = false
     /// Whether the turn has ended at a row that is too costly for the shard.
-    private var isStopped: Bool = false
+    var isStopped: Bool = false
     /// If `read` sets it, its result means nothing: pass the row to `ShardStore.extract`, and then call `read` again.
-    package private(set) var costlyRow: CostlyRow?
+    package internal(set) var costlyRow: CostlyRow?
     /// The last of those, until the scan has come to it again.
-    private var extractedRow: CostlyRow?
+    var extractedRow: CostlyRow?
     /// The first terms of all of them, by the hash of the row's key.
-    private var extracted: [UInt64: (timestamp: Int64?, term: [UInt8]?)] = [:]
+    var extracted: [UInt64: (timestamp: Int64?, term: [UInt8]?)] = [:]
     /// `scan.termTest`, unretained: all shards share it, and would contend for its reference count.
-    private let termTest: Unmanaged<TermTest>?
+    let termTest: Unmanaged<TermTest>?
 
     /// Makes a cursor.
     ///
@@ -137,62 +125,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         return .page(page)
     }
 
-    private func countsBlocks(of table: TableStore) -> Bool {
-        scan.isCount && !scan.isFold && hasOnePosting && termTest == nil && scan.seen == nil && !scan.isReversed
-            && !scan.isInterleaved
-            && scan.ranges.count <= Self.countedRangesMax && scan.ranges.last?.upper.isEmpty == false
-            && table.schema.clustering.isEmpty
-            && (secondaryTokens.isEmpty || TokenRange.subtract(tokens, secondaryTokens).isEmpty)
-    }
-
-    /// Adds up the `CountedBlocks` in some ranges, and walks only between them. Returns whether the page ends before they do.
-    private func count(_ ranges: [KeyBounds], _ source: Source) throws(StorageError) -> Bool {
-        for range in ranges {
-            var lower = range.lower
-            while lower.lexicographicallyPrecedes(range.upper) {
-                if isFull { return true }
-                let rest = KeyBounds(lower: lower, upper: range.upper)
-                let blocks = source.table.deadTerms.counted.blocks(in: rest, of: scan.index, tokens: tokens)
-                if blocks.isEmpty {
-                    if try count(gap: rest, isBetweenBlocks: false, source) { return true }
-                    break
-                }
-                for block in blocks {
-                    let gap = KeyBounds(lower: lower, upper: block.lower)
-                    if gap.lower != gap.upper, try count(gap: gap, isBetweenBlocks: lower != range.lower, source) { return true }
-                    pass(block)
-                    lower = block.upper
-                }
-            }
-        }
-        return false
-    }
-
-    private func count(gap: KeyBounds, isBetweenBlocks: Bool, _ source: Source) throws(StorageError) -> Bool {
-        var hasMore = true
-        newBlocks = extracted.isEmpty ? CountedBlockBuilder(lower: gap.lower) : nil
-        defer {
-            for block in newBlocks.take()?.finish(at: hasMore ? nil : gap.upper, closesGap: isBetweenBlocks) ?? [] {
-                source.table.deadTerms.counted.add(block, of: scan.index, tokens: tokens)
-            }
-        }
-        hasMore = try walk([gap], source)
-        return hasMore
-    }
-
-    private func pass(_ block: CountedBlock) {
-        if secondaryTokens.isEmpty { page.tally.add(block.tally) } else { page.secondaryTally.add(block.tally) }
-        page.keysExamined += block.tally.count
-        page.keysUnread += block.tally.count
-        passedCount += block.tally.count
-        work += Self.blockWork
-        guard !block.lastTerm.isEmpty else { return }
-        position.removeAll()
-        position.append(block.lastTerm)
-    }
-
     /// Takes the postings of some ranges one by one. Returns whether the page ends before they do.
-    private func walk(_ ranges: [KeyBounds], _ source: Source) throws(StorageError) -> Bool {
+    func walk(_ ranges: [KeyBounds], _ source: Source) throws(StorageError) -> Bool {
         let table = source.table
         let sources = try table.postingSources(of: scan.index, in: scan.ranges, source.terms)
         var postings = try PostingMerge(sources, of: scan, ranges: ranges)
@@ -297,7 +231,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         return .page(result)
     }
 
-    private struct Source {
+    struct Source {
         let table: TableStore
         let terms: IndexTermReader
         let wanted: WantedColumns
@@ -305,7 +239,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         let windowEnd: [UInt8]?
     }
 
-    private var isFull: Bool {
+    var isFull: Bool {
         guard position.count > 0, !isStopped else { return isStopped }
         // A posting alone costs about an eighth of one with its row.
         let discount: Int = passedCount + (page.keysUnread - passedCount) * 7 / 8
@@ -313,7 +247,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             || page.keysExamined - discount >= scan.keysMax || examinedBytes >= Self.examinedBytesMax || work >= Self.pageWorkMax
     }
 
-    private func withPosition<Result>(_ body: (ByteView?) -> Result) -> Result {
+    func withPosition<Result>(_ body: (ByteView?) -> Result) -> Result {
         guard position.count == 0 else { return body(position.view) }
         guard let after = scan.after else { return body(nil) }
         return after.withView { body($0) }
@@ -327,7 +261,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         return min(rowsLeft, needed, PostingBatch.countMax) * max((page.rowsExamined + 1) / (page.rows.count + 1), 1)
     }
 
-    private func admits(_ term: ByteView) -> Bool {
+    func admits(_ term: ByteView) -> Bool {
         termTest?.borrow { test in
             work += test.weight * (4 + term.count / 16)
             return test.admits(term)
@@ -424,95 +358,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         return true
     }
 
-    /// Adds a row to the page if `term` is its first one, and moves the position there.
-    ///
-    /// - Parameter expecting: how many rows are likely to come, this one included; nil if the term fails the scan's test.
-    /// - Returns: whether the posting is known to be stale.
-    private func take(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
-        let isAsked = isAsked(key)
-        // At the head of the scan, rows that other replicas answer for are read too, so that they don't break a dead run.
-        let isStale =
-            isAsked || !hasMetLivePosting ? try judge(term, key: key, source, expecting: isAsked ? expecting : nil) : false
-        if !isStopped { move(to: term, source) }
-        return isStale
-    }
-
-    /// The part of `take` that looks at the row.
-    ///
-    /// - Parameter expecting: nil if the row is not asked for.
-    private func judge(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
-        if source.isMultikey, scan.grouping != nil { return try judgeInGroup(term, key: key, source, expecting: expecting) }
-        if scan.seen?.contains(key) == true { return false }
-        let mayBeSeen: Bool = scan.seen?.isOpen == true
-        let cached: UInt64? = source.isMultikey && !mayBeSeen ? source.table.firstTerms.term(of: key, in: scan) : nil
-        if let cached, cached != FirstTerms.hash(term) { return cached == FirstTerms.none }
-        if !extracted.isEmpty, extractedRow == nil, let known = extracted[FirstTerms.hash(key)],
-            known.term?.withView({ $0.equals(term) }) != true
-        {
-            return false
-        }
-        guard let fragment = try row(key, source) else { return true }
-        examinedBytes += fragment.count
-        // No write would outdate its block.
-        if newBlocks != nil, source.terms.cell(in: fragment)?.flags.contains(.expiring) == true { newBlocks = nil }
-        if cached != nil, source.terms.cell(in: fragment)?.isLive(at: now) == true {
-            if let expecting { add(term, key: key, fragment: fragment, expecting: expecting) }
-            return false
-        }
-        let credit: Int = mayBeSeen ? Self.cheapRowWork : Self.rowWorkMax
-        let first: ByteView? = try firstTerm(key, fragment, source, credit: credit)
-        guard source.terms.isAbandoned else {
-            if source.isMultikey, !mayBeSeen, credit - source.terms.credit + fragment.count / 32 > Self.cheapRowWork {
-                source.table.firstTerms.insert(first, of: key, in: scan)
-            }
-            guard first?.equals(term) == true else { return first == nil || !source.terms.lastRowHas(term) }
-            if let expecting { add(term, key: key, fragment: fragment, expecting: expecting) }
-            return false
-        }
-        guard let expecting else { return false }
-        if mayBeSeen {
-            guard scan.seen?.insert(key, at: term) == true else { return try judge(term, key: key, source, expecting: expecting) }
-            add(term, key: key, fragment: fragment, expecting: expecting)
-        } else if let (first, copy) = extractedTerm(key, fragment, source), first?.withView({ $0.equals(term) }) == true {
-            copy?.withView { add(term, key: key, fragment: $0, expecting: expecting) }
-                ?? add(term, key: key, fragment: fragment, expecting: expecting)
-        }
-        return false
-    }
-
-    /// `judge` for a multikey row that counts at each of its terms, since the scan may have jumped over its first.
-    private func judgeInGroup(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
-        guard let fragment = try row(key, source) else { return true }
-        examinedBytes += fragment.count
-        let hasTerms: Bool = try firstTerm(key, fragment, source, credit: Self.groupedRowWorkMax) != nil
-        if source.terms.isAbandoned { (isGroupingRefused, isStopped) = (true, true) }
-        guard hasTerms, source.terms.lastRowHas(term) else { return !isStopped }
-        if let expecting { add(term, key: key, fragment: fragment, expecting: expecting) }
-        return false
-    }
-
-    /// The first term of a row that is too costly for the shard; nil, with the turn stopped, if it has yet to be extracted.
-    ///
-    /// - Returns: also the version of the row that has the term, if the row has been written since.
-    private func extractedTerm(_ key: ByteView, _ fragment: ByteView, _ source: Source) -> (term: [UInt8]?, copy: [UInt8]?)? {
-        let copy: CostlyRow? = extractedRow?.key.withView { $0.equals(key) } == true ? extractedRow.take() : nil
-        if let known = extracted[FirstTerms.hash(key)], known.timestamp == source.terms.cell(in: fragment)?.timestamp {
-            if source.isMultikey {
-                known.term?.withView { source.table.firstTerms.insert($0, of: key, in: scan) }
-                    ?? source.table.firstTerms.insert(nil, of: key, in: scan)
-            }
-            return (known.term, nil)
-        }
-        if let copy { return (copy.firstTerm, copy.fragment) }
-        isStopped = true
-        // The next page takes a second such row, so that the request looks at its deadline.
-        if extracted.isEmpty || position.count == 0 {
-            costlyRow = CostlyRow(key: key, fragment: fragment, in: scan, of: source.table)
-        }
-        return nil
-    }
-
-    private func add(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
+    func add(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
         page.rowsExamined += 1
         offer(term, key: key, fragment: fragment, expecting: expecting)
     }
@@ -539,7 +385,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         page.rows.append(buffer.add(position: term, key: key, fragment: fragment))
     }
 
-    private func move(to term: ByteView, _ source: Source) {
+    func move(to term: ByteView, _ source: Source) {
         page.keysExamined += 1
         position.removeAll()
         position.append(term)
@@ -571,77 +417,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     }
 
     /// Whether a row is among `tokens`.
-    private func isAsked(_ key: ByteView) -> Bool { tokens.holds(key) }
-
-    /// A row, valid until the next call.
-    private func row(_ key: ByteView, _ source: Source) throws(StorageError) -> ByteView? {
-        let partitionLength = Key.partitionLength(of: key)
-        guard partitionLength < key.count else { return nil }
-        return try source.table.get(key, partitionLength: partitionLength, wanted: source.wanted)
-    }
-
-    /// `IndexTermReader.firstTerm`, counted as work of the page.
-    private func firstTerm(_ key: ByteView, _ fragment: ByteView, _ source: Source, credit: Int) throws(StorageError) -> ByteView? {
-        source.terms.credit = credit
-        defer { if !source.terms.isAbandoned { work += credit - source.terms.credit } }
-        do throws(MalformedBytes) {
-            return try source.terms.firstTerm(key: key, fragment: fragment, in: scan, now: now)
-        } catch {
-            throw source.table.corrupt(error)
-        }
-    }
-
-    /// A row's first term in the scan; nil if it has none, or if the turn is stopped for it.
-    private func wholeTerm(_ key: ByteView, _ source: Source) throws(StorageError) -> [UInt8]? {
-        guard let fragment = try row(key, source) else { return nil }
-        let term: ByteView? = try firstTerm(key, fragment, source, credit: Self.rowWorkMax)
-        return source.terms.isAbandoned ? extractedTerm(key, fragment, source)?.term : term?.array
-    }
-
-    /// Takes the run of postings whose terms were cut to the same bytes.
-    ///
-    /// They are stored in token order, so their whole terms are extracted and sorted first.
-    ///
-    /// - Returns: whether postings follow the run; nil if the page ends within it.
-    private func takeOverlong(
-        _ postings: inout PostingMerge,
-        sharing shared: [UInt8],
-        _ source: Source
-    ) throws(StorageError) -> Bool? {
-        var rows: [(term: [UInt8], key: [UInt8])] = []
-        var byteCount = 0
-        // Rows from this term on are left to the next page.
-        var limit: [UInt8]?
-        let precedes = { [scan] (a: [UInt8], b: [UInt8]) in a.withView { a in b.withView { scan.precedes(a, $0) } } }
-        var hasMore = true
-        while hasMore, shared.withView({ postings.overlongPart?.equals($0) == true }) {
-            if isAsked(postings.place), let term = try wholeTerm(postings.place, source), term.starts(with: postings.term.buffer),
-                withPosition({ $0.map { position in term.withView { scan.precedes(position, $0) } } ?? true }),
-                limit.map({ precedes(term, $0) }) ?? true, source.windowEnd.map({ !precedes($0, term) }) ?? true
-            {
-                let row = (term: term, key: postings.place.array)
-                rows.insert(row, at: rows.prefixCount { precedes($0.term, row.term) })
-                byteCount += term.count
-                while byteCount > Self.sortedBytesMax, rows.count > 1 {
-                    limit = rows.removeLast().term
-                    byteCount -= limit?.count ?? 0
-                }
-            }
-            if isStopped { return nil }
-            hasMore = try postings.next()
-        }
-        // The bytes that sorting has read don't count: the next page would read them again.
-        (examinedBytes, work) = (0, 0)
-        for row in rows {
-            if isFull { return nil }
-            try row.term.withView { (term) throws(StorageError) in
-                try row.key.withView { (key) throws(StorageError) in
-                    _ = try take(term, key: key, source, expecting: admits(term) ? 1 : nil)
-                }
-            }
-        }
-        return limit == nil && !isStopped ? hasMore : nil
-    }
+    func isAsked(_ key: ByteView) -> Bool { tokens.holds(key) }
 }
 
 extension [TokenRange] {
