@@ -13,7 +13,7 @@ internal import Storage
 struct LocalIndexScan: Sendable {
     typealias Outcome = Result<OrderedScanResult, ProxyError>
 
-    /// How many nanoseconds a fold or a replica's count may take, well below the coordinator's patience.
+    /// How many nanoseconds a fold, a replica's count or the extension of a page may take, well below the coordinator's patience.
     static let countTimeMax: UInt64 = 250_000_000
 
     let scan: OrderedScan
@@ -150,23 +150,39 @@ struct LocalIndexScan: Sendable {
         shard.executor.schedule(after: next.pause) { read(part, on: shard, waited: next, done: done) }
     }
 
-    private func read(_ cursor: OrderedIndexCursor, on shard: Shard, done: @escaping @Sendable (Outcome) -> Void) {
+    /// - Parameter extensionEnd: until when the page may be extended, on the monotonic clock; nil before the first time.
+    private func read(
+        _ cursor: OrderedIndexCursor,
+        on shard: Shard,
+        extensionEnd: UInt64? = nil,
+        done: @escaping @Sendable (Outcome) -> Void
+    ) {
         let store = shard.store
         let measured = store.beginRead(of: store.table(storageID: storageID))
-        store.read { () throws(ProxyError) -> OrderedScanResult in
+        store.read { () throws(ProxyError) -> OrderedScanResult? in
             guard let table = store.table(storageID: storageID) else { throw .tableDropped }
             do throws(StorageError) {
-                return try cursor.read(table)
+                let result = try cursor.read(table)
+                let hasTime = extensionEnd.map { store.monotonicNanoseconds < $0 } ?? true
+                return hasTime && cursor.extendPage(in: table) ? nil : result
             } catch {
                 throw .storage(error)
             }
-        } done: { outcome in
+        } done: { turn in
             store.endRead(measured)
+            let outcome: Outcome
+            switch turn {
+            case .success(let result?): outcome = .success(result)
+            case .failure(let error): outcome = .failure(error)
+            case .success(nil):
+                let end = extensionEnd ?? min(store.monotonicNanoseconds + Self.countTimeMax, deadline)
+                return shard.executor.yield { read(cursor, on: shard, extensionEnd: end, done: done) }
+            }
             if let row = cursor.costlyRow {
                 guard row.size <= StorageProxy.smallRowSizeMax || gate?.admits(rowsOf: row.size) != false else {
                     return done(.failure(.largeRow(size: row.size)))
                 }
-                return store.extract(row) { read(cursor, on: shard, done: done) }
+                return store.extract(row) { read(cursor, on: shard, extensionEnd: extensionEnd, done: done) }
             }
             // Every shard's page may have such a row, and they wait for each other.
             if let gate, case .success(.page(let page)) = outcome, let size = page.rows.lazy.map(\.byteCount).max(),

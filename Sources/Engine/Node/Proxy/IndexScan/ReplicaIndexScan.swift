@@ -23,6 +23,8 @@ final class ReplicaIndexScan: FanOutQuery {
     private static let groupedRowsMax: Int = 64
     /// The rows of a page of a count that compares positions.
     private static let countedRowsMax: Int = 4096
+    /// A first page of so many rows is not widened.
+    private static let widenedRowsMax: Int = 128
 
     private let scan: OrderedScan
     private let table: TableSchema
@@ -31,6 +33,8 @@ final class ReplicaIndexScan: FanOutQuery {
     private let fanOut: ReplicaFanOut
     private let completion: Completion
     private let now: Int64
+    /// The rows that replicas are asked for.
+    private let rowsMax: Int
     /// What replicas get, and what they make of it.
     private let program: (bytes: [UInt8], tests: IndexProgram)?
 
@@ -41,6 +45,7 @@ final class ReplicaIndexScan: FanOutQuery {
         _ proxy: StorageProxy,
         _ coordinator: Coordinator,
         owner: Shard,
+        rowsMin: Int = 0,
         completion: @escaping Completion
     ) {
         let scan: OrderedScan = Self.forReplicas(scan, proxy)
@@ -48,6 +53,7 @@ final class ReplicaIndexScan: FanOutQuery {
             proxy.node.scanPrograms.loadForIndex(bytes, isReversed: scan.isReversed).map { (bytes, $0) }
         }
         self.scan = scan
+        rowsMax = max(scan.rowsMax, rowsMin)
         self.table = table
         self.level = level
         self.proxy = proxy
@@ -84,8 +90,25 @@ final class ReplicaIndexScan: FanOutQuery {
         return scan
     }
 
-    private func restart(with scan: OrderedScan) {
-        ReplicaIndexScan(scan, of: table, at: level, proxy, fanOut.coordinator, owner: fanOut.owner, completion: completion).start()
+    private func restart(with scan: OrderedScan, rowsMin: Int = 0) {
+        let owner = fanOut.owner
+        ReplicaIndexScan(
+            scan,
+            of: table,
+            at: level,
+            proxy,
+            fanOut.coordinator,
+            owner: owner,
+            rowsMin: rowsMin,
+            completion: completion
+        )
+        .start()
+    }
+
+    /// Reads a short first page again with more rows. A row that has just moved out of it could move back before the second page.
+    private var widen: (@Sendable () -> Void)? {
+        guard scan.after == nil, scan.grouping == nil, rowsMax < Self.widenedRowsMax else { return nil }
+        return { [self] in fanOut.owner.run { [self] _ in restart(with: scan, rowsMin: 6 * max(rowsMax, 1)) } }
     }
 
     private func restartWithoutProgram() {
@@ -122,9 +145,10 @@ final class ReplicaIndexScan: FanOutQuery {
     private func request(for place: Int, of cover: ReplicaCover) -> OrderedReadRequest {
         scan.seen?.rewind(to: scan, closes: true)
         var whole = scan
+        whole.rowsMax = rowsMax
         let dropsRows: Bool =
             scan.predicate != nil && program?.tests.predicate == nil || scan.termTest != nil && program?.tests.termTest == nil
-        if dropsRows { whole.rowsMax = max(scan.rowsMax, Self.filteredRowsMin) }
+        if dropsRows { whole.rowsMax = max(rowsMax, Self.filteredRowsMin) }
         if scan.grouping != nil, program == nil { whole.rowsMax = min(scan.rowsMax, Self.groupedRowsMax) }
         let tokens: [TokenRange] = cover.nodes[place].tokens
         let fraction = tokens.reduce(0) { $0 + Double($1.last.biased - $1.first.biased) } / Double(UInt64.max)
@@ -178,7 +202,7 @@ final class ReplicaIndexScan: FanOutQuery {
         }
         let merge: ReplicaPageMerge = ReplicaPageMerge(scan: scan, table: table, level: level, now: now, proxy: proxy)
         guard let grouping = program?.tests.grouping else {
-            return merge.settle(pages, replicaCount: replicaCount, completion: completion)
+            return merge.settle(pages, replicaCount: replicaCount, widen: widen, completion: completion)
         }
         if let page = merge.firstOfGroups(pages, grouping, replicaCount: replicaCount) { return completion(.success(page)) }
         restartWithoutProgram()
@@ -194,7 +218,7 @@ final class ReplicaIndexScan: FanOutQuery {
             return false
         }
         let merge: ReplicaPageMerge = ReplicaPageMerge(scan: counting, table: table, level: level, now: now, proxy: proxy)
-        merge.settle(pages, replicaCount: replicaCount) { [self] result in
+        merge.settle(pages, replicaCount: replicaCount, widen: widen) { [self] result in
             guard case .success(.page(let page)) = result, page.next != nil, rejectedCount.value > page.rows.count else {
                 return completion(result)
             }

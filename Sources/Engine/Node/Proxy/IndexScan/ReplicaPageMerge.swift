@@ -20,7 +20,14 @@ struct ReplicaPageMerge: Sendable {
     private var node: Node { proxy.node }
 
     /// Merges the pages; `replicaCount` nodes were asked for each token.
-    func settle(_ pages: [IndexPage], replicaCount: Int, completion: @escaping ReplicaIndexScan.Completion) {
+    ///
+    /// - Parameter widen: is called instead of `completion` if rows have differed, and the page ends early without them.
+    func settle(
+        _ pages: [IndexPage],
+        replicaCount: Int,
+        widen: (@Sendable () -> Void)?,
+        completion: @escaping ReplicaIndexScan.Completion
+    ) {
         guard let index = table.indexes.first(where: { $0.id == scan.index }) else { return completion(.success(.notBuilt)) }
         if pages.count == replicaCount, scan.ranges.count <= OrderedScan.windowSize, let page = Self.common(pages, index.column) {
             return completion(.success(finished(page)))
@@ -47,7 +54,13 @@ struct ReplicaPageMerge: Sendable {
         let keys = differing.sorted { $0.lexicographicallyPrecedes($1) }
         proxy.read(keys, of: table, at: level) { [page, others = unsettled.filter { !differing.contains($0.key) }] result in
             switch result {
-            case .success(let fragments): add(others + Array(zip(keys, fragments)), to: page, index, completion: completion)
+            case .success(let fragments):
+                add(others + Array(zip(keys, fragments)), to: page, index) { merged in
+                    guard let widen, case .success(.page(let page)) = merged, page.next != nil, page.rows.count < scan.rowsMax,
+                        !node.environment.planted.contains(.loseMovedRow)
+                    else { return completion(merged) }
+                    widen()
+                }
             case .failure(let error): completion(.failure(error))
             }
         }

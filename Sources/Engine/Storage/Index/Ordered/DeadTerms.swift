@@ -16,8 +16,10 @@ final class DeadTerms {
     private var since: Int64 = .min
     /// The ranges with a known number of live postings, which the same events outdate.
     let counted: CountedBlocks = CountedBlocks()
+    /// The waiting scans, which must also learn of new postings.
+    var watches: PostingWatches = PostingWatches()
 
-    var isEmpty: Bool { ranges.isEmpty && counted.isEmpty }
+    var isEmpty: Bool { ranges.isEmpty && counted.isEmpty && watches.isEmpty }
 
     /// Call it when rows arrive or vanish other than through a memtable. Flushes and compactions only move them.
     func removeAll() {

@@ -12,7 +12,7 @@ extension OrderedIndexCursor {
 
     func countsBlocks(of table: TableStore) -> Bool {
         scan.isCount && !scan.isFold && hasOnePosting && termTest == nil && scan.seen == nil && !scan.isReversed
-            && !scan.isInterleaved
+            && !scan.isInterleaved && rewrittenRows.isEmpty
             && scan.ranges.count <= Self.countedRangesMax && scan.ranges.last?.upper.isEmpty == false
             && table.schema.clustering.isEmpty
             && (secondaryTokens.isEmpty || TokenRange.subtract(tokens, secondaryTokens).isEmpty)

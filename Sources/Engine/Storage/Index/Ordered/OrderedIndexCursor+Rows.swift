@@ -30,7 +30,7 @@ extension OrderedIndexCursor {
     /// The part of `take` that looks at the row.
     ///
     /// - Parameter expecting: nil if the row is not asked for.
-    private func judge(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
+    func judge(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
         if source.isMultikey, scan.grouping != nil { return try judgeInGroup(term, key: key, source, expecting: expecting) }
         if scan.seen?.contains(key) == true { return false }
         let mayBeSeen: Bool = scan.seen?.isOpen == true
@@ -121,7 +121,7 @@ extension OrderedIndexCursor {
     }
 
     /// A row's first term in the scan; nil if it has none, or if the turn is stopped for it.
-    private func wholeTerm(_ key: ByteView, _ source: Source) throws(StorageError) -> [UInt8]? {
+    func wholeTerm(_ key: ByteView, _ source: Source) throws(StorageError) -> [UInt8]? {
         guard let fragment = try row(key, source) else { return nil }
         let term: ByteView? = try firstTerm(key, fragment, source, credit: Self.rowWorkMax)
         return source.terms.isAbandoned ? extractedTerm(key, fragment, source)?.term : term?.array
