@@ -8,7 +8,10 @@ internal import Storage
 extension OrderedReadRequest {
     /// It has only the scan's current window of ranges.
     init(_ scan: OrderedScan, of storageID: UUID, tokens: [TokenRange]) {
-        self.init(storageID: storageID, index: scan.index, ranges: scan.window.ranges, tokens: tokens)
+        let window = scan.window
+        // Nodes of 0.4.0 need the ranges of a series to begin at its position.
+        let rest = scan.series == nil ? nil : scan.remainder(of: window.ranges)
+        self.init(storageID: storageID, index: scan.index, ranges: (rest?.window ?? window).ranges, tokens: tokens)
         isReversed = scan.isReversed
         singleKeyFields = scan.singleKeyFields
         rowsMax = scan.rowsMax
@@ -16,9 +19,10 @@ extension OrderedReadRequest {
         after = scan.after ?? []
         isCount = scan.isCount
         isFold = scan.isFold
-        prefixLengths = scan.prefixLengths
+        prefixLengths = rest?.prefixLengths ?? scan.prefixLengths
         skipCount = scan.skipCount
-        series = scan.series
+        // A row's first term in one window says nothing about the next, so each has its own series.
+        series = scan.series.map { seed in window.end?.withView { Checksum.xxh3($0, seed: seed) } ?? seed }
     }
 
     func localScan(_ program: IndexProgram?) throws(MalformedBytes) -> LocalIndexScan {

@@ -78,7 +78,7 @@ package struct OrderedScan: Sendable {
     package var grouping: Grouping?
     /// Set it if the predicate alone decides and the order does not matter: rows may then come at stale postings.
     package var seen: SeenRows?
-    /// A random number that the pages of one scan share, if the ranges of each begin at its position and fit in one window.
+    /// A random number that the pages of one scan share, for each of which only the terms after its position count.
     ///
     /// A row may then be left out if it has come in an earlier page of the series, and has not been written since.
     package var series: UInt64?
@@ -143,7 +143,9 @@ package struct OrderedScan: Sendable {
         ranges.place(of: term).map { term.dropFirst(min(prefixLengths[$0], term.count)) } ?? term
     }
 
-    func contains(_ term: ByteView) -> Bool { ranges.place(of: term) != nil }
+    func contains(_ term: ByteView) -> Bool {
+        ranges.place(of: term) != nil && (series == nil || after?.withView { precedes($0, term) } != false)
+    }
 
     /// The window of ranges in which the scan goes on behind a position, ascending.
     ///

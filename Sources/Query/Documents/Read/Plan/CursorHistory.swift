@@ -7,14 +7,10 @@ internal import Node
 
 /// What a stream needs to give each document once while others write: the keys that it has met, and whether a write has come.
 final class CursorHistory {
-    /// So many need no reservation.
-    private static let notedMax: Int = 4096
-
     private let scan: ScanContext
     private let lease: MemoryLease
     private let seed: UInt64
     private var keys: Set<UInt128> = []
-    private var noted: [UInt128] = []
     /// False once memory has run out. It takes no more keys then, so that the query does not fail.
     private(set) var hasRoom: Bool = true
     private var batch: UInt64
@@ -28,14 +24,8 @@ final class CursorHistory {
         batch = scan.operation.batchID
     }
 
-    /// A cheap `insert` for a stream that will hardly need its history. It keeps only the first keys.
-    func note(_ key: ByteView) {
-        if noted.count < Self.notedMax { noted.append(UInt128(hashing: key, seed: seed)) }
-    }
-
     /// Call it before `insert`, for so many keys.
     func reserve(_ count: Int) {
-        keys.formUnion(exchange(&noted, with: []))
         hasRoom = hasRoom && lease.allows(40 * (keys.count + count))
     }
 

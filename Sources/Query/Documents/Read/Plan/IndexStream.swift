@@ -48,8 +48,8 @@ final class IndexStream: PlanStream {
     var share: Int = 1
     /// Whether it keeps a `MultikeyProgress` if the index turns out to need one.
     var remembersRows: Bool = false
-    /// The history for that, if other streams could meet the same rows.
-    var sharedHistory: CursorHistory?
+    /// The rows for that, if other streams could meet the same ones.
+    var sharedRows: GivenRows?
     private var progress: MultikeyProgress?
     /// How many rows the last request has added to those wanted, so that a run of repeats takes few pages.
     private var spareCount: Int = 0
@@ -89,8 +89,8 @@ final class IndexStream: PlanStream {
     func take(_ result: OrderedScanResult, of asked: OrderedScan) async throws(DocumentError) -> IndexRefusal? {
         guard case .page(var page) = result else { return IndexRefusal(result, of: asked) }
         if asked.isInterleaved { dropRepeats(from: &page) }
-        if remembersRows, asked.after == nil { progress = MultikeyProgress(after: page, of: asked, scan, sharing: sharedHistory) }
-        progress?.keepNewRows(of: &page, count: asked.rowsMax - spareCount)
+        if remembersRows, asked.after == nil { progress = MultikeyProgress(after: page, of: asked, scan, sharing: sharedRows) }
+        try await progress?.keepNewRows(of: &page, count: asked.rowsMax - spareCount)
         let skipped: Int = min(skipCount, page.rows.count)
         skipCount -= skipped
         page.rows.removeFirst(skipped)
@@ -140,10 +140,10 @@ final class ChainedStream: PlanStream {
 
     init(_ streams: [IndexStream], _ scan: ScanContext) {
         self.streams = streams
-        let history = CursorHistory(scan)
+        let given = GivenRows(scan)
         for stream in streams {
             stream.remembersRows = true
-            stream.sharedHistory = history
+            stream.sharedRows = given
         }
     }
 
