@@ -56,7 +56,7 @@ package final class Filter: Sendable {
     package var needsIndex: Bool { search != nil }
 
     /// Whether it may give different answers for the same document.
-    package var isRandom: Bool { source.contains(where: Self.drawsRandomly) }
+    package var isRandom: Bool { Self.isRandom(root) }
 
     /// The filter for documents that have matched once. Its random conditions count as met, since a second draw would thin a sample.
     package var recheck: Filter {
@@ -70,6 +70,15 @@ package final class Filter: Sendable {
             }
         }
         return Filter(settled(root, as: true), source: source, collator: collator)
+    }
+
+    private static func isRandom(_ node: FilterNode) -> Bool {
+        switch node {
+        case .and(let children), .or(let children): children.contains(where: isRandom)
+        case .not(let child): isRandom(child)
+        case .document(let test): drawsRandomly(test.source)
+        case .field: false
+        }
     }
 
     private static func drawsRandomly(_ field: Field) -> Bool {

@@ -10,8 +10,9 @@ extension Filter {
     /// The whole key of an index that every match has, if plain equalities name it. It costs a fraction of a plan.
     package func key(in index: IndexDefinition) -> [UInt8]? {
         let conditions: [FilterNode] = if case .and(let children) = root { children } else { [root] }
+        // A write leaves random conditions to its query, which a key would replace.
         guard conditions.count <= Self.keyConditionCountMax, !needsIndex, index.partialFilter == nil, index.wildcard == nil,
-            !index.pattern.hasDerivedParts
+            !index.pattern.hasDerivedParts, !isRandom
         else { return nil }
         let parts: [KeyPattern.Part] = index.pattern.parts
         var key: [UInt8] = []

@@ -34,7 +34,10 @@ struct ViewQuery {
         let movable: [Value] = conditions.filter { !Self.mentionsVariable($0) }
         let isComplete: Bool = movable.count == conditions.count
         var stages: [Value] = view.stages
-        if !movable.isEmpty { stages.append(["$match": movable.count == 1 ? movable[0] : ["$and": .array(movable)]]) }
+        // Unless all are movable, the whole filter is tested afterwards, which would be a second draw.
+        if !movable.isEmpty, isComplete || !query.filter.isRandom {
+            stages.append(["$match": movable.count == 1 ? movable[0] : ["$and": .array(movable)]])
+        }
         if let sort = query.sort, sort.natural == nil { stages.append(["$sort": .document(sort.source)]) }
         if isComplete, let end = query.end { stages.append(["$limit": .long(end)]) }
         let pipeline: Pipeline = try Pipeline(stages: stages, context: query.context)

@@ -21,6 +21,8 @@ final class WriteStatement: Sendable {
     let isMulti: Bool
     private let image: Image?
     private let projection: Projection?
+    /// What a document must match when it is written. Random conditions are drawn only once: by the query, if there is one.
+    private let condition: Filter
 
     init(query: Query, action: Action, isMulti: Bool = false, image: Image? = nil, projection: Projection? = nil) {
         self.query = query
@@ -28,6 +30,8 @@ final class WriteStatement: Sendable {
         self.isMulti = isMulti
         self.image = image
         self.projection = projection
+        let isDrawnByQuery = query.filter.isRandom && (query.hint != nil || query.filter.idKey == nil)
+        condition = isDrawnByQuery ? query.filter.recheck : query.filter
     }
 
     /// The query for the documents that it applies to.
@@ -54,7 +58,7 @@ final class WriteStatement: Sendable {
     ) -> DocumentChange {
         DocumentChange(id: id, isDeletion: isDeletion, isReplacement: isReplacement, statement: self) {
             [self] (current) throws(DocumentError) in
-            if let current, try query.filter.matches(current) { return try apply(to: current) }
+            if let current, try (inserting == nil ? condition : query.filter).matches(current) { return try apply(to: current) }
             guard let new = try inserting?() else { return (.keep, WriteResult()) }
             guard current == nil else { throw .duplicateID(of: new, in: namespace) }
             return (.put(new), WriteResult(count: 1, upsertedID: new["_id"], image: image == .after ? try project(new) : nil))

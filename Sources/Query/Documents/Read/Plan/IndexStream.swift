@@ -53,6 +53,8 @@ final class IndexStream: PlanStream {
     private var progress: MultikeyProgress?
     /// How many rows the last request has added to those wanted, so that a run of repeats takes few pages.
     private var spareCount: Int = 0
+    /// Whether the filter is tested here, after the repeats are dropped. Shards would draw again for each term of a row.
+    private var drawsRandomly: Bool { remembersRows && request?.predicate != nil && scan.filter.isRandom }
 
     /// - Parameter keys: the conditions to test on terms.
     init(_ request: OrderedScan, _ scan: ScanContext, appliesFilter: Bool = true, keys: KeyFilter? = nil) {
@@ -79,6 +81,10 @@ final class IndexStream: PlanStream {
         request.skipCount = skipCount
         request.rowsMax =
             skipCount > 0 ? min(min(skipCount, 4096) + min(max(wanted - skipCount, 0), 128), 4096) : min(max(wanted, 1), 1024)
+        if drawsRandomly {
+            request.predicate = nil
+            request.rowsMax = max(request.rowsMax, 64)
+        }
         spareCount = min(2 * (progress?.repeatCount ?? 0), 1024)
         request.rowsMax += spareCount
         request.bytesMax = scan.operation.pageSize / share
@@ -96,6 +102,7 @@ final class IndexStream: PlanStream {
         page.rows.removeFirst(skipped)
         var (documents, untested): ([Document], Set<UnsafeRawPointer>) = scan.documents(in: page)
         if !untested.isEmpty { documents = try await scan.matches(among: documents, untested: untested) }
+        if asked.predicate == nil, drawsRandomly { documents = try await scan.matches(among: documents) }
         if skipped > 0 { documents.insert(contentsOf: repeatElement(Document(), count: skipped), at: 0) }
         try scan.note(page, matches: documents.count)
         self.page = documents

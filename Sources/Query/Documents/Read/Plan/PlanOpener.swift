@@ -136,7 +136,7 @@ struct PlanOpener {
     private func union(for plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
         var (streams, isReversed): ([any PlanStream], Bool) = ([], false)
         for branch in plan.scans {
-            if case .ids(let ids) = branch.access { streams.append(IDLookup(ids, scan)) }
+            if case .ids(let ids) = branch.access { streams.append(IDLookup(ids, scan, appliesFilter: !scan.filter.isRandom)) }
             guard case .index(let access) = branch.access else { continue }
             let stream = IndexStream(try await request(for: access), scan, appliesFilter: false, keys: access.keyFilter)
             stream.remembersRows = remembersRows

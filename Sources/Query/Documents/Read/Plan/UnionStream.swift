@@ -53,6 +53,8 @@ final class UnionStream: PlanStream {
     private var given: Set<UInt128> = []
     private var lastKey: [UInt8] = []
     private let seed: UInt64
+    /// A random filter is tested after the repeats are dropped, so that each document gets one draw.
+    private let isRandom: Bool
 
     /// - Parameters:
     ///   - streams: they need not apply the filter.
@@ -61,6 +63,7 @@ final class UnionStream: PlanStream {
     init(_ streams: [any PlanStream], order: SortOrder?, isReversed: Bool, _ scan: ScanContext, _ context: QueryContext) {
         (empty, self.order, self.isReversed, self.scan) = (streams.reversed().map(Branch.init), order, isReversed, scan)
         (lease, seed) = (MemoryLease("the union of index scans", context), scan.operation.service.random.next())
+        isRandom = scan.filter.isRandom
         for case let stream as IndexStream in streams { stream.share = streams.count }
     }
 
@@ -110,7 +113,7 @@ final class UnionStream: PlanStream {
     private func fill(_ branch: Branch) async throws(DocumentError) {
         let documents: [Document] = try await branch.stream.next(wanted: branch.pageCount) ?? []
         branch.pageCount = min(2 * branch.pageCount + 2, 1024)
-        let (filter, order): (Filter?, SortOrder?) = (appliesFilter ? scan.filter : nil, order)
+        let (filter, order): (Filter?, SortOrder?) = (appliesFilter && !isRandom ? scan.filter : nil, order)
         let matches: [Match] = try await scan.operation.context.compactMap(documents) { document in
             guard try filter?.matches(document) ?? true else { return nil }
             return Match(key: try order?.key(of: document) ?? [], id: DocumentRow.id(of: document), document: document)
@@ -142,10 +145,11 @@ final class UnionStream: PlanStream {
                 continue
             }
             guard let branch = ready.popLast(), let match = branch.matches.popFirst() else { break }
-            if allowsRepeats || isNew(match) { documents.append(match.document) }
+            if allowsRepeats && !isRandom || isNew(match) { documents.append(match.document) }
             if branch.batch != scan.operation.batchID { isStale = true }
             if branch.matches.isEmpty { release(branch) } else { enlist(branch) }
         }
+        if isRandom { documents = try await scan.matches(among: documents) }
         if isStale, order == nil, scan.operation.snapshot == nil { documents = try await scan.currentVersions(of: documents) }
         try scan.note(documents: 0, matches: documents.count)
         return documents
