@@ -14,6 +14,7 @@ package struct QueryContext: Sendable {
         var isInGroup: Bool = false
         var metadata: Metadata = Metadata()
         var now: Int64
+        var clock: (any UpdateClock)?
         var randomBits: @Sendable () -> UInt64
         var request: (any MeteredRequest)?
         var memoryMax: Int = 100 << 20
@@ -70,10 +71,16 @@ package struct QueryContext: Sendable {
         set { uniqueBox().values.metadata = newValue }
     }
 
-    /// `$$NOW` and `$currentDate`, in milliseconds since 1970.
+    /// `$$NOW`, in milliseconds since 1970.
     package var now: Int64 {
         get { box.values.now }
         set { uniqueBox().values.now = newValue }
+    }
+
+    /// Without one, `$currentDate` gives `now`, and empty timestamps stay.
+    package var clock: (any UpdateClock)? {
+        get { box.values.clock }
+        set { uniqueBox().values.clock = newValue }
     }
 
     /// 64 random bits.

@@ -44,8 +44,6 @@ package struct DocumentSettings: Sendable {
 package final class DocumentService: Sendable {
     /// A command of more bytes runs off the shards from its start.
     private static let largeSize: Int = 1 << 20
-    /// How many microseconds the time of an ObjectId may be ahead of the wall clock.
-    private static let idLeadMax: Int64 = 10_000_000
 
     package let node: Node
     package let settings: DocumentSettings
@@ -79,6 +77,7 @@ package final class DocumentService: Sendable {
     private let loggedWarnings: Mutex<Set<String>> = Mutex([])
     /// One bit for each `Difference` that is in the log.
     let loggedDifferences: Atomic<UInt64> = Atomic(0)
+    let serverTime: ServerTime
 
     package init(node: Node, settings: DocumentSettings = DocumentSettings(), admission: AdmissionControl? = nil) {
         self.node = node
@@ -88,6 +87,7 @@ package final class DocumentService: Sendable {
         (clock, random, planted) = (node.environment.clock, node.environment.random, node.environment.planted)
         randomBits = { [source = node.environment.random] in source.next() }
         pool = node.computePool
+        serverTime = ServerTime(node)
         documentMemory = DocumentMemory(node.memory)
         activity = Activity(start: node.environment.clock.monotonicNanoseconds())
         catalog = Catalog(node: node, keepsAllHistories: settings.keepsAllHistories)
@@ -224,13 +224,7 @@ package final class DocumentService: Sendable {
     ///
     /// After the seconds come 20 bits of microseconds, so that the ids of all nodes ascend, and then a counter with a random start.
     func newObjectID(count: Int = 1) -> ObjectID {
-        let seen = node.clock.now()
-        var time = node.wallTime
-        // The hybrid clock is ahead if a client comes from a node with a faster clock. The reply takes the new time to the next one.
-        if seen > time, seen - time < Self.idLeadMax {
-            time = seen + 1
-            node.clock.raise(to: time)
-        }
+        let time = serverTime.ascendingTime()
         // The counter leaves one bit free for the ids that follow the first.
         let counter = nextID.wrappingAdd(UInt64(count), ordering: .relaxed).oldValue % (1 << 43)
         let (seconds, microseconds) = UInt64(clamping: time).quotientAndRemainder(dividingBy: 1_000_000)

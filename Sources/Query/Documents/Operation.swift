@@ -198,6 +198,7 @@ final class Operation: MeteredRequest {
     var context: QueryContext {
         var context = QueryContext(now: now, random: service.randomBits)
         context.request = self
+        if isWrite { context.clock = service.serverTime }
         (context.workspace, context.memoryMax) = (self, service.workspace.stageMemory)
         return context
     }

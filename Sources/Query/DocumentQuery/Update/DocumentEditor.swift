@@ -85,7 +85,7 @@ struct DocumentEditor {
         let current = try target.reachableField(at: path)
         try charge((operation.operandSize + (current?.bytes.count ?? 0)) / 8)
         let held = Work.held
-        let value = try modifier.value(after: current, at: path, collator: context.collator)
+        let value = try modifier.value(after: current, at: path, context: context)
         Work.hold(held)
         guard let value else { return nil }
         try allocate(ValueLimits.shallowSize(of: value))

@@ -6,7 +6,7 @@ internal import BSON
 enum Modifier: Sendable {
     case set(Value)
     case setOnInsert(Value)
-    case currentDate(Value)
+    case currentDate(isTimestamp: Bool)
     case unset
     /// The destination of a `$rename`. Its source is an `unset`.
     case rename(from: UpdatePath)
@@ -29,7 +29,7 @@ enum Modifier: Sendable {
         "$min": { operand, _ in .min(operand) },
         "$max": { operand, _ in .max(operand) },
         "$bit": { (operand, _) throws(DocumentError) in try bit(operand) },
-        "$currentDate": { (operand, context) throws(DocumentError) in try currentDate(operand, now: context.now) },
+        "$currentDate": { (operand, _) throws(DocumentError) in try currentDate(operand) },
         "$push": { (operand, _) throws(DocumentError) in .array(.push(try Push(operand))) },
         "$addToSet": { (operand, _) throws(DocumentError) in .array(try ArrayModifier(addToSet: operand)) },
         "$pop": { (operand, _) throws(DocumentError) in .array(try ArrayModifier(pop: operand)) },
@@ -60,22 +60,27 @@ enum Modifier: Sendable {
         return .bit(steps)
     }
 
-    private static func currentDate(_ operand: Value, now: Int64) throws(DocumentError) -> Modifier {
-        if operand.type == .bool || operand == ["$type": "date"] { return .currentDate(.date(now)) }
-        if operand == ["$type": "timestamp"] { return .currentDate(StoredDocument.timestamp(at: now)) }
+    private static func currentDate(_ operand: Value) throws(DocumentError) -> Modifier {
+        if operand.type == .bool || operand == ["$type": "date"] { return .currentDate(isTimestamp: false) }
+        if operand == ["$type": "timestamp"] { return .currentDate(isTimestamp: true) }
         throw DocumentError(.badValue, "$currentDate", needs: #"true, {$type: "date"} or {$type: "timestamp"}"#, got: operand)
     }
 
     /// The new value of a field that is `current` or missing; nil to leave it as it is.
     ///
     /// The modifiers that need more than the field, `unset` and `rename`, are applied by `DocumentEditor`.
-    func value(after current: Field?, at path: UpdatePath, collator: (any Collator)?) throws(DocumentError) -> Value? {
+    func value(after current: Field?, at path: UpdatePath, context: QueryContext) throws(DocumentError) -> Value? {
         switch self {
-        case .set(let operand), .setOnInsert(let operand), .currentDate(let operand): return operand
+        case .set(let operand), .setOnInsert(let operand): return operand
+        case .currentDate(isTimestamp: false):
+            return context.clock?.date(after: current?.type == .date ? current?.value : nil) ?? .date(context.now)
+        case .currentDate(isTimestamp: true):
+            return context.clock?.timestamp(after: current?.type == .timestamp ? current?.value : nil)
+                ?? .timestamp(seconds: UInt32(clamping: context.now / 1000), increment: 1)
         case .unset, .rename: return nil
         case .min(let operand), .max(let operand):
             guard let current else { return operand }
-            let order = try operand.meteredCompare(current.meteredValue(), collator: collator)
+            let order = try operand.meteredCompare(current.meteredValue(), collator: context.collator)
             return if case .min = self { order < 0 ? operand : nil } else { order > 0 ? operand : nil }
         case .increment(let operand):
             guard let current else { return operand }
@@ -93,7 +98,7 @@ enum Modifier: Sendable {
                 return value.type == .int32 && step.operand.type == .int32 ? .integer(Int(bits)) : .int64(bits)
             }
         case .array(let modifier):
-            return try modifier.elements(after: current?.meteredValue(), at: path, collator: collator).map(Value.array)
+            return try modifier.elements(after: current?.meteredValue(), at: path, collator: context.collator).map(Value.array)
         }
     }
 

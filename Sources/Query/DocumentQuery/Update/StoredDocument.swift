@@ -7,8 +7,12 @@ internal import Bytes
 package enum StoredDocument {
     /// Checks a new document and gives it an `_id` as its first field.
     ///
-    /// - Parameter now: if given, in milliseconds since 1970, it replaces each top-level `Timestamp(0, 0)` except `_id`.
-    package static func prepare(_ document: Document, now: Int64? = nil, newID: () -> ObjectID) throws(DocumentError) -> Document {
+    /// - Parameter clock: if given, it replaces each top-level `Timestamp(0, 0)` except `_id`.
+    package static func prepare(
+        _ document: Document,
+        clock: (any UpdateClock)? = nil,
+        newID: () -> ObjectID
+    ) throws(DocumentError) -> Document {
         if isPlain(document) { return document }
         var id: Field?
         var hasEmptyTimestamp = false
@@ -17,7 +21,7 @@ package enum StoredDocument {
                 guard id == nil else { throw DocumentError(.badValue, "a document cannot have more than one _id field") }
                 try checkID(field)
                 id = field
-            } else if now != nil, isEmptyTimestamp(field) {
+            } else if clock != nil, isEmptyTimestamp(field) {
                 hasEmptyTimestamp = true
             }
             if let container = field.container, container.depth >= Document.depthMax { throw tooDeep }
@@ -27,8 +31,8 @@ package enum StoredDocument {
             var builder = DocumentBuilder(capacity: document.size + 17)
             if let id { builder.append(id) } else { builder.append("_id", .objectID(newID())) }
             for field in document where !isID(field) {
-                if let now, isEmptyTimestamp(field) {
-                    builder.append(field.name, timestamp(at: now))
+                if let clock, isEmptyTimestamp(field) {
+                    builder.append(field.name, clock.timestamp(after: nil))
                 } else {
                     builder.append(field)
                 }
@@ -55,13 +59,6 @@ package enum StoredDocument {
             isFirst = false
         }
         return isPlain
-    }
-
-    /// The timestamp of a moment.
-    ///
-    /// Its increment counts the milliseconds, so that later moments of a second are greater.
-    static func timestamp(at milliseconds: Int64) -> Value {
-        .timestamp(seconds: UInt32(clamping: milliseconds / 1000), increment: UInt32(clamping: milliseconds % 1000 + 1))
     }
 
     static var tooDeep: DocumentError {

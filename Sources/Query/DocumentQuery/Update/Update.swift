@@ -125,7 +125,7 @@ package struct Update: Sendable {
         }
         let prepared = try StoredDocument.prepare(
             complete,
-            now: isReplacement && !keepsEmptyTimestamps ? context.now : nil,
+            clock: isReplacement && !keepsEmptyTimestamps ? context.clock : nil,
             newID: newID
         )
         // An equal number of another type is the same `_id` here, though not for operators.

@@ -6,7 +6,7 @@ internal import Environment
 
 extension StatementRunner {
     /// Inserts documents in a transaction. The outcomes end with the first failure.
-    func insert(_ documents: [Document], now: Int64?, in transaction: Transaction) async throws(DocumentError) -> [Outcome] {
+    func insert(_ documents: [Document], clock: ServerTime?, in transaction: Transaction) async throws(DocumentError) -> [Outcome] {
         var outcomes: [Outcome] = []
         do throws(DocumentError) {
             guard let writer = try await TransactionWriter(namespace, creates: true, transaction, operation) else { return [] }
@@ -18,7 +18,7 @@ extension StatementRunner {
                     (document) throws(DocumentError) in
                     guard invalid == nil else { return nil }
                     do throws(DocumentError) {
-                        let stored: Document = try StoredDocument.prepare(document, now: now) { operation.service.newObjectID() }
+                        let stored = try StoredDocument.prepare(document, clock: clock) { operation.service.newObjectID() }
                         return DocumentChange(inserting: stored, in: namespace, attempt: nil)
                     } catch {
                         try charge(0)

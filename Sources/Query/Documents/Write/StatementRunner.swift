@@ -22,7 +22,7 @@ struct StatementRunner {
 
     func insert(_ documents: [Document], keepsEmptyTimestamps: Bool = false) async throws(DocumentError) -> [Outcome] {
         if let transaction = operation.transaction {
-            return try await insert(documents, now: keepsEmptyTimestamps ? nil : operation.now, in: transaction)
+            return try await insert(documents, clock: keepsEmptyTimestamps ? nil : operation.service.serverTime, in: transaction)
         }
         try catalog.requireReceipts(of: namespace.database, for: operation)
         var collection: Collection
@@ -38,9 +38,9 @@ struct StatementRunner {
         if let attempt = attempt(0), documents.contains(where: { $0.field("_id") == nil }) {
             first = try await Pins(attempt, operation).firstID(proposing: first, in: collection)
         }
-        let now = keepsEmptyTimestamps ? nil : operation.now
+        let clock = keepsEmptyTimestamps ? nil : operation.service.serverTime
         func stored(_ position: Int) throws(DocumentError) -> Document {
-            try StoredDocument.prepare(documents[position], now: now) {
+            try StoredDocument.prepare(documents[position], clock: clock) {
                 ObjectID(seconds: first.seconds, rest: first.rest &+ UInt64(position))
             }
         }
