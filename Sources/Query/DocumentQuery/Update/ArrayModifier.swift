@@ -130,7 +130,7 @@ struct Push: Sendable {
     private func appendSortKey(_ element: Value, _ collator: (any Collator)?, to key: inout [UInt8]) throws(DocumentError) {
         for (path, isDescending) in order {
             try charge((path?.text.utf8.count ?? 0) + ValueLimits.shallowSize(of: element) / 16)
-            let value = path.map { path in element.asDocument.flatMap { path.find(in: $0).target.field?.value } ?? .null }
+            let value = path.map { path in element.asDocument.flatMap { path.field(in: $0)?.value } ?? .null }
             try OrderedKey.meteredAppend(value ?? element, descending: isDescending, collator: collator, to: &key)
         }
     }

@@ -19,6 +19,8 @@ struct DocumentEditor {
     var pendingSize = 0
     /// Set by an edit that counts as a modification even if it changes no byte.
     var countsAsModified = false
+    /// Made by the first `$rename`.
+    var sources: FieldFinder?
 
     /// MongoDB's limit on the nulls that fill the gap before a new array element.
     private static let paddingMax = 1_500_000
@@ -73,8 +75,9 @@ struct DocumentEditor {
             return .remove
         case .setOnInsert where !isInsert: return nil
         case .rename(let sourcePath):
-            try charge(document: original)
-            let source = sourcePath.find(in: original)
+            let finder = sources ?? FieldFinder(original)
+            sources = finder
+            let source = try finder.find(sourcePath)
             guard let field = try source.target.reachableField(at: sourcePath) else { return nil }
             guard !source.crossesArray, !inArray else {
                 throw DocumentError(.badValue, "cannot rename \(sourcePath) to \(path): $rename does not work inside arrays")

@@ -71,7 +71,7 @@ struct OperatorUpdate: Sendable {
 
     /// What `apply` has changed.
     func difference(from old: Document, to new: Document, matchedBy filter: Filter) throws(DocumentError) -> Document {
-        let difference = try root(for: old, matchedBy: filter)?.difference(from: old, to: new, (old, arrayFilters))
+        let difference = try root(for: old, matchedBy: filter)?.difference(from: old, to: new, (FieldFinder(old), arrayFilters))
         return try UpdateDifference.bounded(difference ?? Document(), of: new)
     }
 

@@ -87,15 +87,10 @@ struct UpdatePath: Sendable {
         components.starts(with: other.components) { $0.name.utf8.elementsEqual($1.name.utf8) }
     }
 
-    /// What a document has at this path, which names array elements only by position; and whether an array is on the way.
-    func find(in document: Document) -> (target: UpdateTarget, crossesArray: Bool) {
-        var target = document.field(components[0].name).map(UpdateTarget.field) ?? .missing
-        var crossesArray = false
-        for component in components.dropFirst() {
-            if target.field?.type == .array { crossesArray = true }
-            target = target.child(component)
-        }
-        return (target, crossesArray)
+    /// The field that a document has at this path, which names array elements only by position.
+    func field(in document: Document) -> Field? {
+        let first = document.field(components[0].name).map(UpdateTarget.field) ?? .missing
+        return components.dropFirst().reduce(first) { $0.child($1) }.field
     }
 }
 
