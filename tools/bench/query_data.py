@@ -42,6 +42,7 @@ INDEXES = {
         IndexModel("resetToken", sparse=True),
     ],
     "comments": [IndexModel("author"), IndexModel([("post", 1), ("createdAt", -1)])],
+    "products": [IndexModel("tags")],
 }
 
 
@@ -68,7 +69,7 @@ def slug(number: int) -> str:
 
 
 class Data:
-    """`size` documents in each of objects, jobs and posts, a third as many comments, and a tenth as many users."""
+    """`size` documents in each of objects, jobs and posts, and fewer comments (1/3), users (1/10) and products (1/15)."""
 
     def __init__(self, size: int) -> None:
         self.size = size
@@ -127,6 +128,11 @@ class Data:
         for n in range(self.size // 3):
             post, author = self.size - 1 - n // 10, scattered(n, self.user_count)
             yield {"post": identifier(post), "author": identifier(author), "createdAt": moment(self.size + n), "text": TEXT[:48]}
+
+    def products(self) -> Iterator[Document]:
+        """Each has six of 1,000 tags."""
+        for n in range(self.size // 15):
+            yield {"name": f"Product {n}", "tags": [f"tag{scattered(6 * n + k, 1000):03}" for k in range(6)]}
 
     def documents(self, collection: str) -> Iterator[Document]:
         for number, document in enumerate(getattr(self, collection)()):

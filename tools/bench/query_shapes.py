@@ -22,6 +22,8 @@ class Shape(NamedTuple):
     is_free: bool = False
     # How many connections send it at once.
     workers: int = 1
+    # The lowest ratio that passes on one node.
+    floor: float = 0.5
 
 
 Shapes = dict[str, Make | Shape]
@@ -205,6 +207,8 @@ def mongoose(data: Data) -> Shapes:
         "or_with_flag": lambda n: find("posts", live | either(n)),
         "id_or_slug": lambda n: find("posts", {"$or": [{"_id": identifier(post(n))}, {"slug": slug(n)}]}),
         "or_sorted": lambda n: find("posts", {"$or": [{"category": n % 10}, {"status": "review"}]}, sort=NEWEST, limit=20),
+        "range_of_tags": Shape(lambda n: find("products", {"tags": {"$gte": f"tag{300 + n}"}}, hint="tags_1"), floor=0.7),
+        "count_range_of_tags": Shape(lambda n: count("products", {"tags": {"$gte": f"tag{300 + n}"}}), floor=0.7),
         "all_tags": lambda n: find("posts", {"tags": {"$all": [f"common{n % 7}", f"rare{n}"]}}),
         "prefix": lambda n: find("posts", {"slug": {"$regex": "^" + re.escape(f"notes.{post(n) // 10}/")}}),
         "quoted_prefix": lambda n: find("posts", {"slug": {"$regex": f"^\\Qnotes.{post(n) // 10}/\\E"}}),

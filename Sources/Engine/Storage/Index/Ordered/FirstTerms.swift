@@ -2,7 +2,7 @@
 
 internal import Bytes
 
-/// Caches the first terms that one table's costly rows have in recent scans, so that their other postings are passed unread.
+/// Caches the first terms that one table's multikey rows have in recent scans, so that their other postings are passed unread.
 ///
 /// It lasts across pages, also those that another node asks for. Rows, scans and terms are known by 64-bit hashes with a secret
 /// seed. Use it on the shard's executor only.
@@ -76,7 +76,11 @@ final class FirstTerms {
         let (row, number): (UInt64, UInt64) = (Self.hash(key), slots.nextNumber())
         if epoch == 0 { epoch = number }
         let set: Range<Int> = slots.set(of: row)
-        let place: Int = set.first { slots.all[$0].row == 0 } ?? set.lowerBound + Int(number % UInt64(set.count))
-        slots.all[place] = Slots.Slot(row: row, scan: label(of: scan), term: term.map { Self.hash($0) } ?? Self.none)
+        let own = label(of: scan)
+        let start = set.lowerBound + Int(number % UInt64(set.count))
+        // Most slots of other scans belong to those that have ended.
+        func other(in places: Range<Int>) -> Int? { places.first { slots.all[$0].scan != own } }
+        let place: Int = set.first { slots.all[$0].row == 0 } ?? other(in: start..<set.upperBound) ?? other(in: set) ?? start
+        slots.all[place] = Slots.Slot(row: row, scan: own, term: term.map { Self.hash($0) } ?? Self.none)
     }
 }

@@ -113,6 +113,12 @@ package final class IndexTermReader {
     /// Whether the row for which `firstTerm` has just given a term has this one too.
     func lastRowHas(_ term: ByteView) -> Bool { (0..<terms.count).contains { terms[$0].equals(term) } }
 
+    /// Whether that row has several terms in a scan.
+    func lastRowRepeats(in scan: OrderedScan) -> Bool {
+        guard let first = (0..<terms.count).first(where: { scan.contains(terms[$0]) }) else { return false }
+        return (first + 1..<terms.count).contains { scan.contains(terms[$0]) }
+    }
+
     /// Whether all terms in a range have the index key `range.lower`.
     func isOneKey(_ range: KeyBounds) -> Bool {
         guard let last = range.lower.lastIndex(where: { $0 != 0xFF }), range.upper.count == last + 1,

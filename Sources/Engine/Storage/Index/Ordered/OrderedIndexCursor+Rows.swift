@@ -7,7 +7,7 @@ internal import Model
 extension OrderedIndexCursor {
     /// The most bytes of overlong terms that are sorted at once.
     private static let sortedBytesMax = 16 << 20
-    /// The work, in units of roughly 10 ns, up to which a row is not worth remembering.
+    /// The work, in units of roughly 10 ns, up to which a row with one term in the scan is not worth remembering.
     private static let cheapRowWork: Int = 400
     /// A row that takes more is extracted off the shard.
     private static let rowWorkMax: Int = 1 << 17
@@ -35,7 +35,10 @@ extension OrderedIndexCursor {
         if scan.seen?.contains(key) == true { return false }
         let mayBeSeen: Bool = scan.seen?.isOpen == true
         let cached: UInt64? = source.isMultikey && !mayBeSeen ? source.table.firstTerms.term(of: key, in: scan) : nil
-        if let cached, cached != FirstTerms.hash(term) { return cached == FirstTerms.none }
+        if let cached, cached != FirstTerms.hash(term) {
+            if cached != FirstTerms.none { page.keysUnread += 1 }
+            return cached == FirstTerms.none
+        }
         if !extracted.isEmpty, extractedRow == nil, let known = extracted[FirstTerms.hash(key)],
             known.term?.withView({ $0.equals(term) }) != true
         {
@@ -52,7 +55,8 @@ extension OrderedIndexCursor {
         let credit: Int = mayBeSeen ? Self.cheapRowWork : Self.rowWorkMax
         let first: ByteView? = try firstTerm(key, fragment, source, credit: credit)
         guard source.terms.isAbandoned else {
-            if source.isMultikey, !mayBeSeen, credit - source.terms.credit + fragment.count / 32 > Self.cheapRowWork {
+            let isCostly = credit - source.terms.credit + fragment.count / 32 > Self.cheapRowWork
+            if source.isMultikey, !mayBeSeen, isCostly || first != nil && !hasOnePosting && source.terms.lastRowRepeats(in: scan) {
                 source.table.firstTerms.insert(first, of: key, in: scan)
             }
             guard first?.equals(term) == true else { return first == nil || !source.terms.lastRowHas(term) }

@@ -6,7 +6,7 @@ package import Model
 /// Reads one page of an `OrderedScan` from one shard.
 ///
 /// Each posting's row is read and its terms are extracted again. The row is given out only if the posting has its first term
-/// in the scan, which drops stale postings and multikey duplicates. `FirstTerms` and `SeenRows` spare costly rows a repetition of
+/// in the scan, which drops stale postings and multikey duplicates. `FirstTerms` and `SeenRows` spare rows a repetition of
 /// that. Runs of stale postings are noted in `DeadTerms`, and skipped from then on.
 ///
 /// A row is not read if its term fails the scan's test, if its group has been given, or if `PostingCurrency` vouches for the
@@ -346,7 +346,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         _ currency: PostingCurrency?,
         _ source: Source
     ) throws(StorageError) -> Bool {
-        if batch.count > 1, let rows = source.table.active?.rows { batch.prefetchRows(in: rows) }
+        // In a long scan of arrays, most postings may be repeats, whose rows are not read.
+        if batch.count > 1, hasOnePosting || 2 * page.keysUnread <= page.keysExamined, let rows = source.table.active?.rows {
+            batch.prefetchRows(in: rows)
+        }
         currency?.locateRows(of: batch)
         for number in 0..<batch.count {
             guard !isFull else { return false }
