@@ -22,6 +22,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case indexBuild = "index-build"
     case lateAttempt = "late-attempt"
     case query
+    case wholeAnswer = "whole-answer"
     case bulk
     case catalog
     case bank
@@ -47,7 +48,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .missedChange: [.write]
         case .counterReset: [.read, .write]
         case .commitRetry: [.transaction]
-        case .writeOrder, .queue: [.read, .write]
+        case .writeOrder, .queue, .wholeAnswer: [.read, .write]
         case .append: [.write, .transaction]
         case .bank, .cqlAppend: [.read, .write, .transaction]
         case .session: [.write, .event]
@@ -77,6 +78,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .indexBuild: IndexBuildWorkload(context)
         case .lateAttempt: LateAttemptWorkload(context)
         case .query: QueryWorkload(context)
+        case .wholeAnswer: WholeAnswerWorkload(context)
         case .bulk: BulkWorkload(context)
         case .catalog: CatalogWorkload(context)
         case .bank: BankWorkload(context)
