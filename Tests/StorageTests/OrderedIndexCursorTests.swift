@@ -349,6 +349,35 @@ struct OrderedIndexCursorTests {
         #expect(IndexPage(merging: pages, of: scan).rows.map(\.key.array) == expected)
     }
 
+    @Test("a short page has each row once, however writes move it between two turns", arguments: 0..<24)
+    func movingRows(seed: Int) throws {
+        var numbers = SeededNumbers(seed: UInt64(seed))
+        let store = makeStore()
+        let keys = ["a", "b", "c"].map(ByteTerms.key)
+        var timestamp: Int64 = 0
+        func moveAll() throws {
+            timestamp += 1
+            for key in keys {
+                let cell = (0...seed / 4 % 2).map { _ in UInt8.random(in: 0..<200, using: &numbers) }
+                try store.apply(TestEntry(key: key, value: TestEntries.value(cell, timestamp: timestamp)))
+            }
+        }
+        for _ in 0..<50 { try moveAll() }
+        var scan = OrderedScan(index: 2, isReversed: seed % 2 == 1)
+        scan.isCount = seed / 2 % 2 == 1
+        scan.keysMax = 64
+        let cursor = OrderedIndexCursor(scan, tokens: [.all], now: 9)
+        var result = try cursor.read(store)
+        while cursor.extendPage(in: store) {
+            try moveAll()
+            result = try cursor.read(store)
+        }
+        guard case .page(let page) = result else { throw StorageError.wouldBlock }
+        #expect(timestamp > 50 && page.next == nil && page.rows.count + page.tally.count == keys.count)
+        #expect(scan.isCount || Set(page.rows.map(\.key.array)) == Set(keys))
+        #expect(zip(page.rows, page.rows.dropFirst()).allSatisfy { scan.precedes($0.position, $1.position) })
+    }
+
     @Test("a scan is refused if it relies on single keys that a source lacks, or on postings that weren't made")
     func refusals() throws {
         var scan = OrderedScan(index: 1)
