@@ -31,15 +31,15 @@ package enum CounterIncrements {
     /// Counts, and calls `done` with what was written here when it is durable. On the shard's executor.
     ///
     /// - Parameters:
-    ///   - increments: a mutation of increments, and deletions beside them, which stay as they are.
+    ///   - increments: a mutation of increments, and deletions beside them, which apply first.
     ///   - host: this node.
     ///   - now: microseconds since 1970.
-    ///   - deletions: those of the other replicas, which this one may have missed.
+    ///   - state: what the other replicas have, which this one may have missed or lost.
     package static func apply(
         _ increments: [UInt8],
         host: UUID,
         now: Int64,
-        deletions: CounterDeletions = CounterDeletions(),
+        state: CounterState = CounterState(),
         on shard: Shard,
         done: @escaping @Sendable (Result<[UInt8], CounterError>) -> Void
     ) {
@@ -48,7 +48,7 @@ package enum CounterIncrements {
             // Where the row had to come from the disk, others may own it since.
             guard movement == shard.store.movementCount else { throw .write(.rowsMoved) }
             guard shard.store.hasRoom else { throw .noRoom }
-            return try counted(increments, host.bytes, now, deletions, on: shard)
+            return try counted(increments, host.bytes, now, state, on: shard)
         } done: { result in
             // The same turn: nothing comes between what was read and what is written.
             switch result {
@@ -63,10 +63,11 @@ package enum CounterIncrements {
         }
     }
 
-    /// The rows that a mutation increments; none if it is malformed, which `apply` reports.
-    static func rows(of increments: [UInt8]) -> [CounterDeletions.Row] {
+    /// The rows that a mutation increments, and its deletions.
+    static func parts(of mutation: [UInt8]) throws(MalformedBytes) -> (rows: [Row], deletions: CounterDeletions) {
         var rest = MutationWriter(capacity: 64)
-        return ((try? takeApart(increments, &rest)) ?? []).map { CounterDeletions.Row(table: $0.table, key: $0.key) }
+        let rows = try takeApart(mutation, &rest)
+        return (rows, try CounterDeletions(rest.bytes.array))
     }
 
     /// The increments of one row, by column.
@@ -79,32 +80,34 @@ package enum CounterIncrements {
         var sums: Sums
         /// Decimal clustering values as they were written, by column.
         var originalKeys: [UInt32: [UInt8]] = [:]
+
+        var id: CounterState.RowID { CounterState.RowID(table: table, key: key) }
     }
 
     private static func counted(
         _ increments: [UInt8],
         _ host: [UInt8],
         _ now: Int64,
-        _ deletions: CounterDeletions,
+        _ state: CounterState,
         on shard: Shard
     ) throws(CounterError) -> [UInt8] {
-        var writer = MutationWriter(capacity: increments.count + 64)
-        let rows: [Row]
-        do throws(MalformedBytes) {
-            rows = try takeApart(increments, &writer)
-        } catch {
-            throw .malformed(error)
+        func read<Value>(_ table: UUID, _ body: (TableStore) throws(StorageError) -> Value) throws(CounterError) -> Value {
+            guard let store = shard.store.table(storageID: table) else { throw .write(.unknownTable(table)) }
+            do throws(StorageError) { return try body(store) } catch { throw .storage(error) }
         }
+        let rows: [Row]
+        let deletions: CounterDeletions
+        do throws(MalformedBytes) { (rows, deletions) = try parts(of: increments) } catch { throw .malformed(error) }
+        var deletedAt = max(deletions.timestamp, state.latestDeleted)
+        for (table, bounds) in deletions.spans {
+            deletedAt = try read(table) { (store) throws(StorageError) in try store.timestampBound(from: deletedAt, in: bounds) }
+        }
+        var writer = MutationWriter(capacity: increments.count + 64)
+        do throws(MalformedBytes) { try deletions.append(at: deletedAt, to: &writer) } catch { throw .malformed(error) }
         for row in rows {
-            guard let store = shard.store.table(storageID: row.table) else {
-                throw .write(.unknownTable(row.table))
-            }
-            let value: [UInt8]
-            do throws(StorageError) {
-                value = try fragment(row, host, now, deletions, store)
-            } catch {
-                throw .storage(error)
-            }
+            var known = state.rows[row.id] ?? CounterState.Row()
+            for column in row.sums.keys where deletions.covers(column, of: row.id) { known.delete(column, at: deletedAt) }
+            let value = try read(row.table) { (store) throws(StorageError) in try fragment(row, host, now, &known, state.doubt, store) }
             writer.begin(table: row.table)
             row.key.withView { key in value.withView { writer.add(key: key, value: $0) } }
         }
@@ -163,19 +166,18 @@ package enum CounterIncrements {
         _ row: Row,
         _ host: [UInt8],
         _ now: Int64,
-        _ deletions: CounterDeletions,
+        _ known: inout CounterState.Row,
+        _ doubt: CounterState.Doubt,
         _ store: TableStore
     ) throws(StorageError) -> [UInt8] {
         return try row.key.withView { (key) throws(StorageError) in
             let era = store.eras.number(of: Key.token(of: key))
-            let path = era > 0 || deletions.areIncomplete ? CounterTotal.prefix(host, era: era) : host
             // A deletion of the partition or a range that comes from a clock ahead of this one would hide what is counted.
             var shadow: Deletion?
             let existing = try store.get(key, partitionLength: Key.partitionLength(of: key), shadow: &shadow)
-            var counts: [UInt32: [CounterTotal]] = [:]
-            var horizon = max(now, (shadow?.timestamp ?? .min) &+ 1)
+            if let shadow { known.delete(at: shadow.timestamp) }
             do throws(MalformedBytes) {
-                if let existing { try read(existing, path, byPeriod: deletions.areIncomplete, &counts, &horizon) }
+                if let existing, !existing.isEmpty { try known.add(key: key, value: existing, host: host) }
             } catch {
                 throw .corruption(
                     CorruptionError(
@@ -186,14 +188,11 @@ package enum CounterIncrements {
                     )
                 )
             }
+            var counts: [UInt32: [CounterTotal]] = [:]
             for column in row.sums.keys {
-                let deleted = deletions.timestamp(of: column, in: CounterDeletions.Row(table: row.table, key: row.key))
-                var totals = counts[column]?.filter { $0.timestamp > deleted } ?? []
-                if deletions.areIncomplete { CounterTotal.beginPeriodIfDue(&totals, prefix: path, now: now) }
-                counts[column] = totals.isEmpty ? [CounterTotal(path: path)] : totals
-                horizon = max(horizon, deleted &+ 1)
+                counts[column] = [CounterTotal.current(among: known.liveTotals(of: column), host: host, era: era, doubt: doubt, now: now)]
             }
-            return add(row, to: &counts, horizon: horizon)
+            return add(row, to: &counts, horizon: max(now, known.latestDeletion &+ 1))
         }
     }
 
@@ -215,25 +214,5 @@ package enum CounterIncrements {
         }
         OriginalKey.add(row.originalKeys, timestamp: horizon, to: &writer)
         return writer.array
-    }
-
-    private static func read(
-        _ fragment: ByteView,
-        _ path: [UInt8],
-        byPeriod: Bool,
-        _ counts: inout [UInt32: [CounterTotal]],
-        _ horizon: inout Int64
-    ) throws(MalformedBytes) {
-        var row = try RowFragment(fragment)
-        if let deletion = row.deletion { horizon = max(horizon, deletion.timestamp &+ 1) }
-        while let cell = try row.nextCell() {
-            if cell.flags.contains(.collectionDeletion) {
-                horizon = max(horizon, cell.timestamp &+ 1)
-            } else if byPeriod ? CounterTotal.isPeriod(cell.path, prefix: path) : path.withView({ cell.path.equals($0) }),
-                let value = Int64(cql: cell.value)
-            {
-                counts[cell.column, default: []].append(CounterTotal(path: cell.path.array, value: value, timestamp: cell.timestamp))
-            }
-        }
     }
 }

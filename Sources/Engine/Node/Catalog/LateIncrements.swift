@@ -7,7 +7,7 @@ internal import Storage
 /// Turns the increments of one journal file into totals, which count once however often they are written.
 struct LateIncrements {
     private struct Partition {
-        var totals: [CounterDeletions.Row: [UInt32: [CounterTotal]]] = [:]
+        var totals: [CounterState.RowID: [UInt32: [CounterTotal]]] = [:]
         var deletedAt: Int64 = .min
     }
 
@@ -30,13 +30,12 @@ struct LateIncrements {
         }
         let horizon = max(arrival, partition.deletedAt &+ 1)
         for row in rows {
-            let id = CounterDeletions.Row(table: row.table, key: row.key)
-            var totals = partition.totals[id] ?? [:]
+            var totals = partition.totals[row.id] ?? [:]
             for column in row.sums.keys {
                 CounterTotal.beginPeriodIfDue(&totals[column, default: []], prefix: prefix, now: arrival)
             }
             let value = CounterIncrements.add(row, to: &totals, horizon: horizon)
-            partition.totals[id] = totals
+            partition.totals[row.id] = totals
             writer.begin(table: row.table)
             row.key.withView { key in value.withView { writer.add(key: key, value: $0) } }
         }

@@ -176,14 +176,14 @@ extension Coordinator {
     /// Counts here and then tells the other replicas. On any thread.
     ///
     /// - Parameters:
-    ///   - deletions: nil until the other replicas have been asked for theirs.
+    ///   - state: nil until the other replicas have been asked for theirs.
     ///   - refused: called when nothing was done.
     private func lead(
         _ increments: [UInt8],
         _ token: Token,
         _ level: Consistency,
         _ terms: RequestTerms,
-        deletions: CounterDeletions? = nil,
+        state: CounterState? = nil,
         refused: @escaping @Sendable (RequestFailure) -> Void,
         done: @escaping @Sendable (ReplicaOutcome) -> Void
     ) {
@@ -193,17 +193,17 @@ extension Coordinator {
             }
             if let failure = ReplicaService.refusal(of: increments, on: shard) { return refused(failure) }
             if let outcome = refusal(shard) ?? obstacle(to: token, in: keyspace, level) { return done(outcome) }
-            guard let deletions else {
+            guard let state else {
                 let view = view
                 guard let placement = view.placement(of: keyspace) else { return done(Self.gone) }
-                return CounterDeletionRead(token, placement, level, view, self).start(increments) { [self] found, failure in
+                return CounterRead(token, placement, level, view, self).start(increments) { [self] found, failure in
                     // If the ring has changed meanwhile, the second pass refuses, and the coordinator starts over.
                     if let failure, replica.staleness(of: terms) == nil { return done(failure) }
-                    lead(increments, token, level, terms, deletions: found, refused: refused, done: done)
+                    lead(increments, token, level, terms, state: found, refused: refused, done: done)
                 }
             }
             let now = node.environment.clock.microsecondsSinceEpoch()
-            CounterIncrements.apply(increments, host: node.hostID, now: now, deletions: deletions, on: shard) { [self] result in
+            CounterIncrements.apply(increments, host: node.hostID, now: now, state: state, on: shard) { [self] result in
                 switch result {
                 case .failure(let error): refused(RequestFailure(error))
                 case .success(let mutation):

@@ -375,6 +375,15 @@ final class ReplicaService: Sendable {
         guard let table = shard.store.table(storageID: request.storageID) else {
             throw RequestFailure.unknownTable(request.storageID)
         }
+        if let start = request.timestampsFrom {
+            var answer = ReadAnswer(digest: .init(high: 0, low: 0), data: .init(horizon: nil, rowCount: 0, mutation: []))
+            do throws(StorageError) {
+                answer.latestTimestamp = try table.timestampBound(from: start, in: request.bounds)
+            } catch {
+                throw RequestFailure(error)
+            }
+            return answer
+        }
         var run = ReplicaRead.Run(request).forOneTurn()
         // One row must have the digest of `replicaRow`. Replicas that differ about the level only cause a mismatch.
         if request.rowsMax > 1, table.schema.view == nil, let level = node.coordinator?.routes(shard).view.featureLevel {

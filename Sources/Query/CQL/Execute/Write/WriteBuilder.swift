@@ -90,10 +90,8 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
         _ bindings: borrowing Bindings
     ) throws(CQLError) -> WriteTime {
         var timestamp = bindings.timestamp
-        if plan.table.isCounter, timestamp > 0, timestamp < bindings.functions.microseconds {
-            // Nodes stamp increments in microseconds, and a deletion must cover them even if its driver counts whole milliseconds.
-            timestamp = min(timestamp / 1000 * 1000 + 999, bindings.functions.microseconds)
-        }
+        // Nodes stamp increments, so a client's clock says nothing about their order with a deletion (`CounterDeletions`).
+        if plan.table.isCounter { timestamp = bindings.functions.microseconds }
         // What stands in a batch beside conditions is written when they are decided, as in Cassandra.
         if let expression = plan.timestamp, !isConditional {
             let evaluated = try expression.evaluate(bindings)
