@@ -69,6 +69,8 @@ package final class Node: Sendable {
     private let systemKeyspaces: Set<String>
     /// Whether the schema is the server's to change, which isn't running: it makes all of it what its cluster has decided.
     private let isSchemaKept: Bool
+    /// Lines for the operator about writes that this start has found missing.
+    package let commitLogWarnings: [String]
 
     private struct State {
         var schema: Schema
@@ -85,6 +87,7 @@ package final class Node: Sendable {
         shardMap = parts.shardMap
         hostID = parts.metadata.hostID
         recovery = parts.recovery
+        commitLogWarnings = parts.commitLogWarnings
         writeClock = WriteClock(parts.environment)
         clock = parts.clock
         commits = LocalCommits(clock: parts.environment.clock, timers: parts.shards[0].executor)

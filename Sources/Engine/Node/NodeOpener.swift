@@ -46,6 +46,7 @@ struct NodeOpener {
         let isMember: Bool
         /// The rest of the start, if the disk was full.
         let deferred: DeferredStart?
+        let commitLogWarnings: [String]
     }
 
     private let environment: Environment
@@ -119,6 +120,7 @@ struct NodeOpener {
     /// - Parameter diskFull: set to open the folder without writing to it; `DeferredStart` does that later.
     private func open(_ lock: any FileLock, _ version: FolderVersion, diskFull: FileError?) throws(StorageError) -> Parts {
         try checkIsWhole()
+        let hasStopRecord = StopRecord(fileSystem, root: root).exists
         try StopRecord(fileSystem, root: root).remove()
         var report = RecoveryReport()
         let metadata = try MetadataLog(
@@ -158,11 +160,13 @@ struct NodeOpener {
             try LostRows(fileSystem, root: root).noteIfSalvaged(entry.file, statistics, in: manifest)
         }
         let shardMap = ShardMap(count: options.shardCount, ignoredBits: options.ignoredTokenBits)
-        let shards = makeShards(schema, shardMap, files, live)
+        var replay = try checkCommitLogs(sweep, isMember: isMember)
+        replay.beginEras(files, hasStopRecord: hasStopRecord)
+        let shards = makeShards(schema, shardMap, files, live, newEras: replay.eras)
         for shard in shards { shard.store.otherLogs = shards.filter { $0 !== shard }.map(\.store.logHandle) }
         if isMember { for shard in shards { shard.store.joinCluster() } }
-        let replay = try checkCommitLogs(sweep)
         if diskFull == nil {
+            try replay.recordLosses(files)
             try flush(replay, shards, shardMap, files, &report)
         } else {
             try recover(replay, shards, shardMap, isFlushed: false, &report)
@@ -192,7 +196,8 @@ struct NodeOpener {
             clock: clock,
             systemKeyspaces: Set(systemSchema.keyspaces.keys),
             isMember: isMember,
-            deferred: diskFull == nil ? nil : DeferredStart(replay)
+            deferred: diskFull == nil ? nil : DeferredStart(replay),
+            commitLogWarnings: replay.warnings
         )
     }
 
@@ -250,7 +255,7 @@ struct NodeOpener {
                 offset: 0,
                 expected: "what says what \(flaw.left) is",
                 found: "nothing",
-                advice: "mount or restore the whole data folder, rebuild it with 'tholos sstable recover \(root)', "
+                advice: "mount or copy the whole data folder, rebuild it with 'tholos sstable recover \(root)', "
                     + "or move it away to start with an empty one"
             )
         )
@@ -394,9 +399,10 @@ struct NodeOpener {
         _ schema: Schema,
         _ shardMap: ShardMap,
         _ files: TableFiles,
-        _ live: [Live]
+        _ live: [Live],
+        newEras: [UUID: CounterEras]
     ) -> [Shard] {
-        let eras = files.manifest.eras
+        let eras = files.manifest.eras.merging(newEras) { $1 }
         let liveByTable = Dictionary(grouping: live, by: \.file.table)
         return executors.enumerated().map { index, executor in
             let ranges = shardMap.ranges(of: index)
@@ -441,7 +447,7 @@ struct NodeOpener {
     }
 
     /// Finds the commit logs of all shards that there were, and checks them.
-    private func checkCommitLogs(_ sweep: FolderSweep) throws(StorageError) -> OldCommitLogs {
+    private func checkCommitLogs(_ sweep: FolderSweep, isMember: Bool) throws(StorageError) -> OldCommitLogs {
         let folder = "\(root)/commitlog"
         let directories = try storing { () throws(FileError) in
             try fileSystem.createDirectoryDurably(folder)
@@ -451,12 +457,23 @@ struct NodeOpener {
         // Damage is found before anything is flushed: else each start that it refuses would leave one more copy.
         // To read them only once, all that they hold would have to stay in memory until the last of them has been read.
         var orphans: Set<String> = []
+        var gaps: [String] = []
+        var hasRecords = false
         for directory in directories {
-            _ = try CommitLog.replay(directory: directory, fileSystem: fileSystem) { position, record in
+            let found = try CommitLog.replay(directory: directory, fileSystem: fileSystem) { position, record in
                 if !sweep.accountsFor(record) { orphans.insert(CommitLog.path(directory: directory, segment: position.segment)) }
             }
+            gaps += try CommitLog.missingSegments(directory: directory, fileSystem: fileSystem, among: found.segments)
+            if found.records > 0 || !found.tornTails.isEmpty { hasRecords = true }
         }
-        let logs = OldCommitLogs(directories: directories, orphans: orphans, sweep: sweep)
+        let logs = OldCommitLogs(
+            directories: directories,
+            orphans: orphans,
+            sweep: sweep,
+            gaps: gaps,
+            hasRecords: hasRecords,
+            isMember: isMember
+        )
         try storing { () throws(FileError) in try logs.removeSpares() }
         return logs
     }

@@ -106,8 +106,11 @@ package struct CorruptionError: Error, Equatable, Sendable, CustomStringConverti
 
     /// What helps with a damaged manifest or metadata log.
     package static let recoverAdvice =
-        "restore the data folder from a backup or snapshot, or rebuild the manifest and the schema from the SSTables with "
-        + "'tholos sstable recover'"
+        "rebuild the manifest and the schema from the SSTables with 'tholos sstable recover', or in a cluster replace the node; "
+        + oldCopyAdvice
+
+    /// A member that starts from an older copy has forgotten what it has promised and counted.
+    package static let oldCopyAdvice: String = "only a lone node may start from an older copy of its data folder"
 
     /// The same error with the keys that are concerned.
     package func with(keys: KeySpan) -> CorruptionError {

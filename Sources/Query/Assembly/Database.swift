@@ -57,7 +57,7 @@ package final class Database: Sendable {
         )
         let exposure: String? = FolderPrivacy.enforce(environment.fileSystem, root: options.dataDirectory)
         if let exposure { settings.notice("Warning: \(exposure)") }
-        warnings = node.orphanWarnings + (exposure.map { [$0] } ?? [])
+        warnings = node.commitLogWarnings + node.orphanWarnings + (exposure.map { [$0] } ?? [])
         system = try settings.system(node)
         let admission: AdmissionControl = AdmissionControl(settings.admission, clock: environment.clock, executors: executors)
         cql = QueryProcessor(

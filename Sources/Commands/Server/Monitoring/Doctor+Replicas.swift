@@ -44,7 +44,8 @@ extension Doctor {
         add(
             "rows_lost",
             .warning,
-            "This node may lack rows since 'tholos sstable salvage' or 'recover', and has not been repaired yet.",
+            "This node may lack rows since 'tholos sstable salvage' or 'recover', or a gap in its commit log,"
+                + " and has not been repaired yet.",
             "Automatic repair fetches them while all nodes are up. 'tholos admin repair --full' on this node does so at once."
         )
     }

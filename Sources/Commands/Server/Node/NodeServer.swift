@@ -207,7 +207,7 @@ package final class NodeServer: Sendable {
         if !recovery.removedFiles.isEmpty {
             LogLevel.info.write("Removed \(recovery.removedFiles.count) files of interrupted flushes or compactions", to: notice)
         }
-        for warning in node.orphanWarnings { notice(warning) }
+        for warning in node.commitLogWarnings + node.orphanWarnings { notice(warning) }
         node.tasks.onNotice(notice)
         for early in node.tasks.earlyNotices { notice(early) }
     }

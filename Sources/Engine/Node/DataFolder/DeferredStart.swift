@@ -56,6 +56,8 @@ final class DeferredStart: Sendable {
     private func syncLogs(_ node: Node) throws(StorageError) {
         try node.rewriteMetadataIfNeeded()
         try node.files.manifest.recover()
+        try logs.recordLosses(node.files)
+        if !logs.gaps.isEmpty { node.member?.noteLostRows() }
         for directory in logs.directories {
             _ = try CommitLog.recover(directory: directory, environment: node.environment) { _, _ in }
         }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Environment
+internal import Model
 internal import Storage
 
 /// The commit logs that earlier runs have left.
@@ -10,6 +11,40 @@ struct OldCommitLogs: Sendable {
     /// The paths of segments with writes to unknown tables, which are set aside instead of deleted.
     let orphans: Set<String>
     let sweep: FolderSweep
+    /// The path of the last missing segment of each gap.
+    let gaps: [String]
+    let hasRecords: Bool
+    let isMember: Bool
+    /// The counter eras that this start begins, by storage id.
+    private(set) var eras: [UUID: CounterEras] = [:]
+
+    /// Lines for the operator.
+    var warnings: [String] {
+        let outcome =
+            isMember
+            ? "Automatic repair fetches those that other replicas have; 'tholos admin repair --full' does so at once."
+                + " If the cluster uses conditional writes or documents, replace the node instead"
+            : "Only a backup can bring them back"
+        return gaps.map { "The commit log has a gap: \($0) is missing, and this node has lost its unflushed writes. \(outcome)" }
+    }
+
+    /// Begins an era in each counter table of a member, unless its last run has flushed everything and stopped cleanly.
+    ///
+    /// A log cannot prove that it is complete, and other replicas may have later totals of this node.
+    mutating func beginEras(_ files: TableFiles, hasStopRecord: Bool) {
+        guard isMember, !hasStopRecord || hasRecords else { return }
+        for (id, table) in sweep.tables.filter(\.value.isCounter).sorted(by: { $0.key < $1.key }) {
+            eras[id] = files.nextEra(of: table, in: [.all])
+        }
+    }
+
+    /// Makes the new eras durable, and the need for a repair after a gap. Call it before the segments are removed.
+    func recordLosses(_ files: TableFiles) throws(StorageError) {
+        let edits = eras.sorted { $0.key < $1.key }.flatMap { $0.value.edits(of: $0.key) }
+        if !edits.isEmpty { try files.manifest.append(edits) }
+        guard isMember, !gaps.isEmpty else { return }
+        try storing { () throws(FileError) in try LostRows(sweep.fileSystem, root: files.root).note() }
+    }
 
     /// Removes all segments.
     ///

@@ -81,6 +81,8 @@ struct StopRecord {
         return found
     }
 
+    var exists: Bool { (try? fileSystem.kind("\(root)/stopped")) != nil }
+
     /// Removes the record, before the logs change.
     func remove() throws(StorageError) { try storing { () throws(FileError) in try file.remove() } }
 
@@ -147,7 +149,8 @@ struct StopRecord {
             case .commitLog: "run \(recover) to start without the lost writes; in a cluster, replace the node instead"
             default: "run \(recover) to rebuild the manifest and the schema from the SSTables"
             }
-        return "nothing was changed; restore the data folder from a complete copy, or \(other)"
+        return "nothing was changed; if this folder is an incomplete copy, copy it again, or else \(other); "
+            + CorruptionError.oldCopyAdvice
     }
 }
 

@@ -104,6 +104,19 @@ extension CommitLog {
         return try startsRun(next, directory: directory, fileSystem: fileSystem)
     }
 
+    /// The paths of the segments that are missing between others; the last one of each gap.
+    ///
+    /// A full disk makes a log skip numbers, but the next segment then starts a run.
+    package static func missingSegments(directory: String, fileSystem: any FileSystem, among segments: [UInt64]) throws(StorageError) -> [String] {
+        var missing: [String] = []
+        for (segment, next) in zip(segments, segments.dropFirst()) where next != segment + 1 {
+            if try !startsRun(next, directory: directory, fileSystem: fileSystem) {
+                missing.append(path(directory: directory, segment: next - 1))
+            }
+        }
+        return missing
+    }
+
     /// Whether a segment is the first of its run, or may be: its header never reached the disk.
     private static func startsRun(
         _ segment: UInt64,

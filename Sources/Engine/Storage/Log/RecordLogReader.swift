@@ -212,12 +212,13 @@ package struct RecordLogReader {
     private var advice: String {
         switch kind {
         case .commitLog:
-            "restore this file from a backup, or move it away to start without its writes; "
-                + "in a cluster, replace the node instead"
+            "in a cluster, replace the node; "
+                + "on a lone node, restore this file from a backup, or move it away to start without its writes"
         case .hints: "repair the node that the hints were for; the hints before the damage are delivered"
         case .manifest, .metadata: CorruptionError.recoverAdvice
         case .cluster:
-            "restore the data folder from a backup or snapshot"
+            "replace the node; if it is its cluster's only node, move this file's folder away and run 'tholos sstable recover'; "
+                + CorruptionError.oldCopyAdvice
         }
     }
 

@@ -66,7 +66,7 @@ package struct CounterEras: Equatable, Sendable {
     private func firstIndex(reaching token: Token) -> Int { runs.prefixCount { $0.range.last < token } }
 
     /// The edits of the manifest that begin these eras.
-    func edits(of table: UUID) -> [ManifestEdit] {
+    package func edits(of table: UUID) -> [ManifestEdit] {
         runs.map { .beginEra($0.number, table: table, range: $0.range) }
     }
 }
