@@ -14,7 +14,7 @@ struct SchemaLease {
     /// In microseconds.
     static let duration: Int64 = 3_000_000
 
-    /// When the last granted request was sent, on the monotonic clock.
+    /// When the last granted request was sent, in `Coordinator.uptime`.
     private var grants: [NodeID: Int64] = [:]
 
     mutating func noteGrant(by voter: NodeID, requestedAt time: Int64) { grants[voter] = max(grants[voter] ?? 0, time) }
@@ -26,11 +26,11 @@ struct SchemaLease {
 }
 
 extension Coordinator {
+    /// In microseconds. Unlike the monotonic clock, it goes on while the machine is suspended, as the other nodes' clocks do.
+    var uptime: Int64 { bootClock?.microsecondsSinceBoot() ?? Int64(node.environment.clock.monotonicNanoseconds() / 1000) }
+
     /// Whether the `SchemaLease` has ended at a feature level that has leases. On any thread.
-    var lacksLease: Bool {
-        Int64(node.environment.clock.monotonicNanoseconds() / 1000) >= leaseEnd.load(ordering: .relaxed)
-            && node.proxy.isEnabled(.tableLineage)
-    }
+    var lacksLease: Bool { uptime >= leaseEnd.load(ordering: .relaxed) && node.proxy.isEnabled(.tableLineage) }
 }
 
 extension ClusterMember {
@@ -41,9 +41,9 @@ extension ClusterMember {
     func renewLease() {
         // This spares each write the lookup of the feature level.
         guard node.proxy.isEnabled(.tableLineage) else {
-            return coordinator.leaseEnd.store(now + SchemaLease.duration, ordering: .relaxed)
+            return coordinator.leaseEnd.store(coordinator.uptime + SchemaLease.duration, ordering: .relaxed)
         }
-        for voter in group.metadata.voters { post(LeaseMessage(.request, time: now), to: voter) }
+        for voter in group.metadata.voters { post(LeaseMessage(.request, time: coordinator.uptime), to: voter) }
     }
 
     func post(_ message: LeaseMessage, to peer: NodeID) {
@@ -60,7 +60,7 @@ extension ClusterMember {
         switch message.kind {
         case .request: if group.votedEpoch <= epoch { post(LeaseMessage(.grant, time: message.time), to: sender) }
         case .grant:
-            guard message.time <= now, adoption.epoch == group.metadata.epoch else { return }
+            guard message.time <= coordinator.uptime, adoption.epoch == group.metadata.epoch else { return }
             lease.noteGrant(by: sender, requestedAt: message.time)
             coordinator.leaseEnd.store(lease.end(voters: group.metadata.voters), ordering: .relaxed)
             if !coordinator.lacksLease { journal.replay(self) }

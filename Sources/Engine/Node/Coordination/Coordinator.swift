@@ -33,7 +33,7 @@ package final class Coordinator: Sendable {
     private let state: Mutex<State>
     /// Takes the messages that aren't requests of clients' data: gossip, the metadata log.
     private let control: @Sendable (NodeAddress, InternodeMessage) -> Void
-    /// The end of the `SchemaLease`, in microseconds of the monotonic clock.
+    /// The end of the `SchemaLease`, in `uptime`.
     let leaseEnd: Atomic<Int64> = Atomic(0)
     /// The increments that have come lately.
     let increments = Mutex(RecentRequests())
@@ -54,6 +54,7 @@ package final class Coordinator: Sendable {
     /// Calls back with true when this node has caught up with an epoch that another node is at, with false if it can't
     /// for now.
     private let catchUp: @Sendable (UInt64, NodeAddress, @escaping @Sendable (Bool) -> Void) -> Void
+    let bootClock: (any BootClock)?
 
     private enum Suspicion {
         /// It has let a request time out. It is asked after other replicas.
@@ -99,6 +100,7 @@ package final class Coordinator: Sendable {
         replica.fence(view.placementEpoch)
         state = Mutex(State(view: view))
         let environment = node.environment
+        bootClock = environment.clock as? any BootClock
         pending = node.shards.map {
             PendingRequests(
                 shard: $0.index,

@@ -133,8 +133,9 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
     private func checkContact(_ member: ClusterMember) {
         let peers = member.coordinator.view.nodes.filter { $0.id != member.id && $0.state.ownsTokens && !$0.isLost }
         let wasCutOff = isCutOff
-        let wasSuspended = member.now - (lastTick ?? member.now) > Self.pause
-        lastTick = member.now
+        let uptime = member.coordinator.uptime
+        let wasSuspended = uptime - (lastTick ?? uptime) > Self.pause
+        lastTick = uptime
         isCutOff = wasSuspended || 2 * peers.count { member.coordinator.isReachable($0.id) } < peers.count
         if isCutOff != wasCutOff { doubt(member.node.schema.tables.map(\.storageID)) }
     }
