@@ -57,6 +57,11 @@ extension ClusterMember {
     /// - Parameter force: even if keyspaces will have fewer replicas than they want.
     package func decommission(force: Bool, done: @escaping @Sendable (String?) -> Void) {
         whenReplicated(nil) { [self] obstacle in
+            if obstacle == nil, !leftovers.areKnown, group.metadata.node(id)?.state == .normal, membership.isReady, !isStopped {
+                // Just after a start, the node is still searching for last copies.
+                control.schedule(after: 100_000_000) { [self] in decommission(force: force, done: done) }
+                return
+            }
             if let obstacle = obstacle ?? lastCopyObstacleToLeaving { return done(obstacle) }
             if group.metadata.node(id)?.state == .leaving {
                 membership.onLeft.append(done)

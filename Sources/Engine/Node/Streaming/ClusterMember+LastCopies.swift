@@ -21,7 +21,7 @@ package struct LeftoverFinding: Sendable {
 
     package let kind: Kind
     package let node: NodeRecord
-    /// Empty if there are more findings than gossip carries.
+    /// Empty for any keyspace: the node has not looked yet, or has more findings than gossip carries.
     package let keyspace: String
 }
 
@@ -43,7 +43,7 @@ extension ClusterMember {
         }
         var text = ""
         for entry in entries.sorted() where text.utf8.count < Self.findingBytesMax { text += entry }
-        if text.utf8.count >= Self.findingBytesMax { text.append(LeftoverFinding.Kind.leftover.rawValue) }
+        if text.utf8.count >= Self.findingBytesMax || !leftovers.areKnown { text.append(LeftoverFinding.Kind.leftover.rawValue) }
         gossip.say(.leftovers, text)
     }
 
@@ -78,6 +78,7 @@ extension ClusterMember {
             + " owners: \(addresses). That copy is outdated, so deleted rows would return. To use it, run 'tholos admin removenode"
             + " --keep-last-copies HOST-ID'. To give it up, first run 'tholos admin cleanup --last-copies discard' on those nodes."
             + " If a replica is only down, start it instead"
+            + (holders.allSatisfy(\.keyspace.isEmpty) ? ". If those nodes have just started, try again in a few seconds" : "")
     }
 
     /// A forced removal must not give a node ranges that it has yet to clear.
@@ -156,7 +157,7 @@ extension ClusterMember {
     /// - Parameter ranges: by storage id.
     private func setAside(_ ranges: [UUID: [TokenRange]]) async -> AdministrationError? {
         var parts: [Snapshots.Table] = []
-        for table in node.schema.tables where table.view == nil && !table.name.hasPrefix("$") {
+        for table in node.schema.tables where table.keepsLastCopies {
             guard let taken = ranges[table.storageID], await hasRows(of: table, in: taken) else { continue }
             var part = Snapshots.Table(schema: table, statements: node.options.autoSnapshots?.statements(table) ?? "")
             part.ranges = taken
@@ -188,4 +189,9 @@ extension ClusterMember {
             }
         }
     }
+}
+
+extension TableSchema {
+    /// Whether its leftovers are worth a snapshot. Those of views and hidden tables are not.
+    var keepsLastCopies: Bool { view == nil && !name.hasPrefix("$") }
 }

@@ -74,11 +74,36 @@ extension ClusterMember {
                 }
                 last = page.last
                 if last == nil { break }
-                let rate = coordinator.options.streamThroughput
-                let pause = rate > 0 ? UInt64(page.mutation.count * count * 1_000_000_000 / rate) : 0
-                await completion { done in control.schedule(after: pause) { done(()) } }
+                await throttle(page.mutation.count * count)
             }
         }
+    }
+
+    private func throttle(_ byteCount: Int) async {
+        let rate = coordinator.options.streamThroughput
+        let pause = rate > 0 ? UInt64(byteCount * 1_000_000_000 / rate) : 0
+        await completion { done in control.schedule(after: pause) { done(()) } }
+    }
+
+    /// Whether another node has each of this node's entries in a range, or something newer. False if that cannot be told.
+    func areRows(of table: TableSchema, in range: TokenRange, containedIn other: NodeID) async -> Bool {
+        var bounds = KeyBounds(range)
+        while !isStopped {
+            let read = request(bounds, of: table, rowsMax: 500)
+            let timeout = coordinator.options.rangeTimeout
+            let answers: [NodeID: ReadAnswer] = await completion {
+                coordinator.ask([id, other], read, in: coordinator.view, owner: node.shards[0], timeout: timeout, done: $0)
+            }
+            let run = ReplicaRead.Run(bounds: bounds, now: read.now)
+            guard let own = answers[id]?.data, let answer = answers[other], (try? read.check(answer)) != nil, let theirs = answer.data,
+                let merged = try? AnswerMerge.merge([(id, own), (other, theirs)], run, table),
+                !merged.repairs.contains(where: { $0.id == other })
+            else { break }
+            guard let last = merged.horizon, last.withView({ Key.token(of: $0) }) <= range.last else { return true }
+            bounds = KeyBounds(lower: last + [0], upper: bounds.upper)
+            await throttle(theirs.mutation.count)
+        }
+        return false
     }
 
     /// In microseconds since 1970, rounded up.

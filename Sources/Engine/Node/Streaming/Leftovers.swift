@@ -11,7 +11,8 @@ import Synchronization
 ///
 /// They get no deletions any more, so they must never count again. But those that may be the last copy stay until an operator
 /// decides: their owners are lost, or an earlier release has changed the replication without copying them.
-/// Those of a handover that this process has not seen go into a snapshot first. The file is specified in docs/formats/replica-notes.md.
+/// Those of a handover that this process has not seen are compared with an owner's rows, and go into a snapshot if it lacks any.
+/// The file is specified in docs/formats/replica-notes.md.
 final class Leftovers: @unchecked Sendable {  // Owner: the member's control executor; `shared`: its lock.
     private struct Shared {
         /// By keyspace. A dropped one stays, for the snapshots that its tables leave behind.
@@ -40,6 +41,8 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
     private var nextLook: Int64 = 0
     private var isLooking: Bool = false
     private var isReclaiming: Bool = false
+    /// False from a restart until the first search has ended.
+    private(set) var areKnown: Bool
 
     /// - Parameter wasMember: whether the node had a cluster before this start.
     init(_ node: Node, wasMember: Bool, notice: (String) -> Void) {
@@ -56,6 +59,7 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
         }
         if let failure { notice("\(failure): the rows outside of this node's ranges are examined again") }
         shared = Mutex(state)
+        areKnown = !wasMember
         if wasMember { doubt(node.schema.tables.map(\.storageID)) }
     }
 
@@ -142,6 +146,7 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
 
     func tick(_ member: ClusterMember) {
         checkContact(member)
+        if !areKnown { member.announce(findings) }
         guard !isLooking, member.now >= nextLook, member.membership.isReady, !member.membership.hasLeft else { return }
         isLooking = true
         let retryTime = member.now + Self.pause
@@ -163,6 +168,7 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
         }
         guard !member.isStopped else { return false }
         findings = found
+        areKnown = true
         member.announce(found)
         let isVerified = shared.withLock { state in
             state.unverified.formIntersection(tables.map(\.storageID))
@@ -180,6 +186,8 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
             // Gossip takes longer than the pause to mark a node down.
             let responsive = await completion { member.coordinator.findResponsive(among: view.replicaPeers, done: $0) }
             guard responsive.count == view.replicaPeers.count, isSteady(view, member) else { return false }
+            for table in tables where deletable.contains(table.storageID) { await proveHandover(of: table, in: view, member) }
+            guard isSteady(view, member) else { return false }
             // A cleanup makes this node look again at once, which must not start the next one.
             changedAt = member.now
             if let error = await member.setUnprovenRowsAside(of: tables.filter { deletable.contains($0.storageID) }) {
@@ -191,6 +199,21 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
             return false
         }
         return reclaim(tables, member) && found.isEmpty && isVerified && unproven.isEmpty
+    }
+
+    /// Settles the unproven ranges in which some owner has everything that this node has.
+    private func proveHandover(of table: TableSchema, in view: ClusterView, _ member: ClusterMember) async {
+        guard let map = view.placement(of: table.keyspace)?.map, table.keepsLastCopies else { return }
+        let ranges = unprovenRanges(of: table.storageID).common(with: view.foreignRanges(of: table.keyspace))
+        for part in ranges.flatMap({ map.ranges(in: $0) }) where await member.hasRows(of: table, in: [part.range]) {
+            let owners = part.replicas.natural
+            let near = owners.filter { view.dataCenter(of: $0) == view.localDataCenter }
+            for owner in near + owners.filter({ !near.contains($0) }) where isSteady(view, member) {
+                guard await member.areRows(of: table, in: part.range, containedIn: owner) else { continue }
+                if isSteady(view, member) { settle([part.range], of: table.storageID) }
+                break
+            }
+        }
     }
 
     /// While a node is down, leftovers may yet turn out to be the last copy. Releases 0.1.0 change the replication without copying.
