@@ -20,6 +20,7 @@ extension Coordinator {
         ofHint mutation: [UInt8],
         keptSince since: Int64,
         for id: NodeID,
+        toAllOwners: Bool = false,
         in view: ClusterView
     ) -> (mutation: [UInt8], owners: [NodeID]) {
         let now = node.environment.clock.secondsSinceEpoch()
@@ -49,7 +50,7 @@ extension Coordinator {
         guard let place, let placement = view.placement(of: place.keyspace) else { return ([], []) }
         let set = placement.map.replicas(of: place.token)
         let isOwner = set.pending.isEmpty && set.natural.contains(id)
-        return (rest.bytes.array, isOwner ? [id] : set.natural + set.pending)
+        return (rest.bytes.array, isOwner && !toAllOwners ? [id] : set.natural + set.pending)
     }
 
     /// Where a mutation of one partition writes to: the table's data, and the token; nil if it can't be decoded.

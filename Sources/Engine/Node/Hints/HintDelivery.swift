@@ -64,6 +64,7 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
     private let notice: @Sendable (String) -> Void
     /// In bytes a second; 0 for no bound.
     private let throughput: Int
+    private let acceptsAnyOwner: Bool
     private let done: @Sendable (HintProgress) -> Void
     private var next = 0
     private var inFlight = 0
@@ -89,10 +90,12 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
         _ coordinator: Coordinator,
         inFlightMax: Int,
         throughput: Int,
+        acceptsAnyOwner: Bool,
         notice: @escaping @Sendable (String) -> Void,
         done: @escaping @Sendable (HintProgress) -> Void
     ) {
         self.throughput = throughput
+        self.acceptsAnyOwner = acceptsAnyOwner
         self.hints = hints
         self.node = node
         self.store = store
@@ -134,9 +137,10 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
     private func deliver(_ index: Int, _ shard: Shard, restarts: Int = 0) {
         let since = hints[index].since
         let view = coordinator.view
-        let (mutation, owners) = coordinator.rest(ofHint: hints[index].mutation, keptSince: since, for: node, in: view)
+        let (mutation, owners) =
+            coordinator.rest(ofHint: hints[index].mutation, keptSince: since, for: node, toAllOwners: acceptsAnyOwner, in: view)
         // Whoever has the range now may be down for days: the node's other hints must not wait for that.
-        let away = owners.filter { $0 != node && !coordinator.isAlive($0) }
+        let away = owners.filter { ($0 != node || acceptsAnyOwner) && !coordinator.isAlive($0) }
         let others = owners.filter { !away.contains($0) }
         // Whoever has missed it may not be an owner any more, or not for long: if it got it all the same, nobody else would.
         let again = { @Sendable [self] in
@@ -144,10 +148,12 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
             deliver(index, shard, restarts: restarts + 1)
         }
         coordinator.deliver(mutation, to: others, owner: shard, in: view, onMoved: again) { [self] count, failure in
+            // If all owners are given up, so are their rows.
+            if acceptsAnyOwner, count > 0 || owners.allSatisfy({ view.node($0)?.isLost == true }) { return finish(index, nil, shard) }
             if let failure {
                 guard mayBeTaken(mutation, after: failure) else { return finish(index, nil, shard) }
                 // Rows that can't be read stay so until somebody mends their file, and other hints don't need them.
-                guard failure.reason == .corruption else { return finish(index, failure.text, shard) }
+                guard failure.reason == .corruption, !acceptsAnyOwner else { return finish(index, failure.text, shard) }
                 refusal = refusal ?? failure.text
                 inFlight -= 1
                 return send(shard)

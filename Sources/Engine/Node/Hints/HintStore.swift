@@ -33,6 +33,7 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
         var bytes = 0
         /// How many were refused since there were too many.
         var refusedCount = 0
+        var refusedNodes: Set<NodeID> = []
     }
 
     /// Between two looks for hints that can be delivered, in nanoseconds.
@@ -66,6 +67,10 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
     private var counts = HintCounts()
     /// Nil before hints are delivered, and when this is closed: they hold each other.
     private var coordinator: Coordinator?
+    /// Whether a hint counts as delivered once any owner of its row has it.
+    private(set) var acceptsAnyOwner: Bool = false
+    /// The nodes for which hints were dropped since `takeIncomplete`.
+    private var incomplete: Set<NodeID> = []
 
     /// Opens the folder of a node's hints.
     package init(
@@ -93,6 +98,7 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
             throw .file(error)
         }
         for node in targets.keys { targets[node]?.files.sort { $0.number < $1.number } }
+        incomplete = Set(targets.filter { $0.value.bytes > options.sizeMax }.keys)
     }
 
     private func path(_ node: NodeID, _ number: UInt64) -> String {
@@ -119,6 +125,7 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
         let count = queue.withLock { queue in
             guard queue.bytes < queueSizeMax else {
                 queue.refusedCount += 1
+                queue.refusedNodes.insert(id)
                 return 0
             }
             queue.hints.append(Hint(node: id, mutation: mutation, since: since, done: done))
@@ -137,6 +144,7 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
         }
         let hints = queued.hints
         counts.refused += queued.refusedCount
+        incomplete.formUnion(queued.refusedNodes)
         let now = environment.clock.secondsSinceEpoch()
         var written: [NodeID] = []
         torn = []
@@ -153,6 +161,7 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
         }
         for (hint, outcome) in zip(hints, outcomes) {
             if outcome == .kept { counts.kept += 1 } else { counts.refused += 1 }
+            if outcome != .kept, options.isEnabled { incomplete.insert(hint.node) }
             hint.done(outcome)
         }
     }
@@ -311,6 +320,26 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
         options.throughput = 0
     }
 
+    /// Gives the remaining hints to the other owners of their rows, from which a repair brings them. On the store's executor.
+    func deliverToAnyOwner() {
+        acceptsAnyOwner = true
+        for node in targets.keys { targets[node]?.failureCount = 0 }
+        lookForAll()
+    }
+
+    /// The nodes whose hints have failed repeatedly, or cannot be read. On the store's executor.
+    var stuckNodes: [NodeID] {
+        targets.filter { $0.value.failureCount > 1 || $0.value.delivering == nil && $0.value.files.contains { $0.damage != nil } }
+            .keys.sorted()
+    }
+
+    /// The nodes for which hints were dropped since the last call. On the store's executor.
+    func takeIncomplete() -> Set<NodeID> {
+        defer { incomplete = [] }
+        // Gossip needs time, so a node that leaves says it before it gives their hints to others.
+        return isRefusing ? incomplete.union(targets.keys.filter { !canDeliver(to: $0) }) : incomplete
+    }
+
     /// Delivers what can be delivered. On the store's executor.
     func lookForAll() {
         for node in targets.keys.sorted() where canDeliver(to: node) { deliver(to: node) }
@@ -329,7 +358,7 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
     private func canDeliver(to node: NodeID) -> Bool {
         guard let coordinator else { return false }
         let state = coordinator.view.node(node)?.state ?? .left
-        return coordinator.isAlive(node) || state == .left || state == .registered
+        return acceptsAnyOwner || coordinator.isAlive(node) || state == .left || state == .registered
     }
 
     /// A node gives signs of life, or has left for good: its hints are delivered.
@@ -393,6 +422,7 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
             coordinator,
             inFlightMax: options.inFlightMax,
             throughput: share(coordinator),
+            acceptsAnyOwner: acceptsAnyOwner,
             notice: notice
         ) { [self] progress in
             executor.execute { [self] in finished(node, number, progress) }

@@ -253,7 +253,7 @@ extension ClusterMember {
         }
     }
 
-    /// Whether a node that leaves has given away the hints that it kept, or has tried for long enough: nobody else has
+    /// Whether a node that leaves has given away the hints that it kept: nobody else has
     /// what it acknowledged at ANY for them.
     private func hasDeliveredHints() -> Bool {
         guard !hints.isEmpty || !journal.isEmpty else { return true }
@@ -264,11 +264,18 @@ extension ClusterMember {
             tell(ofWaiting: "this node is delivering its hints before it leaves, for up to a minute")
             return false
         }
-        if !membership.hasToldOfHints {
-            membership.hasToldOfHints = true
-            notice("This node leaves with hints that it couldn't deliver within a minute; run a repair")
+        if !hints.acceptsAnyOwner {
+            notice("Hints that this node couldn't deliver within a minute go to other replicas, from which a repair brings them")
+            hints.deliverToAnyOwner()
         }
-        return true
+        let stuck = hints.stuckNodes.map(\.description).joined(separator: ", ")
+        guard !stuck.isEmpty else { return hints.isEmpty }
+        let reason = "this node has hints for \(stuck) that no replica accepts, and they may be the only copy of writes at ANY."
+            + " It leaves as soon as a replica is back. To give those writes up, run 'tholos admin truncatehints' on this node"
+        tell(ofWaiting: reason, .warning)
+        for done in membership.onLeft { done(reason) }
+        membership.onLeft = []
+        return false
     }
 
     /// Ends a movement whose ranges are handed over, once no quorum of the old owners would still answer a coordinator

@@ -52,7 +52,6 @@ struct Membership {
     var hasLeft = false
     /// When a node that leaves began to wait for its hints to be delivered, in `ClusterMember.now`.
     var hintsSince: Int64?
-    var hasToldOfHints = false
     /// The last refusal that was told.
     var refusal = ""
     /// What stood in the way of this node's step the last time that it was tried; nil if nothing did.

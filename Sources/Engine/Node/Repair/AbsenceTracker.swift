@@ -18,7 +18,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         var earliest: Int64 = .max
         var peers: Set<NodeID> = []
         /// The ranges whose replicas are all back, with the time that a repair has to cover.
-        var repairable: [(range: TokenRange, start: Int64, end: Int64)] = []
+        var repairable: [(part: ReplicatedRange, start: Int64, end: Int64)] = []
     }
 
     private static let second: Int64 = 1_000_000
@@ -44,6 +44,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     /// The tables at the last tick, if all peers were present then and this node was up to date.
     private var tablesWithAllPresent: Set<UUID>?
     private var savedAt: Int64 = 0
+    private var droppedHints: DroppedHints = DroppedHints()
 
     init(_ node: Node, notice: (String) -> Void) {
         file = CheckedFile("\(node.options.dataDirectory)/cluster/absences", node.environment.fileSystem)
@@ -130,6 +131,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             member.gossip.say(.lostRowsAt, "")
             try? lostRows.take()?.noteRepaired()
         }
+        droppedHints.tick(member, hasAbsences: !absences.gaps.isEmpty)
         member.gossip.say(.unrepairedSince, absences.gaps.values.map(\.start).min().map { String($0) } ?? "")
         if gaps != absences.gaps || abs(now - savedAt) > Self.saveInterval { save(member) }
     }
@@ -160,8 +162,9 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         let urgent = holds[table.id]?.repairable.filter {
             table.purging.heedsAbsences && now - $0.start > table.purging.grace * Self.second / 2
                 || $0.end - $0.start > member.hints.window * Self.second
+                || !droppedHints.nodes.isDisjoint(with: $0.part.replicas.natural)
         }
-        return urgent?.map(\.range) ?? []
+        return urgent?.map(\.part.range) ?? []
     }
 
     private func tellShards(of tables: [TableSchema]? = nil, _ member: ClusterMember) {
@@ -226,7 +229,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             hold.horizon.append(part.range, start / Self.second)
             hold.earliest = min(hold.earliest, start / Self.second)
             hold.peers.formUnion(unrepaired.map(\.peer))
-            if end < .max { hold.repairable.append((part.range, start, end)) }
+            if end < .max { hold.repairable.append((part, start, end)) }
         }
         if isShared { shared[map.strategy] = hold }
         return hold
