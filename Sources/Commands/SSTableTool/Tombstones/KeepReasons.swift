@@ -172,11 +172,7 @@ struct KeepReasons {
 
     /// A command line that is safe to paste into a shell.
     private func admin(_ command: String) -> String {
-        let names: [String] = [table.schema.keyspace, table.schema.name].map { name in
-            if name.allSatisfy({ $0.isLetter || $0.isNumber || "_-.".contains($0) }) { return name }
-            return "'" + name.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
-        }
-        return "tholos admin \(command) \(names.joined(separator: " "))"
+        "tholos admin \(command) \(ShellWords.joined([table.schema.keyspace, table.schema.name]))"
     }
 
     private static func names(_ paths: [String]) -> String {

@@ -8,6 +8,7 @@ internal import Environment
 import Model
 package import Node
 import Storage
+internal import TextFormat
 import Transport
 
 /// A running node with its listeners.
@@ -200,7 +201,7 @@ package final class NodeServer: Sendable {
         }
         node.quarantine.onDamage { damage in
             let (keyspace, table) = damage.table
-            let advice = "'tholos admin scrub \(keyspace) \(table)' recovers the readable rows and lists the lost ranges"
+            let advice = "'tholos admin scrub \(ShellWords.joined([keyspace, table]))' recovers the readable rows and lists the lost ranges"
             LogLevel.error.write("DAMAGED: \(damage.error); \(advice)", to: notice)
         }
         for tail in recovery.tornTails { notice("Commit log: \(tail)") }
