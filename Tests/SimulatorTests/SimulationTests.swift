@@ -125,6 +125,21 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
         #expect(isFoundAtAll)
     }
 
+    @Test(arguments: [false, true]) func countersFollowTheirModelUnlessLeadersAskNobody(isPlanted: Bool) {
+        let isViolated = (1...UInt64(isPlanted ? 20 : 2)).contains { seed in
+            var options = options(seed, nodes: 3, seconds: 12)
+            options.workloads = [.counterReset]
+            options.schedule = FaultSchedule([
+                Fault(time: 100, kind: .clockJump, node: 1, amount: 2000),
+                Fault(time: 3000, kind: .partition, duration: 1000, amount: 1),
+                Fault(time: 9000, kind: .crash, duration: 10, kept: .none),
+            ])
+            if isPlanted { options.planted = [.countWithoutDeletions] }
+            return !Simulation.run(options).violations.isEmpty
+        }
+        #expect(isViolated == isPlanted)
+    }
+
     @Test func replicasThatFetchNothingAreFound() {
         let schedule = FaultSchedule([Fault(time: 3000, kind: .replication), Fault(time: 6000, kind: .replication)])
         let isFound = (1...UInt64(20)).contains { seed in

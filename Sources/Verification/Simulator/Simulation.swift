@@ -150,7 +150,7 @@ package final class Simulation {
         operations.expectsLastingFault = options.lastingFault != nil
         lastingFault = options.lastingFault.map { [world, operations] in LastingFault($0, world, operations) }
         let makeContext = { [world, client, operations, plan = options.plan] in
-            WorkloadContext(world, client, operations, nodeCount: options.nodeCount, plan)
+            WorkloadContext(world, client, operations, nodeCount: options.nodeCount, plan, isOnlyWorkload: options.workloads.count == 1)
         }
         context = makeContext()
         firstStart = FirstStart(world, nodeCount: options.nodeCount)

@@ -63,6 +63,8 @@ final class WorkloadContext {
     /// Whether every node can read what it has at any time.
     let isAlwaysReadable: Bool
     let hasPartitions: Bool
+    /// Whether a node may lose durable records, which would break the promises of other workloads and of movements.
+    let mayLoseLogTails: Bool
     /// The machines that belong to the cluster, or have yet to join or to leave it.
     var members: [Machine] { operations.members }
     /// What changes them.
@@ -79,8 +81,11 @@ final class WorkloadContext {
         _ client: SimulatedClient,
         _ operations: ClusterOperations,
         nodeCount: Int,
-        _ schedule: FaultSchedule
+        _ schedule: FaultSchedule,
+        isOnlyWorkload: Bool = false
     ) {
+        mayLoseLogTails = isOnlyWorkload && nodeCount >= 3 && !operations.expectsLastingFault
+            && schedule.faults.contains { $0.kind == .crash } && !schedule.faults.contains(where: \.kind.isOperation)
         clockError = schedule.clockError
         let mayLoseNode = operations.expectsLastingFault || schedule.faults.contains { [.replace, .emptyDisk].contains($0.kind) }
         mayDecideLocally = operations.dataCenterCount == 1 || !mayLoseNode

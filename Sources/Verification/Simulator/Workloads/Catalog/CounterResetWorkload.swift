@@ -6,6 +6,7 @@ internal import Model
 /// Counters that are incremented, deleted and incremented again: each then shows the last increment alone.
 ///
 /// The node that takes both increments is cut off during some of the deletions, and may still be for the second increment.
+/// Other counters follow a `CounterModel`.
 final class CounterResetWorkload: Workload {
     static let name: String = "counter-reset"
 
@@ -20,11 +21,17 @@ final class CounterResetWorkload: Workload {
     private var restarted: [Int] = []
     /// Those whose second increment a read may miss.
     private var belowQuorum: Set<Int> = []
+    private var models: [CounterModel] = []
 
     init(_ context: WorkloadContext) { self.context = context }
 
     func step(_ session: Int, _ done: @escaping () -> Void) {
+        if let model = models.last, !model.isFinished { return model.step(done) }
         lastKey += 1
+        guard context.random.chance(0.7) else {
+            models.append(CounterModel(key: lastKey, context) { [unowned self] in violations.append(violation($0)) })
+            return step(session, done)
+        }
         let key = lastKey
         let machine = context.coordinator()
         context.send(increment(key, by: 1000), to: machine) { [self] first in
@@ -51,20 +58,24 @@ final class CounterResetWorkload: Workload {
                 check(answer, restarted[index])
                 next()
             }
-        } done: {
-            done()
+        } done: { [models] in
+            inSequence(min(models.count, 20), { models[$0].read($1) }, done: done)
         }
     }
 
-    /// `done` gets the isolation if it still lasts.
-    private func delete(_ key: Int, without machine: Machine, _ done: @escaping (Bool, Isolation?) -> Void) {
+    static func deletion(of key: Int, _ context: WorkloadContext) -> ClientStatement {
         let statements: [ClientStatement] = [
             "DELETE FROM simulation.resets WHERE k = \(key)",
             "DELETE FROM simulation.resets WHERE k = \(key) AND c >= 0",
             "DELETE FROM simulation.resets WHERE k = \(key) AND c = 0",
             "DELETE n FROM simulation.resets WHERE k = \(key) AND c = 0",
         ]
-        let request = ClientRequest(statements[context.random.pick(0...3)])
+        return statements[context.random.pick(0...3)]
+    }
+
+    /// `done` gets the isolation if it still lasts.
+    private func delete(_ key: Int, without machine: Machine, _ done: @escaping (Bool, Isolation?) -> Void) {
+        let request = ClientRequest(Self.deletion(of: key, context))
         let isolation = isolationsLeft > 0 && context.random.chance(0.5) ? Isolation(of: machine, context) : nil
         if isolation != nil { isolationsLeft -= 1 }
         context.send(request, to: isolation?.other ?? context.coordinator()) { [context] outcome in
@@ -82,9 +93,9 @@ final class CounterResetWorkload: Workload {
 
     private func check(_ answer: Answer, _ key: Int) {
         let value = answer.rows.isEmpty ? 0 : answer.integer(0, "n") ?? 0
-        if belowQuorum.contains(key), value == 0 || value == 1000 && !context.hasExactClocks { return }
-        // A deletion from a clock that is behind deletes nothing.
-        guard value != 1, value != 1001 || context.hasExactClocks else { return }
+        // A leader that is cut off begins a new cell by its clock.
+        if belowQuorum.contains(key), value == 0 || value == 1001 && !context.hasExactClocks { return }
+        guard value != 1 else { return }
         violations.append(violation("counter \(key) was deleted and then incremented by 1, but is \(value)"))
     }
 }
