@@ -330,6 +330,8 @@ import Testing
 
                     """
         )
+        report.damaged[0].table = "$claims.it's"
+        #expect(AnswerText.scrub(report).contains(#"repair --full shop '$claims.it'\''s'"#))
         report.hasReplicas = false
         #expect(AnswerText.scrub(report).contains("\nThese rows have no other replica: "))
         // No repair brings what each node has for itself.

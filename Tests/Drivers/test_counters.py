@@ -2,6 +2,7 @@
 """Counters, as the driver sees them."""
 
 import threading
+import time
 
 import pytest
 from cassandra import ConsistencyLevel, InvalidRequest
@@ -67,6 +68,32 @@ def test_deletions(session, table):
     assert [tuple(row) for row in rows] == [(1, None, 1)]
     session.execute(f"TRUNCATE {table}")
     assert session.execute(f"SELECT count(*) FROM {table}").one()[0] == 0
+
+
+# Each deletion, and whether it covers the counters a, b and s of the row.
+DELETIONS = {
+    "FROM t WHERE p = {}": "abs",
+    "FROM t WHERE p = {} AND c >= 1": "ab",
+    "FROM t WHERE p = {} AND c IN (0, 1)": "ab",
+    "FROM t WHERE p = {} AND c > 1": "",
+    "FROM t WHERE p = {} AND c < 1": "",
+    "a FROM t WHERE p = {} AND c = 1": "a",
+    "s FROM t WHERE p = {}": "s",
+}
+
+
+@pytest.mark.parametrize("skew", [-3600, 3600])
+@pytest.mark.parametrize("is_batch", [False, True])
+def test_a_deletion_removes_earlier_increments_whatever_the_clients_clock(session, table, monkeypatch, skew, is_batch):
+    monkeypatch.setattr(session.cluster, "timestamp_generator", lambda: int((time.time() + skew) * 1e6))
+    add = "UPDATE t SET a = a + {0}, b = b + {0}, s = s + {0} WHERE p = {1} AND c = 1"
+    for key, (deletion, covered) in enumerate(DELETIONS.items()):
+        session.execute(add.format(1000, key))
+        statements = ["DELETE " + deletion.format(key), add.format(3, key)]
+        for statement in [f"BEGIN COUNTER BATCH {'; '.join(statements)} APPLY BATCH"] if is_batch else statements:
+            session.execute(statement)
+        row = session.execute(f"SELECT a, b, s FROM t WHERE p = {key}").one()
+        assert list(row) == [3 if name in covered else 1003 for name in "abs"], deletion
 
 
 @pytest.mark.parametrize(

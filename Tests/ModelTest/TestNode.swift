@@ -32,6 +32,7 @@ final class TestNode {
     init(
         _ fileSystem: any FileSystem,
         clock: ManualClock = ManualClock(),
+        nodeClock: (any Clock)? = nil,
         seed: UInt64 = 1,
         shardCount: Int = 1,
         systemSchema: Schema = Schema(),
@@ -51,7 +52,7 @@ final class TestNode {
         node = try Node.open(
             environment: Environment(
                 fileSystem: fileSystem,
-                clock: clock,
+                clock: nodeClock ?? clock,
                 random: SeededRandom(seed: seed),
                 background: background,
                 reading: reading,

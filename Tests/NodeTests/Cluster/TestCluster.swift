@@ -97,6 +97,8 @@ final class TestCluster {
     var nodeName: String?
     /// The `feature_level` of the nodes that start from now on.
     var featureLevelLimit: Int?
+    /// What the nodes that start from now on read instead of `clock`.
+    var nodeClock: (any Clock)?
     /// By what a node comes to its disk.
     private let access: (MemoryFileSystem) -> any FileSystem
 
@@ -144,7 +146,7 @@ final class TestCluster {
     private func start(_ settings: ClusterSettings, on disk: MemoryFileSystem) throws -> Member {
         starts += 1
         let system = TestCoordinator.systemSchema
-        let node = try TestNode(access(disk), clock: clock, seed: starts, systemSchema: system) { [self] in
+        let node = try TestNode(access(disk), clock: clock, nodeClock: nodeClock, seed: starts, systemSchema: system) { [self] in
             options(&$0)
             $0.nodeName = nodeName
             $0.hasSeeds = true

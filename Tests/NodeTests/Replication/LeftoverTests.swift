@@ -18,12 +18,12 @@ import struct Foundation.URL
     private static let table: TableSchema = TestTables.table("rows", number: 1)
     private static let rowCount: Int = 100
 
-    private func fill(_ member: TestCluster.Member) throws {
+    private func fill(_ member: TestCluster.Member, at timestamp: Int64 = 10) throws {
         for number in 0..<Self.rowCount {
             let partition = TestTables.partition("partition \(number)")
             var mutation = TestMutation(partition)
             mutation.begin(Self.table)
-            mutation.add(TestTables.row(partition, number), TestValue.insert([7], at: 10))
+            mutation.add(TestTables.row(partition, number), TestValue.insert([7], at: timestamp))
             try member.node.write(mutation)
         }
         try member.node.flush()
@@ -73,12 +73,27 @@ import struct Foundation.URL
         #expect(try findings(cluster) == [])
     }
 
-    @Test(arguments: [true, false]) func onlyAnUnprovenHandoverLeavesASnapshot(restarts: Bool) throws {
+    @Test(arguments: [true, false], [true, false]) func onlyAnUnprovenHandoverLeavesASnapshot(
+        restarts: Bool,
+        lacksWrites: Bool
+    ) throws {
         let cluster = try grownCluster()
+        try fill(cluster.members[lacksWrites ? 0 : 1], at: 20)
         if restarts { try cluster.restart(0) }
         cluster.run(seconds: 40)
-        #expect(try rowCounts(cluster).reduce(0, +) == Self.rowCount)
-        #expect(try cluster.members[0].node.node.snapshots.list().count == (restarts ? 1 : 0))
+        #expect(try rowCounts(cluster)[0] < Self.rowCount)
+        #expect(try findings(cluster) == [])
+        #expect(try cluster.members[0].node.node.snapshots.list().count == (restarts && lacksWrites ? 1 : 0))
+    }
+
+    @Test func aNodeThatHasJustStartedMayHaveTheLastCopy() throws {
+        let cluster = try grownCluster()
+        cluster.network.lost = [cluster.members[1].address]
+        try cluster.restart(0)
+        cluster.settle()
+        let member = cluster.members[0].member
+        try #require(!member.leftovers.areKnown)
+        #expect(member.lastCopyObstacle(toRemoving: cluster.members[1].member.id)?.contains("--keep-last-copies") == true)
     }
 
     @Test func thePredecessorsOfVersion1AreRead() throws {

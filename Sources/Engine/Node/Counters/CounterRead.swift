@@ -98,7 +98,8 @@ struct CounterRead: Sendable {
         let now = coordinator.node.environment.clock.secondsSinceEpoch()
         let timeout = coordinator.options.writeTimeout / 1000
         switch question {
-        case .row(let row): return ReadRequest(storageID: row.table, bounds: .oneRow(row.key), rowsMax: 1, now: now, timeout: timeout)
+        case .row(let row):
+            return ReadRequest(storageID: row.table, bounds: .oneRow(row.key), rowsMax: 1, now: now, timeout: timeout)
         case .timestamp(let table, let bounds, let start):
             var request = ReadRequest(storageID: table, bounds: bounds, rowsMax: 1024, now: now, timeout: timeout)
             if coordinator.node.proxy.isEnabled(.trimmedReads) { request.timestampsFrom = start }

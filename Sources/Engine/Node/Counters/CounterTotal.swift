@@ -19,7 +19,13 @@ struct CounterTotal: Sendable {
     /// The total that takes an increment, which may be a new one.
     ///
     /// - Parameter totals: the node's live totals of the counter, in the order of their paths.
-    static func current(among totals: [CounterTotal], host: [UInt8], era: UInt64, doubt: CounterState.Doubt, now: Int64) -> CounterTotal {
+    static func current(
+        among totals: [CounterTotal],
+        host: [UInt8],
+        era: UInt64,
+        doubt: CounterState.Doubt,
+        now: Int64
+    ) -> CounterTotal {
         let path = era > 0 ? prefix(host, era: era) : host
         let usual = totals.first { $0.path == path } ?? CounterTotal(path: path)
         guard doubt != .nothing else { return usual }

@@ -95,7 +95,8 @@ extension ClusterMember {
                 coordinator.ask([id, other], read, in: coordinator.view, owner: node.shards[0], timeout: timeout, done: $0)
             }
             let run = ReplicaRead.Run(bounds: bounds, now: read.now)
-            guard let own = answers[id]?.data, let answer = answers[other], (try? read.check(answer)) != nil, let theirs = answer.data,
+            guard let own = answers[id]?.data, let answer = answers[other], (try? read.check(answer)) != nil,
+                let theirs = answer.data,
                 let merged = try? AnswerMerge.merge([(id, own), (other, theirs)], run, table),
                 !merged.repairs.contains(where: { $0.id == other })
             else { break }

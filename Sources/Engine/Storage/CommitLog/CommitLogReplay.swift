@@ -107,7 +107,11 @@ extension CommitLog {
     /// The paths of the segments that are missing between others; the last one of each gap.
     ///
     /// A full disk makes a log skip numbers, but the next segment then starts a run.
-    package static func missingSegments(directory: String, fileSystem: any FileSystem, among segments: [UInt64]) throws(StorageError) -> [String] {
+    package static func missingSegments(
+        directory: String,
+        fileSystem: any FileSystem,
+        among segments: [UInt64]
+    ) throws(StorageError) -> [String] {
         var missing: [String] = []
         for (segment, next) in zip(segments, segments.dropFirst()) where next != segment + 1 {
             if try !startsRun(next, directory: directory, fileSystem: fileSystem) {

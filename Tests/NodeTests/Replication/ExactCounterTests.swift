@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Bytes
+import Cluster
+import Environment
+import Model
+import Storage
+import Testing
+
+@testable import ModelTest
+@testable import Node
+
+/// Counters of three replicas stay exact through lost records, wrong clocks and outages.
+@Suite struct ExactCounterTests {
+    private static let table: TableSchema = TableSchema(
+        id: UUID(random: 1, 1),
+        keyspace: "k",
+        name: "counts",
+        columns: [
+            ColumnSchema(id: 0, name: "p", type: .text, kind: .partitionKey),
+            ColumnSchema(id: 1, name: "c", type: .int, kind: .clustering),
+            ColumnSchema(id: 2, name: "n", type: .counter, kind: .regular),
+        ],
+        nextColumnID: 3,
+        options: TableOptions()
+    )
+    private static let partition: [UInt8] = TestTables.partition("one")
+    private let cluster: TestCluster
+
+    init() throws {
+        cluster = try TestCluster(count: 3, configure: { $0.repairsBySchedule = false })
+        try cluster.change(.putTable(Self.table))
+    }
+
+    /// An increment, or with a path a total.
+    private func cell(_ number: Int64, row: Int = 1, path: [UInt8] = [], at timestamp: Int64 = 10) -> TestMutation {
+        var value = ByteWriter()
+        RowEncoder.begin(liveness: nil, base: timestamp, to: &value)
+        path.withView { path in
+            ValueCoding.int64(number).withView {
+                RowEncoder.append(
+                    Cell(column: 2, flags: .path, timestamp: timestamp, path: path, value: $0),
+                    base: timestamp,
+                    to: &value
+                )
+            }
+        }
+        var mutation = TestMutation(Self.partition)
+        mutation.begin(Self.table)
+        mutation.add(TestTables.row(Self.partition, row), value.array)
+        return mutation
+    }
+
+    /// The first node coordinates.
+    private func send(_ mutation: TestMutation, _ level: Consistency = .all) throws {
+        let outcome = Box<ReplicaOutcome?>(nil)
+        let token = Self.partition.withView { Key.token(of: $0) }
+        let coordinator = cluster.members[0].member.coordinator
+        let bytes = mutation.bytes
+        coordinator.node.shard(of: token).run {
+            coordinator.increment(bytes, token: token, in: "k", level, owner: $0) { outcome.value = $0 }
+        }
+        try cluster.run("an increment") { outcome.value != nil }
+        #expect(outcome.value == .success)
+    }
+
+    /// The values of the counter's cells on the second node.
+    private func totals() throws -> [Int64] {
+        let row = try cluster.members[1].node.get(Self.table, TestTables.row(Self.partition, 1))
+        return row?.cells.values.compactMap { $0.bytes.withView { Int64(cql: $0) } }.sorted() ?? []
+    }
+
+    @Test func aCrashThatLosesRecordsBeginsAnEra() throws {
+        try send(cell(1))
+        let earlier = cluster.members[0].disk.crashClone(keepUnsynced: .none)
+        try send(cell(1000))
+        try cluster.restart(0, disk: earlier)
+        cluster.run(seconds: 5)
+        try send(cell(2))
+        #expect(try totals() == [2, 1001])
+        #expect(cluster.members[0].node.node.commitLogWarnings.isEmpty)
+    }
+
+    @Test func aLeaderContinuesTheLatestTotalOfAnyReplica() throws {
+        try send(cell(10))
+        let host = cluster.members[0].node.node.hostID.bytes
+        try cluster.members[2].node.write(cell(110, path: host, at: cluster.clock.microsecondsSinceEpoch() + 1))
+        try send(cell(1))
+        #expect(try totals() == [111])
+    }
+
+    @Test func aGapInTheCommitLogIsReportedAndAwaitsARepair() throws {
+        let disk = cluster.members[0].disk
+        let folder = "\(TestNode.root)/commitlog/0"
+        for _ in 0..<150 { try send(cell(1)) }
+        let segments = try CommitLog.segments(disk, directory: folder)
+        try #require(segments.count >= 3)
+        try CommitLog.remove([segments[1]], fileSystem: disk, directory: folder)
+        try cluster.restart(0)
+        let restarted = cluster.members[0]
+        #expect(restarted.node.node.commitLogWarnings.first?.contains("commitlog-\(segments[1]).log is missing") == true)
+        #expect(LostRows(restarted.disk, root: TestNode.root).arePending)
+    }
+
+    @Test func aDamagedClusterLogAdvisesAReplacement() throws {
+        let disk = cluster.members[0].disk
+        let name = try #require(try disk.list("\(TestNode.root)/cluster").first { $0.hasSuffix(".log") })
+        try disk.flipBit("\(TestNode.root)/cluster/\(name)", offset: 100, bit: 4)
+        let error = #expect(throws: NodeError.self) { try cluster.restart(0) }
+        #expect(String(describing: error).contains("replace the node"))
+    }
+
+    /// The longer partition is more than a replica searches.
+    @Test(arguments: [0, 1], [1, 1500]) func aDeletionCoversTotalsFromAFasterClock(holder: Int, rowCount: Int) throws {
+        let now = cluster.clock.microsecondsSinceEpoch()
+        let node = cluster.members[holder].node
+        for row in 1...rowCount {
+            try node.write(cell(1000, row: row, path: node.node.hostID.bytes, at: now + 60_000_000 + Int64(row)))
+        }
+        var deletion = TestMutation(Self.partition)
+        deletion.begin(Self.table)
+        deletion.add(
+            Self.partition + [Key.partitionDeletion],
+            TestValue.partitionDeletion(Deletion(timestamp: now, localTime: now / 1_000_000))
+        )
+        try send(deletion)
+        #expect(try node.scan(Self.table).isEmpty)
+        try send(cell(3))
+        #expect(try totals() == [3])
+    }
+
+    @Test func anOutageOfAMinorityCostsOneCell() throws {
+        try send(cell(100))
+        cluster.network.lost = [cluster.members[2].address]
+        for _ in 0..<10 {
+            try send(cell(1), .quorum)
+            cluster.run(seconds: 1)
+        }
+        #expect(try totals() == [10, 100])
+    }
+}
