@@ -18,7 +18,9 @@ struct DroppedHints {
     /// Call it once a second.
     mutating func tick(_ member: ClusterMember, hasAbsences: Bool) {
         let all = member.coordinator.view.replicaPeers + [member.id]
-        for node in member.hints.takeIncomplete().union(announced.keys.filter { !member.coordinator.isReachable($0) }) {
+        // All nodes repeat it, since the coordinator may be gone when the node returns.
+        let away = nodes.union(announced.keys).filter { $0 != member.id && !member.coordinator.isReachable($0) }
+        for node in member.hints.takeIncomplete().union(away) {
             announced[node] = member.now + Self.announcementTime
         }
         announced = announced.filter { $0.value > member.now && all.contains($0.key) }
