@@ -125,8 +125,9 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
         #expect(isFoundAtAll)
     }
 
-    @Test(arguments: [false, true]) func countersFollowTheirModelUnlessLeadersAskNobody(isPlanted: Bool) {
-        let isViolated = (1...UInt64(isPlanted ? 20 : 2)).contains { seed in
+    @Test(arguments: [nil, .deleteCounterByClock, .keepTotalInBatch, .continueLostTotal] as [PlantedBug?])
+    func onlyPlantedBugsMakeCountersDifferFromTheirModel(bug: PlantedBug?) {
+        let isViolated = (1...UInt64(bug == nil ? 2 : 20)).contains { seed in
             var options = options(seed, nodes: 3, seconds: 12)
             options.workloads = [.counterReset]
             options.schedule = FaultSchedule([
@@ -134,10 +135,10 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
                 Fault(time: 3000, kind: .partition, duration: 1000, amount: 1),
                 Fault(time: 9000, kind: .crash, duration: 10, kept: .none),
             ])
-            if isPlanted { options.planted = [.countWithoutDeletions] }
+            if let bug { options.planted = [bug] }
             return !Simulation.run(options).violations.isEmpty
         }
-        #expect(isViolated == isPlanted)
+        #expect(isViolated == (bug != nil))
     }
 
     @Test func replicasThatFetchNothingAreFound() {

@@ -37,6 +37,12 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case dropLateWrites = "drop-late-writes"
     /// A replica adds to its counter without asking the others whether that was deleted.
     case countWithoutDeletions = "count-without-deletions"
+    /// A deletion of counters keeps its coordinator's timestamp, though replicas have later totals.
+    case deleteCounterByClock = "delete-counter-by-clock"
+    /// An increment continues a total that its own batch deletes.
+    case keepTotalInBatch = "keep-total-in-batch"
+    /// After a crash, a node continues the totals that it finds on its own disk.
+    case continueLostTotal = "continue-lost-total"
     /// Movements end though a quorum of the old owners hasn't heard that the ranges are handed over.
     case endUnfenced = "end-unfenced"
     /// A node that is its own only seed founds a cluster at once, and ignores the members of an older one.

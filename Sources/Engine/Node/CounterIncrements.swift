@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
+internal import Environment
 package import Model
 package import Storage
 
@@ -102,11 +103,14 @@ package enum CounterIncrements {
         for (table, bounds) in deletions.spans {
             deletedAt = try read(table) { (store) throws(StorageError) in try store.timestampBound(from: deletedAt, in: bounds) }
         }
+        if state.planted.contains(.deleteCounterByClock) { deletedAt = deletions.timestamp }
         var writer = MutationWriter(capacity: increments.count + 64)
         do throws(MalformedBytes) { try deletions.append(at: deletedAt, to: &writer) } catch { throw .malformed(error) }
         for row in rows {
             var known = state.rows[row.id] ?? CounterState.Row()
-            for column in row.sums.keys where deletions.covers(column, of: row.id) { known.delete(column, at: deletedAt) }
+            for column in row.sums.keys where deletions.covers(column, of: row.id) {
+                if !state.planted.contains(.keepTotalInBatch) { known.delete(column, at: deletedAt) }
+            }
             let value = try read(row.table) { (store) throws(StorageError) in try fragment(row, host, now, &known, state.doubt, store) }
             writer.begin(table: row.table)
             row.key.withView { key in value.withView { writer.add(key: key, value: $0) } }

@@ -161,7 +161,7 @@ struct NodeOpener {
         }
         let shardMap = ShardMap(count: options.shardCount, ignoredBits: options.ignoredTokenBits)
         var replay = try checkCommitLogs(sweep, isMember: isMember)
-        replay.beginEras(files, hasStopRecord: hasStopRecord)
+        if !environment.planted.contains(.continueLostTotal) { replay.beginEras(files, hasStopRecord: hasStopRecord) }
         let shards = makeShards(schema, shardMap, files, live, newEras: replay.eras)
         for shard in shards { shard.store.otherLogs = shards.filter { $0 !== shard }.map(\.store.logHandle) }
         if isMember { for shard in shards { shard.store.joinCluster() } }

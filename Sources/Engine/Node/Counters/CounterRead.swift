@@ -44,6 +44,7 @@ struct CounterRead: Sendable {
     /// Call it on the executor of the token's shard, where `done` is called too.
     func start(_ increments: [UInt8], done: @escaping @Sendable (CounterState, _ failure: ReplicaOutcome?) -> Void) {
         guard !coordinator.node.environment.planted.contains(.countWithoutDeletions) else { return done(found.value, nil) }
+        found.change { $0.planted = coordinator.node.environment.planted }
         if peers.isEmpty { noteUnheard(besides: []) }
         // `CounterIncrements.apply` reports a malformed mutation.
         guard !peers.isEmpty, let (rows, deletions) = try? CounterIncrements.parts(of: increments) else {
@@ -109,7 +110,7 @@ struct CounterRead: Sendable {
 
     /// Releases before 0.5.0 answer a question for a timestamp with the range's first rows.
     private func add(_ answer: ReadAnswer, to question: Question, _ state: inout CounterState) throws(MalformedBytes) {
-        let host = coordinator.node.hostID.bytes
+        let host = (state.planted.contains(.continueLostTotal) ? UUID(high: 0, low: 0) : coordinator.node.hostID).bytes
         state.latestDeleted = max(state.latestDeleted, answer.latestTimestamp ?? .min)
         try MutationReader.forEachChecked(of: answer.data?.mutation ?? []) { (_, key, value) throws(MalformedBytes) in
             switch question {

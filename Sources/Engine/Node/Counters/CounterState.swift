@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Environment
 internal import Model
 internal import Storage
 
@@ -62,6 +63,7 @@ package struct CounterState: Sendable {
     /// No cell that the mutation deletes has a later timestamp.
     var latestDeleted: Int64 = .min
     var doubt: Doubt = .nothing
+    var planted: PlantedBugs = []
 
     package init() {}
 }
