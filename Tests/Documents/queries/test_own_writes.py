@@ -3,6 +3,7 @@
 
 import contextlib
 import itertools
+import random
 
 import bson
 import pytest
@@ -139,3 +140,57 @@ def test_a_scan_in_place_of_an_index_gives_current_versions(db, node):
     db.c.update_one({"_id": 13_992}, {"$set": {"isNew": False}})
     db.c.delete_one({"_id": 13_999})
     assert [each["n"] for each in cursor] == list(range(13_993, 13_999))
+
+
+IN_TRANSACTIONS = {
+    "scan": {},
+    "reversed": {"sort": {"_id": -1}},
+    "ids": {"filter": {"_id": {"$in": list(range(40))}}},
+    "index": {"sort": {"a": 1}},
+    "arrays": {"filter": {"tags": 99}},
+    "union": {"filter": {"$or": [{"a": {"$lt": 3}}, {"tags": 99}]}},
+    "near": {"filter": {"at": {"$near": [0, 0]}}},
+}
+
+
+@pytest.mark.parametrize("read", IN_TRANSACTIONS)
+def test_a_cursor_sees_the_later_writes_of_its_transaction(db, read):
+    rng = random.Random(read)
+    for keys in "a", "tags", [("at", "2d")]:
+        db.c.create_index(keys)
+    db.c.insert_many({"_id": key, "a": key % 7, "tags": [rng.randrange(9), 99], "at": [key, 0], "n": 0} for key in range(40))
+    order = [each["_id"] for each in db.c.find(**IN_TRANSACTIONS[read])]
+    due = dict.fromkeys(order, 0)
+    seen = []
+    with db.client.start_session() as session, session.start_transaction():
+        for batch in map(bson.decode_all, db.c.find_raw_batches(**IN_TRANSACTIONS[read], batch_size=4, session=session)):
+            assert [each["n"] for each in batch] == [due.pop(each["_id"]) for each in batch]
+            seen += [each["_id"] for each in batch]
+            deleted, *changed = rng.sample(order, 12)
+            db.c.delete_one({"_id": deleted}, session=session)
+            db.c.update_many({"_id": {"$in": changed}}, {"$inc": {"n": 1}}, session=session)
+            due = {key: n + (key in changed) for key, n in due.items() if key != deleted}
+    assert due == {}
+    assert read in ("arrays", "union") or seen == sorted(seen, key=order.index)
+
+
+def test_a_cursor_finds_what_its_transaction_puts_ahead_of_it_once(db):
+    db.c.create_index("a")
+    db.c.insert_many({"_id": key, "a": key} for key in range(5))
+    with db.client.start_session() as session, session.start_transaction():
+        cursor = db.c.aggregate([{"$sort": {"a": 1}}, {"$project": {"a": 1}}], batchSize=2, session=session)
+        assert [each["a"] for each in itertools.islice(cursor, 2)] == [0, 1]
+        db.c.insert_many([{"a": 0.5}, {"a": 3.5}], session=session)
+        db.c.update_many({"_id": {"$in": [0, 2]}}, {"$inc": {"a": 10}}, session=session)
+        assert [each["a"] for each in cursor] == [3, 3.5, 4, 12]
+
+
+def test_a_cut_batch_leaves_no_old_versions_in_a_transaction(db):
+    db.c.insert_many({"_id": key, "n": 0, "text": "x" * 100_000} for key in range(6))
+    with db.client.start_session() as session, session.start_transaction():
+        seen = []
+        for batch in map(bson.decode_all, db.c.find_raw_batches(LIVE, PADDED, session=session)):
+            if not seen:
+                db.c.update_many({}, {"$inc": {"n": 1}}, session=session)
+            seen += [(each["_id"], each["n"]) for each in batch]
+    assert seen == [(key, int(key > 1)) for key in range(6)]

@@ -36,6 +36,8 @@ final class QueryStream: FoldableStream {
 
     /// Set if the operation reads a snapshot.
     private var view: CollectionSnapshot?
+    /// Reads `input` for a cursor of a transaction.
+    private var ownWrites: OwnWritesStream?
     /// The name of the source, which a snapshot needs if there is none.
     private let namespace: Namespace?
 
@@ -136,7 +138,7 @@ final class QueryStream: FoldableStream {
         lastPage? = []
         if unsent?.isEmpty == true { unsent = nil }
         let page: [Document]? =
-            if let unsent { try await unsent.next(wanted: wanted) } else { try await input?.next(wanted: wanted) }
+            if let unsent { try await unsent.next(wanted: wanted) } else { try await (ownWrites ?? input)?.next(wanted: wanted) }
         guard let batch = page else { return nil }
         lastPage? = batch
         position += batch.count
@@ -144,7 +146,7 @@ final class QueryStream: FoldableStream {
         return skip == 0 && batch.count <= left ? batch : Array(batch.prefix(left).dropFirst(skip))
     }
 
-    func enableRewind() { if operation.snapshot == nil { lastPage = [] } }
+    func enableRewind() { if operation.snapshot?.isOfTransaction != false { lastPage = [] } }
 
     func rewind(by count: Int) -> Bool {
         guard let page = lastPage else { return false }
@@ -152,7 +154,9 @@ final class QueryStream: FoldableStream {
         // Those beyond the limit are needed if others are deleted meanwhile.
         let count = count + max(position - (query.end ?? .max), 0)
         guard count <= page.count else { return false }
-        if case .collection(let collection) = source {
+        if case .collection = source, operation.snapshot != nil {
+            guard ownWrites?.rewind(by: count) == true else { return false }
+        } else if case .collection(let collection) = source {
             // A capped collection must not pass over an evicted document in silence.
             guard count > 0, let scan, collection.capped == nil, allowsNewerVersions else { return false }
             unsent = unsent ?? UnsentDocuments(scan)
@@ -205,6 +209,7 @@ final class QueryStream: FoldableStream {
             }
             operation.noteOrder(of: query, on: collection)
             input = try await open(collection, wanted: wanted)
+            if let input, let plan, let view { ownWrites = OwnWritesStream(input, of: plan, query, writes: view.writes, operation) }
         case .table(let table) where operation.snapshot != nil:
             let name: String = "\(table.keyspace).\(table.name)"
             throw DocumentError(.notSupportedInTransaction, "\(name) is a CQL table, which no transaction or snapshot can read")

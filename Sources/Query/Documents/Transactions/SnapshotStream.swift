@@ -11,7 +11,7 @@ internal import Synchronization
 /// Turns the matches of an ordinary plan into those of a snapshot.
 ///
 /// After each page it learns which of the documents that it depends on have changed. It drops those from the page, and merges in their states in the
-/// snapshot. Of the transaction's own writes it has those that were made before its first page.
+/// snapshot. Of the transaction's own writes it has those that were made before its first page; `OwnWritesStream` adds the rest.
 final class SnapshotStream: DocumentStream {
     /// The document is nil if the overlay has evicted it.
     private typealias Match = (key: [UInt8], id: [UInt8], document: Document?)
@@ -178,14 +178,24 @@ final class SnapshotStream: DocumentStream {
         return found
     }
 
-    /// Ties come in the order of `_id`, as they do from an index.
     private func key(of document: Document, _ id: [UInt8]) throws(DocumentError) -> [UInt8] {
-        guard let order else { return id }
-        return try order.key(of: document) + (plan.scans.first?.indexScan?.isReversed == true ? id.map { ~$0 } : id)
+        try plan.position(of: document, id, in: order)
     }
 
-    private func hash(_ id: [UInt8]) -> UInt128 {
-        id.withView { UInt128(Checksum.xxh3($0, seed: seed)) << 64 | UInt128(Checksum.xxh3($0, seed: ~seed)) }
+    private func hash(_ id: [UInt8]) -> UInt128 { UInt128(hashing: id, seed: seed) }
+}
+
+extension QueryPlan {
+    /// The sort key of a match. Ties come in the order of `_id`, as they do from an index.
+    func position(of document: Document, _ id: [UInt8], in order: SortOrder?) throws(DocumentError) -> [UInt8] {
+        guard let order else { return id }
+        return try order.key(of: document) + (scans.first?.indexScan?.isReversed == true ? id.map { ~$0 } : id)
+    }
+}
+
+extension UInt128 {
+    init(hashing id: [UInt8], seed: UInt64) {
+        self = id.withView { UInt128(Checksum.xxh3($0, seed: seed)) << 64 | UInt128(Checksum.xxh3($0, seed: ~seed)) }
     }
 }
 
