@@ -119,3 +119,13 @@ def test_the_highest_id_of_a_file_is_a_duplicate(node, db, prefix):
     db.c.insert_many(documents[:50])
     node.admin("flush", db.name)
     assert insert(db, documents, is_ordered=False) == (50, [(position, 11000) for position in range(50)])
+
+
+@ALSO_IN_A_CLUSTER
+@pytest.mark.parametrize("is_unique", [False, True])
+def test_the_first_valid_one_of_many_inserts_of_an_id_wins(db, is_unique):
+    db.c.create_index("n", unique=is_unique)
+    db.c.insert_one({"_id": 0, "n": 0})
+    winner = int(is_unique)
+    assert insert(db, [{"_id": 1, "n": n} for n in range(200)], False) == (1, [(n, 11000) for n in range(200) if n != winner])
+    assert db.c.find_one(1)["n"] == winner

@@ -28,6 +28,17 @@ import Testing
         }
     }
 
+    @Test func unorderedInsertsOfOneIDShareTheirSyncs() throws {
+        let cluster = try SmallCluster(seed: 1, nodeCount: 1)
+        defer { cluster.world.end() }
+        let session: Value = ["id": .binary(subtype: 4, [UInt8](repeating: 1, count: 16))]
+        let documents = Value.array([Value](repeating: ["_id": 1], count: 300))
+        let command: Document = ["insert": "c", "documents": documents, "ordered": false, "lsid": session, "txnNumber": .int64(1)]
+        let before = cluster.world.machines[0].disk.logSyncCount
+        #expect(try cluster.run(command, in: "k")["writeErrors"]?.asArray?.count == 299)
+        #expect(cluster.world.machines[0].disk.logSyncCount - before < 30)
+    }
+
     /// The coordinator is no replica of about two documents in five. With rounds of its own, each of those takes over ten messages.
     @Test(arguments: [false, true])
     func documentsOfOtherNodesShareTheirRounds(hasHistory: Bool) throws {

@@ -34,6 +34,8 @@ final class DocumentWriter {
 
     private(set) var collection: Collection
     private let operation: Operation
+    /// The `_id`s that unordered inserts have found taken. Further inserts of those fail in any order, so they can share a batch.
+    private var takenIDs: Set<[UInt8]> = []
     /// A batch with more bytes of documents and claims takes its claims first, since a second sync costs it little.
     private static let togetherSizeMax: Int = 2 << 20
     static let batchMax = 1024
@@ -74,6 +76,10 @@ final class DocumentWriter {
             if batch.count == changes.count { return batch }
             // A stopped change may still fail, in this attempt or the other, so the later ones must wait for its outcome.
             if isOrdered, batch.contains(where: \.isStopped) { return outcomes + batch }
+            for (change, outcome) in zip(changes[outcomes.count...], batch)
+            where change.isInsert && outcome.error?.details["keyPattern"]?.asDocument == IndexDefinition.id.keyPattern {
+                takenIDs.insert(change.id)
+            }
             outcomes += batch
             // Others get their turn between two batches, unless the caller holds large documents.
             if !hadTurn, operation.hasTurn { operation.releaseMemory() }
@@ -265,7 +271,7 @@ final class DocumentWriter {
             var update = ChangeUpdate(change, in: collection, operation)
             let token = update.key.withView { Key.token(of: $0) }
             update.isRepeat = tokens.contains(token)
-            if update.isRepeat, change.isInsert || collection.capped != nil { break }
+            if update.isRepeat, change.isInsert && !takenIDs.contains(change.id) || collection.capped != nil { break }
             tokens.insert(token)
             updates.append(update)
         }
@@ -289,6 +295,7 @@ final class DocumentWriter {
         for index in updates.indices {
             guard size < sizeMax, operation.mayHold(size) else { return updates.removeSubrange(index...) }
             if updates[index].isRepeat {
+                if updates[index].change.isInsert { continue }
                 guard let known = predicted?[updates[index].key] else { return updates.removeSubrange(index...) }
                 let seed: Int64 = operation.service.node.wallTime + Int64(index)
                 guard let verdict = try? updates[index].evaluate(DocumentRow(unversioned: known), receipt: nil, seed: seed) else {
