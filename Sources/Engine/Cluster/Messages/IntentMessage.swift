@@ -28,6 +28,7 @@ package struct IntentOwner: Hashable, Sendable {
 /// A message about the write intents of open transactions (docs/internals/transactions.md). It needs `ClusterFeature.writeIntents`.
 ///
 ///     body  = 01 sender (16) time (8) { owner count (varint) { key (8) } } | 02 owner milliseconds (2)
+///           | 03 collection (8) | 04 sender (16) ticket (8) lease (8) { key (8) } | 05 sender (16) ticket (8) { key (8) }
 ///     owner = session (8) number (8)
 package enum IntentMessage: MessageBody {
     package typealias Entry = (owner: IntentOwner, keys: [UInt64])
@@ -38,6 +39,12 @@ package enum IntentMessage: MessageBody {
     case announce(sender: NodeID, time: Int64, [Entry])
     /// Asks for an `IntentAnswer` as soon as the transaction has ended, or after some time.
     case wait(IntentOwner, milliseconds: UInt16)
+    /// Asks which open transactions write a collection, by the hash of its name. It needs `transactionalDefinitions`.
+    case writers(collection: UInt64)
+    /// Calls `UpsertLocks.lock`. It needs `upsertLocks`.
+    case lock(UpsertLocks.Owner, lease: UInt64, keys: [UInt64])
+    /// It has no answer.
+    case unlock(UpsertLocks.Owner, keys: [UInt64])
 
     package func append(to writer: inout ByteWriter) {
         switch self {
@@ -54,6 +61,17 @@ package enum IntentMessage: MessageBody {
             writer.append(2)
             owner.append(to: &writer)
             writer.appendBigEndian(milliseconds)
+        case .writers(let collection):
+            writer.append(3)
+            writer.appendBigEndian(collection)
+        case .lock(let owner, let lease, let keys):
+            writer.append(4)
+            writer.appendUUID(owner.node.uuid)
+            IntentNumbers([owner.ticket, lease] + keys).append(to: &writer)
+        case .unlock(let owner, let keys):
+            writer.append(5)
+            writer.appendUUID(owner.node.uuid)
+            IntentNumbers([owner.ticket] + keys).append(to: &writer)
         }
     }
 
@@ -71,6 +89,13 @@ package enum IntentMessage: MessageBody {
             }
             self = .announce(sender: sender, time: time, entries)
         case 2: self = .wait(try IntentOwner(from: &reader), milliseconds: try reader.readBigEndian())
+        case 3: self = .writers(collection: try reader.readBigEndian())
+        case 4:
+            let owner = UpsertLocks.Owner(node: NodeID(try reader.readUUID()), ticket: try reader.readBigEndian())
+            self = .lock(owner, lease: try reader.readBigEndian(), keys: try IntentNumbers(from: &reader).values)
+        case 5:
+            let owner = UpsertLocks.Owner(node: NodeID(try reader.readUUID()), ticket: try reader.readBigEndian())
+            self = .unlock(owner, keys: try IntentNumbers(from: &reader).values)
         default: throw MalformedBytes(offset: reader.offset - 1, expected: "a message about write intents")
         }
     }
@@ -85,4 +110,21 @@ package struct IntentAnswer: MessageBody {
     package func append(to writer: inout ByteWriter) { writer.append(hasEnded ? 1 : 0) }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) { hasEnded = try reader.readByte() != 0 }
+}
+
+/// The answer to `IntentMessage.writers`, with a hash of each transaction, and to `IntentMessage.lock`.
+///
+///     body = { value (8) }
+package struct IntentNumbers: MessageBody {
+    package private(set) var values: [UInt64] = []
+
+    package init(_ values: [UInt64]) { self.values = values }
+
+    package func append(to writer: inout ByteWriter) {
+        for value in values { writer.appendBigEndian(value) }
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        while !reader.isAtEnd { values.append(try reader.readBigEndian()) }
+    }
 }

@@ -72,6 +72,8 @@ package enum ClusterFeature: String, Sendable {
     case streamStarts = "marking watched databases, and holding writes for a first change stream"
     case encryptedSchemas = "encrypt and encryptMetadata in $jsonSchema"
     case paxosSurveys = "unique indexes and first transactions while a node is down"
+    case transactionalDefinitions = "undoing the definitions of aborted transactions, and index builds that wait for other nodes"
+    case upsertLocks = "locks for upserts through different nodes"
 
     package var level: FeatureLevel {
         switch self {
@@ -89,6 +91,7 @@ package enum ClusterFeature: String, Sendable {
         case .streamStarts, .encryptedSchemas: .exactAnswers
         case .documentRoles: .replicationChanges
         case .pendingIndexes, .writeIntents: .majorities
+        case .transactionalDefinitions, .upsertLocks: .exactAnswers
         case .exactRestores: .safeguards
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
         case .forwardedWrites: .safeguards

@@ -18,8 +18,41 @@ extension StorageProxy {
     }
 
     package func releaseIntents(of holder: WriteIntents.Holder) {
-        node.intents.release(holder)
+        node.intents.release(holder, hasEnded: true)
         announceIntents()
+    }
+
+    /// Lets other writers pass this node's open transactions, which can still commit if none does.
+    package func releaseAllIntents() {
+        node.intents.releaseAll()
+        announceIntents()
+    }
+
+    /// The hashes of the open transactions that write or define a collection, on the nodes that answer.
+    package func openTransactions(writing collection: String) async -> Set<UInt64> {
+        let key = WriteIntents.hash(ofCollection: collection)
+        let peers = isEnabled(.transactionalDefinitions) ? responsivePeers : []
+        let others = await ask(peers, .writers(collection: key), timeout: Self.intentTimeout)
+        return Set(node.intents.writers(of: key) + others.joined())
+    }
+
+    /// The other nodes that own tokens, and are neither down nor hanging.
+    var responsivePeers: [NodeID] {
+        guard let coordinator = node.coordinator else { return [] }
+        let silent = coordinator.silentNodes
+        return otherOwners.filter { coordinator.isReachable($0) && !silent.contains($0) }
+    }
+
+    /// The `IntentNumbers` of the peers that answer within `timeout` nanoseconds.
+    func ask(_ peers: [NodeID], _ question: IntentMessage, timeout: UInt64) async -> [[UInt64]] {
+        guard let coordinator = node.coordinator, !peers.isEmpty else { return [] }
+        return await withUnsafeContinuation { (continuation: UnsafeContinuation<[[UInt64]], Never>) in
+            let round = Round(of: peers, coordinator.view, coordinator, owner: node.shards[0]) { answers in
+                let messages = answers.values.map(\.message).filter { $0.kind == .intentAnswer }
+                continuation.resume(returning: messages.compactMap { try? IntentNumbers(decoding: $0.body).values })
+            }
+            round.ask(.intent, question.bytes, timeout: timeout, epoch: 0)
+        }
     }
 
     /// Tells the other nodes of new and ended intents, without waiting for them.
@@ -75,6 +108,10 @@ extension ReplicaService {
     func serve(_ message: IntentMessage, answer: @escaping Answer) {
         switch message {
         case .announce(let sender, let time, let entries): node.intents.note(entries, of: sender, time: time)
+        case .writers(let collection): answer(.intentAnswer, IntentNumbers(node.intents.writers(of: collection)).bytes)
+        case .lock(let owner, let lease, let keys):
+            answer(.intentAnswer, IntentNumbers(node.lockUpserts(keys, for: owner, lease: lease)).bytes)
+        case .unlock(let owner, let keys): node.unlockUpserts(keys, of: owner)
         case .wait(let owner, let milliseconds):
             let done = Once<Bool> { answer(.intentAnswer, IntentAnswer(hasEnded: $0).bytes) }
             node.intents.whenEnded(owner, timeout: UInt64(milliseconds) * 1_000_000, on: node.shards[0].executor, done)

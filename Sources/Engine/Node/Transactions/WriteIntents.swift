@@ -42,6 +42,8 @@ package final class WriteIntents: Sendable {
         var local: [UInt64: Holder] = [:]
         var remote: [UInt64: Holder] = [:]
         var own: [IntentOwner: Holder] = [:]
+        /// The hashed names of the collections that each transaction of this node writes or defines.
+        var collections: [IntentOwner: [UInt64]] = [:]
         var peers: [NodeID: Peer] = [:]
         /// The transactions that the next announcement lists.
         var listed: [Holder] = []
@@ -73,6 +75,9 @@ package final class WriteIntents: Sendable {
 
     private let state: Mutex<State> = Mutex(State())
     private let hasIntents: Atomic<Bool> = Atomic(false)
+    /// The intents of upserts, whose documents have no key yet.
+    let upsertLocks: Mutex<UpsertLocks> = Mutex(UpsertLocks())
+    let upsertTickets: Atomic<UInt64> = Atomic(0)
 
     /// It takes no lock, so every plain write can ask.
     package var isEmpty: Bool { !hasIntents.load(ordering: .relaxed) }
@@ -115,13 +120,37 @@ package final class WriteIntents: Sendable {
         }
     }
 
+    static func hash(ofCollection name: String) -> UInt64 { Array(name.utf8).withView { Checksum.xxh3($0, seed: 0) } }
+
+    /// Stands for a transaction in `StorageProxy.openTransactions`.
+    package static func hash(of session: UUID, number: Int64) -> UInt64 { hash(of: session) ^ UInt64(bitPattern: number) }
+
+    /// Counts a transaction among the writers of a collection until it ends.
+    package func note(_ holder: Holder, writing collection: String) {
+        let key = Self.hash(ofCollection: collection)
+        state.withLock { $0.collections[holder.owner, default: []].append(key) }
+    }
+
+    func writers(of collection: UInt64) -> [UInt64] {
+        state.withLock { $0.collections.compactMap { $1.contains(collection) ? $0.session ^ UInt64(bitPattern: $0.number) : nil } }
+            .sorted()
+    }
+
+    /// Frees the rows of all transactions of this node, which stay open.
+    func releaseAll() {
+        for holder in state.withLock({ Array($0.own.values) }) { release(holder, hasEnded: false) }
+    }
+
     /// Ends the intents of a transaction of this node, and wakes those who wait for it.
-    func release(_ holder: Holder) {
+    func release(_ holder: Holder, hasEnded: Bool) {
         let waiters: ArraySlice<Once<Bool>> = change { state in
+            if hasEnded { state.collections[holder.owner] = nil }
             guard state.own.removeValue(forKey: holder.owner) != nil else { return [] }
             for key in holder.keys where state.local[key] === holder { state.local[key] = nil }
             if state.local.isEmpty, state.local.capacity > 1024 { state.local = [:] }
-            if holder.isListed {
+            holder.keys = []
+            holder.unannounced = []
+            if exchange(&holder.isListed, with: false) {
                 state.listed.removeAll { $0 === holder }
                 state.hasNews = true
             }
