@@ -3,6 +3,7 @@
 
 import pathlib
 import random
+import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -165,3 +166,21 @@ def test_a_batch_that_a_kill_interrupts_is_applied_once(new_node):
     assert (reply["n"], len(reply["upserted"]), error_codes(reply)) == (count, count // 2, [])
     with node.connect() as client:
         assert sorted((each["code"], each["n"]) for each in client.killed.c.find()) == [(n, 2) for n in range(count // 2)]
+
+
+def test_racing_upserts_insert_one_document(nodes, db):
+    def register(number):
+        with nodes[number % len(nodes)].connect() as client:
+            jobs = client[db.name].jobs
+            for name in range(8):
+                barrier.wait(60)
+                jobs.find_one_and_update({"name": name, "type": "single"}, {"$inc": {"n": 1}}, upsert=True)
+            names = random.Random(number).sample(range(8, 24), 16)
+            barrier.wait(60)
+            jobs.bulk_write([UpdateOne({"type": "single", "name": name}, {"$inc": {"n": 1}}, upsert=True) for name in names])
+
+    barrier = threading.Barrier(3)
+    with ThreadPoolExecutor(3) as pool, nodes[0].connect() as client:
+        list(pool.map(register, range(3)))
+        assert sorted((job["name"], job["n"]) for job in client[db.name].jobs.find()) == [(name, 3) for name in range(24)]
+        client.drop_database(db.name)

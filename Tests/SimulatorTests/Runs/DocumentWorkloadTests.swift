@@ -5,6 +5,14 @@ import Simulator
 import Testing
 
 @Suite struct DocumentWorkloadTests {
+    @Test(arguments: [1, 3]) func racingUpsertsInsertOneDocument(nodes: Int) {
+        var options = SimulationOptions(seed: 1, nodeCount: nodes)
+        options.duration = 5 * SimulatedTime.second
+        options.faults = []
+        options.workloads = [.upsert]
+        #expect(Simulation.run(options).violations == [])
+    }
+
     @Test(
         arguments: [
             (.skipDocumentCondition, .document, 3), (.skipUniqueClaim, .unique, 1), (.skipUniqueClaim, .indexBuild, 1),

@@ -20,6 +20,8 @@ final class PendingStatement {
     var failure: DocumentError?
     var outcome: Outcome?
     var roundCount: Int = 0
+    /// How often another upsert has held the lock of its filter.
+    var lockWaitCount: Int = 0
     /// How often its choice had stopped matching before the write.
     private(set) var lostCount: Int = 0
     /// Set if its insert has met a duplicate key. It may match the document of an upsert that won the race.
@@ -29,7 +31,9 @@ final class PendingStatement {
     var changes: [DocumentChange] = []
     /// The outcome of this round if it has no changes.
     private(set) var ending: Outcome = .success(WriteResult())
-    private var isInsert: Bool = false
+    /// The document that this round inserts.
+    private(set) var inserted: Document?
+    private var isInsert: Bool { inserted != nil }
 
     init(_ statement: WriteStatement, direct: DocumentChange?, pins: Pins?) {
         (self.statement, self.direct, self.pins, isMulti) = (statement, direct, pins, statement.isMulti && direct == nil)
@@ -37,7 +41,8 @@ final class PendingStatement {
 
     /// Sets `changes` to those of the matches, or else to the insert of an upsert.
     func choose(_ matches: [Document], in namespace: Namespace, _ operation: Operation) async throws(DocumentError) {
-        (isInsert, ending) = (false, (failure ?? duplicate).map(Outcome.failure) ?? .success(WriteResult()))
+        inserted = nil
+        ending = (failure ?? duplicate).map(Outcome.failure) ?? .success(WriteResult())
         if let direct { return changes = [direct] }
         changes = matches.map { statement.change(DocumentRow.id(of: $0), in: namespace) }
         if matches.isEmpty, !ending.isFailure, let update = statement.upsert {
@@ -45,7 +50,8 @@ final class PendingStatement {
                 let new: Document = try await operation.run { () throws(DocumentError) in
                     try update.upserted(from: statement.query.filter) { operation.service.newObjectID() }
                 }
-                (changes, isInsert) = ([statement.change(DocumentRow.id(of: new), in: namespace) { new }], true)
+                changes = [statement.change(DocumentRow.id(of: new), in: namespace) { new }]
+                inserted = new
             } catch {
                 guard !error.endsCommand else { throw error }
                 ending = .failure(error)

@@ -50,14 +50,24 @@ final class StatementBatch {
 
     private func runRound(_ open: [PendingStatement]) async throws(DocumentError) {
         let first: PendingStatement = open[0]
-        if first.roundCount > 2 { try await operation.backOff(attempt: min(first.roundCount - 3, 3)) }
+        if first.lockWaitCount > 0 {
+            // The holder of the lock may need the turn for large documents.
+            if operation.hasTurn { operation.releaseMemory() }
+            try await operation.backOff(attempt: first.lockWaitCount)
+        } else if first.roundCount > 2 {
+            try await operation.backOff(attempt: min(first.roundCount - 3, 3))
+        }
         first.roundCount += 1
         let head: QueueHead = QueueHead(first, in: collection, operation)
         defer { head.release() }
+        var upserts = UpsertGuard(collection, operation)
+        defer { upserts.release() }
         var round: [PendingStatement] = []
         do throws(DocumentError) {
             if let matches = try await matches(ofFirst: first, isLast: open.count == 1, head) {
-                let chosen = try await choose(open, first: matches)
+                // The lookups behind a statement that still waits would be in vain.
+                let isWaiting = first.lockWaitCount > 0 && matches.documents.isEmpty
+                let chosen = try await upserts.admit(choose(isWaiting ? [first] : open, first: matches))
                 if chosen.count == 1, try await writeWithPin(first, matches) { return }
                 round = try await pin(chosen)
             } else if first.isMulti {

@@ -24,6 +24,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case query
     case wholeAnswer = "whole-answer"
     case bulk
+    case upsert
     case catalog
     case bank
     case append
@@ -41,7 +42,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     /// The work that it must finish again after the faults.
     var goals: [Goal] {
         switch self {
-        case .batch, .hints, .retry, .lateAttempt, .bulk: [.write]
+        case .batch, .hints, .retry, .lateAttempt, .bulk, .upsert: [.write]
         case .conditional, .list, .register, .set, .counter, .view, .document, .unique, .query, .capped, .cdc: [.read, .write]
         case .schema, .indexBuild, .catalog: [.write, .schemaChange]
         case .truncate: [.read, .write, .schemaChange]
@@ -80,6 +81,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .query: QueryWorkload(context)
         case .wholeAnswer: WholeAnswerWorkload(context)
         case .bulk: BulkWorkload(context)
+        case .upsert: UpsertWorkload(context)
         case .catalog: CatalogWorkload(context)
         case .bank: BankWorkload(context)
         case .append: AppendWorkload(context)
