@@ -146,6 +146,9 @@ package final class DocumentService: Sendable {
                 try await started.catchUpIfCollectionIsMissing()
             }
             if !changeFeeds.holds.isEmpty { await changeFeeds.holds.admit(started) }
+            if case let marked = transactions.definitions.tables(on: node), !marked.isEmpty {
+                await started.settleDefinitions(of: marked)
+            }
             let isPlain: Bool = started.step == nil && started.operation.snapshot == nil
             let result: Document = isPlain ? try await admission.run(started) : try await started.runIsolated()
             let hasOK: Bool = result.field("ok") != nil
@@ -204,8 +207,14 @@ package final class DocumentService: Sendable {
 
     /// Afterwards the caller wakes the connections that wait in `hello`.
     package func update(replicaSet status: ReplicaSetStatus) {
-        replicaSetStatus.withLock { $0 = status }
+        let old = replicaSetStatus.withLock { exchange(&$0, with: status) }
         quiesce.noteTopologyChange()
+        if old?.primary != status.primary { releaseIntentsOfSecondary() }
+    }
+
+    /// Frees the documents of a former primary's transactions. Their drivers send the abort to the new primary.
+    package func releaseIntentsOfSecondary() {
+        if let set = replicaSet, set.primary != set.address { node.proxy.releaseAllIntents() }
     }
 
     /// Afterwards the caller wakes the connections that wait in `hello`.

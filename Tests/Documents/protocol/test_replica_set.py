@@ -15,6 +15,7 @@ def members(tmp_path_factory):
     """Three members without hints, so that one that was down stays behind."""
     settings = {"read_request_timeout": "20s", "write_request_timeout": "10s", "cas_contention_timeout": "10s"}
     settings |= {"document_replica_set": "rs0", "hinted_handoff_enabled": "false", "num_tokens": 4, "auto_repair": "disabled"}
+    settings |= {"shutdown_quiesce_timeout": "30s"}
     nodes = [Node(tmp_path_factory.mktemp("member"), **settings) for _ in range(3)]
     try:
         for each in nodes:
@@ -28,6 +29,27 @@ def members(tmp_path_factory):
 
 def address(node):
     return ("127.0.0.1", node.port)
+
+
+def test_a_stopping_primary_frees_the_documents_of_its_transactions(members):
+    with members[1].connect(replicaSet="rs0") as client:
+        primary = wait_for(lambda: len(client.secondaries) == 2 and client.primary, "a primary and two secondaries")
+    old, other, _ = sorted(members, key=lambda each: address(each) != primary)
+
+    def sell(session):
+        session.client.shop.stock.update_one({"_id": "tea"}, {"$inc": {"left": -1}}, session=session)
+
+    with old.connect(directConnection=True) as first, other.connect(directConnection=True) as second:
+        first.shop.stock.insert_one({"_id": "tea", "left": 10})
+        with first.start_session() as stranded, second.start_session() as later:
+            stranded.start_transaction()
+            sell(stranded)
+            old.started.terminate()
+            later.with_transaction(sell)
+            assert first.admin.command("serverStatus")["transactions"]["currentOpen"] == 1
+        assert second.shop.stock.find_one()["left"] == 9
+    assert old.started.wait(60) == 0
+    old.start()
 
 
 def test_drivers_follow_the_primary_and_sessions_read_their_writes(members):

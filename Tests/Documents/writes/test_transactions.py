@@ -178,6 +178,8 @@ def test_conflicts_abort_the_later_writer(client, db, session):
     db.c.insert_one({"_id": 2}, session=session)
     db.c.update_one({"_id": 0}, increment)
     assert failure(session.commit_transaction) == (112, TRANSIENT)
+    with pytest.raises(OperationFailure, match="document_transaction_wait"):
+        session.commit_transaction()
     assert list(db.c.find()) == [{"_id": 0, "n": 1}, {"_id": 1, "n": 1}]
 
 
@@ -212,7 +214,7 @@ def test_validators_and_changes_of_the_catalog_stop_a_transaction(db, session):
     db.create_collection("c", validator={"n": {"$gt": 0}})
     assert failure(db.c.insert_one, {"n": 0}, session=session) == (121, [])
     assert failure(session.commit_transaction) == (251, TRANSIENT)
-    for change in lambda: db.c.create_index("n", unique=True), db.c.drop:
+    for change in lambda: db.command("collMod", "c", validator={"n": 1}), db.c.drop:
         session.start_transaction()
         db.c.insert_one({"n": 1}, session=session)
         change()

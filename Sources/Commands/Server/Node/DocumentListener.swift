@@ -99,6 +99,8 @@ struct DocumentListener: Sendable {
             await withCheckedContinuation { continuation in
                 service.node.shards[0].executor.schedule(after: Self.pollInterval) { continuation.resume() }
             }
+            // A driver may start a transaction here before it hears of the new primary.
+            service.releaseIntentsOfSecondary()
         } while !isDone() && environment.clock.monotonicNanoseconds() < deadline
     }
 }

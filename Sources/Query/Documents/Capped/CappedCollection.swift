@@ -12,7 +12,7 @@ internal import Storage
 struct CappedCollection: Sendable {
     static let indexID: UInt32 = 2
     /// As in MongoDB.
-    private static let sizeLimit: Int = 1 << 50
+    static let sizeLimit: Int = 1 << 50
     private static let countLimit: Int = Int(Int32.max)
 
     let sizeMax: Int

@@ -8,7 +8,7 @@ internal import Synchronization
 
 /// Drops abandoned temporary collections, writes the events of interrupted drops and renames, and rebuilds indexes after a change of ICU.
 ///
-/// It runs only while there is such work.
+/// It also settles `ProvisionalDefinitions`. It runs only while there is such work.
 final class CatalogMaintenance: Sendable {
     private struct State {
         var task: Task<Void, Never>?
@@ -53,6 +53,7 @@ final class CatalogMaintenance: Sendable {
     private static func hasWork(_ service: DocumentService) -> Bool {
         !service.temporaries.abandoned(in: service.node.schema).isEmpty || !CollationRebuild.pending(service).isEmpty
             || !CatalogEvents.unfinished(in: service.node.schema).isEmpty
+            || !service.transactions.definitions.tables(on: service.node).isEmpty
     }
 
     private func runRound(_ service: DocumentService) async {
@@ -86,6 +87,12 @@ final class CatalogMaintenance: Sendable {
             await attempt("write the events of catalog changes in \(ExtendedJSON.quoted(database))") {
                 () async throws(DocumentError) in
                 try await CatalogEvents.finish(in: database, service.catalog)
+            }
+        }
+        for table in service.transactions.definitions.tables(on: service.node) {
+            await attempt("settle a transaction's definition of \(ExtendedJSON.quoted(table.qualifiedName))") {
+                () async throws(DocumentError) in
+                try await ProvisionalDefinitions.settleIfEnded(table, Operation(service))
             }
         }
         let rebuilds: [CollationRebuild] = CollationRebuild.pending(service)

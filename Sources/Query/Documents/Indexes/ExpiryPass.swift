@@ -22,6 +22,8 @@ struct ExpiryPass {
     func run(_ index: Collection.Index) async throws(DocumentError) {
         let definition = index.definition
         guard let seconds = definition.expireAfterSeconds, let field = definition.keyPattern.first else { return }
+        // The transaction that has added the index may still abort.
+        guard index.schema.id < collection.table.definitionMark?.firstIndex ?? .max else { return }
         func lastExpiredDate(at microseconds: Int64) -> Value { .date(microseconds / 1000 - Int64(seconds) * 1000) }
         func filter(upTo date: Value) throws(DocumentError) -> Filter {
             try Filter([field.name: ["$lte": date]], context: operation.context)

@@ -35,6 +35,7 @@ enum IndexCommands {
 
     private static func create(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let namespace: Namespace = try invocation.namespace()
+        try await invocation.awaitDefinitions(of: namespace)
         let request = try IndexRequest(invocation)
         let level: Consistency = commitLevel(invocation)
         while true {
@@ -65,10 +66,12 @@ enum IndexCommands {
         let catalog: Catalog = invocation.service.catalog
         if let existing = try catalog.collection(namespace) {
             let build: IndexBuild = IndexBuild(collection: existing, operation: invocation.operation)
-            try await build.checkDocuments(request.missing(from: existing.table), onlyLarge: true)
+            let missing = try request.missing(from: existing.table)
+            if !missing.isEmpty, invocation.step == nil { try await invocation.operation.awaitTransactions(writing: namespace) }
+            try await build.checkDocuments(missing, onlyLarge: true)
         }
         let outcome: Collected<Addition?> = Collected(nil)
-        try await invocation.changeSchema { (schema) throws(DocumentError) in
+        try await invocation.changeDefinition { (schema) throws(DocumentError) in
             let existing = Catalog.table(namespace, in: schema)
             if existing == nil { try invocation.permissions?.require(.create, on: namespace) }
             if existing != nil { _ = try Catalog.existing(namespace, in: schema) }

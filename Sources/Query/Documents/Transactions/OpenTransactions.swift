@@ -107,6 +107,7 @@ final class OpenTransactions: Sendable {
     private let state: Mutex<State> = Mutex(State())
     /// Lets retryable writes pass without the lock.
     private let openCount: Atomic<Int> = Atomic(0)
+    let definitions: ProvisionalDefinitions = ProvisionalDefinitions()
 
     init(_ proxy: StorageProxy, running: RunningRequests, cursors: CursorRegistry) {
         self.proxy = proxy
@@ -121,6 +122,9 @@ final class OpenTransactions: Sendable {
             return counts
         }
     }
+
+    /// Only the command that has its turn may use it.
+    func transaction(of session: UUID) -> Transaction? { state.withLock { $0.open[session]?.transaction } }
 
     func isActive(_ transaction: Transaction) -> Bool { state.withLock { $0.open[transaction.id.session]?.holder != nil } }
 

@@ -30,6 +30,20 @@ extension Operation {
         }
     }
 
+    /// Waits for the transactions that have written or defined a collection by now.
+    ///
+    /// It gives up after half of their lifetime, since their client may be gone, or be waiting for this very command.
+    func awaitTransactions(writing namespace: Namespace) async throws(DocumentError) {
+        let end = service.clock.monotonicNanoseconds() + service.settings.transactionLifetime / 2
+        var open = await proxy.openTransactions(writing: namespace.description)
+        var attempt = 0
+        while !open.isEmpty, service.clock.monotonicNanoseconds() < end {
+            attempt += 1
+            try await backOff(attempt: attempt)
+            open.formIntersection(await proxy.openTransactions(writing: namespace.description))
+        }
+    }
+
     private var intentWaitLeft: UInt64 {
         let limit: UInt64 = service.settings.intentWait
         return limit - min((outer ?? self).intentWaitTime.load(ordering: .relaxed), limit)

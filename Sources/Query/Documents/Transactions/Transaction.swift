@@ -40,6 +40,8 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     var cursors: Set<Int64> = []
     /// The collections that did not exist when it first changed them.
     var created: Set<Namespace> = []
+    /// The collections that have its `DefinitionMark`, as they were when they got it.
+    private(set) var defined: [TableSchema] = []
     /// In the order of their first writes.
     private(set) var buffers: [WriteBuffer] = []
     /// The written documents, in the order of their first writes.
@@ -102,9 +104,17 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     func buffer(for collection: Collection, _ operation: Operation) async throws(DocumentError) -> WriteBuffer {
         let view: CollectionSnapshot = try await snapshot.view(of: collection, operation)
         let buffer: WriteBuffer = buffersByName[collection.namespace] ?? WriteBuffer(collection, view)
-        if buffersByName.updateValue(buffer, forKey: collection.namespace) == nil { buffers.append(buffer) }
-        try buffer.update(to: collection)
+        if buffersByName.updateValue(buffer, forKey: collection.namespace) == nil {
+            buffers.append(buffer)
+            operation.service.node.intents.note(intents, writing: collection.namespace.description)
+        }
+        try await buffer.update(to: collection, operation)
         return buffer
+    }
+
+    /// Call it with the collection as a statement has marked it. The commit requires the first mark of each.
+    func noteDefinition(_ table: TableSchema) {
+        if !defined.contains(where: { $0.id == table.id }) { defined.append(table) }
     }
 
     /// Drops all that the first statement has done, if a later snapshot may let it succeed. Its intents stay, and keep others away.

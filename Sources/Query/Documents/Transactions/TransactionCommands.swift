@@ -7,7 +7,7 @@ internal import Node
 
 /// `commitTransaction` and `abortTransaction`, on the node that has the transaction or on any other.
 enum TransactionCommands {
-    private typealias Ending = OpenTransactions.Ending
+    typealias Ending = OpenTransactions.Ending
 
     static let all: [Command] = [
         Command("commitTransaction", needs: .login, fields: ["recoveryToken"], isAdminOnly: true, isWrite: true, run: commit),
@@ -49,7 +49,7 @@ enum TransactionCommands {
 
     private static func commit(_ transaction: Transaction, _ operation: Operation) async throws(DocumentError) -> Ending {
         let registry: OpenTransactions = operation.service.transactions
-        guard let home = transaction.home else {
+        guard let home = transaction.home ?? transaction.defined.first?.keyspace else {
             registry.end(transaction, .committed(at: transaction.snapshot.time))
             return .committed(at: transaction.snapshot.time)
         }
@@ -64,7 +64,11 @@ enum TransactionCommands {
                 registry.end(transaction, .committed(at: time))
                 return .committed(at: time)
             case .aborted(let error?) where !error.isOfOldSchema: throw DocumentError(error)
-            case .aborted: throw .writeConflict("a document, unique value or index has changed since the transaction's snapshot")
+            case .aborted:
+                throw .writeConflict(
+                    "a document, unique value or index has changed since the transaction's snapshot; a plain write waits at most "
+                        + "\(operation.service.settings.intentWait / 1_000_000) ms for a transaction (document_transaction_wait)"
+                )
             case .unknown where operation.service.planted.contains(.conflictWithoutReceipt): throw .writeConflict("it timed out")
             case .unknown(let error):
                 registry.end(transaction, .inDoubt(home: home, started: transaction.startTime / 1000))
@@ -110,7 +114,7 @@ enum TransactionCommands {
     /// Asks the transaction's home, which aborts it unless it is decided.
     ///
     /// - Parameter started: in milliseconds since 1970.
-    private static func outcome(
+    static func outcome(
         of id: RetryID,
         in home: String,
         started: Int64?,

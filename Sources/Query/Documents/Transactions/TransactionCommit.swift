@@ -32,8 +32,15 @@ struct TransactionCommit {
         try memory.hold(3 * transaction.size)
         var parts: [GroupPart] = []
         parts.reserveCapacity(transaction.written.count)
+        if let table = transaction.defined.first {
+            _ = try await History.start(table.keyspace, operation)
+            try await ProvisionalDefinitions.prepare(transaction, home: home, operation)
+            // A group without parts would leave no outcome. No encoded `_id` starts with 0xFF.
+            let row = RowKey(operation.service.node.schema.table(id: table.id) ?? table, DocumentRow.key([0xFF] + groupID))
+            parts.append(GroupPart(rows: [row], mutation: []) { _ in true })
+        }
         for buffer in transaction.buffers where !buffer.stored.isEmpty {
-            try buffer.update(to: try? operation.service.catalog.collection(buffer.view.namespace))
+            try await buffer.update(to: try? operation.service.catalog.collection(buffer.view.namespace), operation)
             if !buffer.gained.isEmpty { parts += try await claimParts(of: buffer) }
         }
         var position: Int = 0
@@ -56,6 +63,10 @@ struct TransactionCommit {
             options: operation.updateOptions
         )
         guard case .committed = outcome else { return outcome }
+        // After a failure, the next command on the collection or `CatalogMaintenance` does it.
+        if !transaction.defined.isEmpty {
+            try? await ProvisionalDefinitions.confirm(transaction.id, in: transaction.defined, operation)
+        }
         for buffer in transaction.buffers { operation.service.changeFeeds.noteWrite(in: buffer.collection.namespace.database) }
         for buffer in transaction.buffers where !buffer.lost.isEmpty {
             let lost: [Claims.Request] = buffer.requests(buffer.lost.filter { buffer.gained[$0.key] == nil })

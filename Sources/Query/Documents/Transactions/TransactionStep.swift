@@ -10,7 +10,7 @@ struct TransactionStep: Sendable {
     /// What a command is to a transaction.
     enum Role {
         case statement
-        /// It runs at once, and an abort does not undo it.
+        /// It runs at once, and an abort undoes it (`ProvisionalDefinitions`).
         case definition
         case ending
         /// It may be sent in a transaction, but cannot start one.
@@ -119,6 +119,7 @@ extension Invocation {
         operation.snapshot = nil
         if command.transactionRole == .definition {
             try await checkDefinition(in: transaction)
+            service.node.intents.note(transaction.intents, writing: try namespace().description)
         } else {
             (operation.transaction, operation.snapshot) = (transaction, transaction.snapshot)
             if !command.isWrite, command.transactionRole == .statement, !transaction.snapshot.includes(database) {
@@ -146,18 +147,16 @@ extension Invocation {
         guard arguments.value("viewOn") == nil else {
             throw DocumentError(.notSupportedInTransaction, "a view cannot be created in a transaction")
         }
+        try await awaitDefinitions(of: namespace)
         // An earlier attempt of the same transaction may have left the collection, but only an empty one.
-        if arguments.owner == "create", let source = try service.catalog.source(namespace) {
-            var query: Query = try Query(filter: nil, context: operation.context)
-            (query.limit, query.needsOrder) = (1, false)
-            guard try await QueryStream(query, on: source, operation).count(context: query.context) == 0 else {
-                throw DocumentError(.namespaceExists, "\(namespace) exists, so a transaction cannot create it")
-            }
+        if arguments.owner == "create", try await !service.catalog.isEmpty(namespace, operation) {
+            throw DocumentError(.namespaceExists, "\(namespace) exists, so a transaction cannot create it")
         }
         guard arguments.owner == "createIndexes", let table = Catalog.table(namespace, in: service.node.schema) else {
             transaction.created.insert(namespace)
             return
         }
+        if table.isLeftover, try await service.catalog.isEmpty(namespace, operation) { transaction.created.insert(namespace) }
         guard !transaction.created.contains(namespace),
             try !IndexRequest(self).missing(from: table).isEmpty
         else { return }

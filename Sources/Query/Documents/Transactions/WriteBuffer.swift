@@ -36,18 +36,34 @@ final class WriteBuffer {
 
     init(_ collection: Collection, _ view: CollectionSnapshot) { (self.collection, self.view) = (collection, view) }
 
-    /// Takes the collection's current definition, unless the buffered writes were not checked against it.
-    func update(to current: Collection?) throws(DocumentError) {
-        if current === collection { return }
+    /// Takes the collection's current definition, unless the buffered writes cannot be checked against it.
+    @inline(__always)
+    func update(to current: Collection?, _ operation: Operation) async throws(DocumentError) {
+        if current !== collection { try await adopt(current, operation) }
+    }
+
+    private func adopt(_ current: Collection?, _ operation: Operation) async throws(DocumentError) {
         func claims(_ collection: Collection) -> [UUID?] { collection.uniqueIndexes.map { $0.claims?.id } }
         guard let current, current.table.id == collection.table.id, current.movingTo == nil else {
             throw .writeConflict("\(view.namespace) was dropped or renamed")
         }
+        // A rename raises `nextIndexID` without adding an index.
+        let added = UInt32(current.table.indexes.count { $0.id >= collection.table.nextIndexID })
         guard
             stored.isEmpty
-                || current.table.nextIndexID == collection.table.nextIndexID && claims(current) == claims(collection)
+                || current.table.nextIndexID == collection.table.nextIndexID + added && claims(current) == claims(collection)
                     && current.options == collection.options
         else { throw .writeConflict("the indexes or options of \(view.namespace) have changed") }
+        if added > 0 {
+            let documents = stored.keys.compactMap { view.writes.entries[$0]?.document }
+            do throws(DocumentError) {
+                _ = try await operation.context.compactMap(documents) {
+                    try TermCheck.check($0, idSize: DocumentRow.id(of: $0).count, in: current)
+                }
+            } catch {
+                throw error.isWriteError ? .writeConflict("a new index of \(view.namespace) cannot hold a written document") : error
+            }
+        }
         collection = current
     }
 

@@ -105,13 +105,25 @@ enum CatalogCommands {
         let catalog = invocation.service.catalog
         let namespace = try invocation.namespace()
         let options = try CollectionOptions.ofNew(namespace, invocation)
-        try await invocation.changeSchema { (schema) throws(DocumentError) in
+        try await invocation.awaitDefinitions(of: namespace)
+        // What an aborted transaction has left counts as missing while it is empty.
+        var leftover = Catalog.table(namespace, in: invocation.service.node.schema).flatMap { $0.isLeftover ? $0 : nil }
+        if leftover != nil, try await !catalog.isEmpty(namespace, invocation.operation) { leftover = nil }
+        if options["capped"] != nil || options["viewOn"] != nil, let table = leftover.take() {
+            try await catalog.dropIfEmpty(table, invocation.operation)
+        }
+        try await invocation.changeDefinition { [leftover] (schema) throws(DocumentError) in
             guard let table = Catalog.table(namespace, in: schema) else {
                 if options["viewOn"] != nil { try ViewGraph.check(defining: View(namespace, options: options), in: schema) }
                 return try catalog.creating(namespace, options: options, in: schema).edits
             }
             guard table.collection != nil else {
                 throw DocumentError(.namespaceExists, "\(namespace) already exists as a CQL table")
+            }
+            if table.id == leftover?.id, table.isLeftover {
+                return [
+                    .putTable(table.marking(definitions: nil).changing(collection: CollectionTables.definition(options: options)))
+                ]
             }
             guard CollectionTables.options(of: table) == options else {
                 throw DocumentError(.namespaceExists, "\(namespace) already exists with other options")

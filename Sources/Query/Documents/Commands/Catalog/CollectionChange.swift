@@ -30,7 +30,7 @@ struct CollectionChange: Sendable {
         if isDryRun { return Document() }
         try await finishPendingIndex()
         let reply: Collected<Document> = Collected(Document())
-        let schema: Schema = try await invocation.changeSchema { (schema) throws(DocumentError) in
+        let schema: Schema = try await invocation.changeDefinition { (schema) throws(DocumentError) in
             if let table = Catalog.table(namespace, in: schema), table.isDocumentView {
                 return try changing(view: table, in: schema)
             }
