@@ -2,11 +2,23 @@
 
 /// Tells one cluster from another.
 package struct ClusterIdentity: Codable, Sendable, Equatable {
+    /// What has become of a cluster's data folders. A clone of a whole disk looks like the original.
+    package enum Relation: Sendable {
+        case same
+        /// They have their inodes, on another machine or path.
+        case moved
+        /// They have their machines and paths, but new inodes.
+        case copiedInPlace
+        case unrelated
+    }
+
     package let name: String
     /// The cluster's id, which outlasts its nodes, and their host ids, which stay when a lone node becomes a cluster.
     package let ids: [String]
     /// A fingerprint of each node's data folder, by host id. A copy has the same ids, but other fingerprints.
     package let folders: [String: String]?
+    /// The host name of the node that answered, by host id. Containers may have the same path and no machine id.
+    package var hostNames: [String: String]?
 
     package init(name: String, ids: [String], folders: [String: String]) {
         self.name = name
@@ -15,12 +27,15 @@ package struct ClusterIdentity: Codable, Sendable, Equatable {
     }
 
     /// One folder that has stayed is enough, so nodes can move to other disks one at a time.
-    ///
-    /// - Parameter mayHaveMoved: whether a folder may have another machine or path. A clone of its disk then passes too.
-    package func isSame(as other: ClusterIdentity, mayHaveMoved: Bool) -> Bool {
-        func compared(_ fingerprint: String) -> Substring { mayHaveMoved ? fingerprint.prefix { $0 != "-" } : fingerprint[...] }
-        let stayed = (folders ?? [:]).compactMap { host, folder in other.folders?[host].map { compared($0) == compared(folder) } }
-        return name == other.name && ids.contains(where: other.ids.contains) && (stayed.isEmpty || stayed.contains(true))
+    package func relation(to later: ClusterIdentity) -> Relation {
+        guard name == later.name, ids.contains(where: later.ids.contains) else { return .unrelated }
+        let pairs = (folders ?? [:]).compactMap { host, folder in
+            later.folders?[host].map { (old: folder.split(separator: "-"), new: $0.split(separator: "-")) }
+        }
+        if pairs.isEmpty || pairs.contains(where: { $0.old == $0.new }) { return .same }
+        let hasSameHosts = (hostNames ?? [:]).allSatisfy { later.hostNames?[$0.key] ?? $0.value == $0.value }
+        if hasSameHosts, pairs.contains(where: { $0.old.last == $0.new.last }) { return .copiedInPlace }
+        return pairs.contains { $0.old.first == $0.new.first } ? .moved : .unrelated
     }
 }
 

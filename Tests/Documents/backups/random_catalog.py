@@ -155,7 +155,8 @@ class Shop:
                     self.cql(statement.format(t=obstacle[2]))
                 self.restore(kind, expected, keyspace, *arguments)
             return
-        wanted = before | expected
+        kept = re.findall(r"shop\.(\w+) keeps the rows", done.stdout)
+        wanted = before | expected | {name: before[name] for name in kept}
         different = {name: (after.get(name), wanted.get(name)) for name in after | wanted if after.get(name) != wanted.get(name)}
         assert not different, (arguments, different, json.loads(done.stdout)["warnings"])
         for view in after.keys() & {"t_by_v", "u_by_v"}:

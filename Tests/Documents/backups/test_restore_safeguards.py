@@ -5,6 +5,7 @@ import datetime
 import os
 import pathlib
 import shutil
+import socket
 
 import pytest
 from command_line import Tools
@@ -124,6 +125,9 @@ def test_times_are_read_as_people_type_them(node, db):
     for text in "2020-03-06 15:01 Europe/Oslo", "Fri Mar  6 15:01:00 CET 2020", "Fri, 06 Mar 2020 12:01:00 PM -0200":
         assert "not 2020-03-06T14:01:00Z" in refusal(text)
     assert "not 2020-03-06T14:01:00Z" in refusal("Fri Mar  6 22:01:00 CST 2020", "CST-8")
+    assert "gives 2020-01-06T10:00:00Z; if you mean Manila" in refusal("2020-01-06 02:00 PST")
+    in_manila = refusal("2020-01-06 02:00 PST", "PST-8")
+    assert "not 2020-01-05T18:00:00Z" in in_manila and "Warning" not in in_manila
     assert "2020-10-25T00:30:00Z or 2020-10-25T01:30:00Z" in refusal("2020-10-25 02:30 Europe/Oslo", code=2)
     assert "does not occur" in refusal("2020-03-29 02:00 Europe/Oslo", code=2)
     for text, utc in (
@@ -168,7 +172,6 @@ def test_a_snapshot_names_the_columns_and_files_that_it_cannot_give(node, db, ta
         "DELETE FROM t WHERE k = 1",
         "DELETE FROM t WHERE k = 1 AND c > 1",
         "UPDATE t SET v = null WHERE k = 1 AND c = 2",
-        "INSERT INTO t (k, c) VALUES (2, 2) USING TIMESTAMP 1",
         "ALTER TABLE t ADD w int; UPDATE t SET w = 1 WHERE k = 1 AND c = 2",
         "DROP INDEX by_v",
     ],
@@ -189,6 +192,51 @@ def test_a_later_change_needs_replace_or_merge(node, db, table_tools, change):
     admin(node, *restore, "--replace")
     assert table_tools.query("SELECT * FROM t WHERE v = 3; DELETE FROM t WHERE k = 9") == [{"k": 1, "c": 2, "v": 3}]
     assert admin(node, *restore)["warnings"] == []
+
+
+def test_a_snapshot_is_merged_with_later_inserts_unless_they_may_break_a_unique_index(node, db):
+    db.a.create_index("mail", unique=True)
+    db.a.insert_many({"_id": n, "mail": n} for n in range(0, 20, 2))
+    admin(node, "snapshot", "-t", "even", db.name)
+    db.a.insert_many({"_id": n, "mail": n} for n in range(1, 20, 2))
+    assert "keeps the rows" in admin(node, "restoresnapshot", "-t", "even")["warnings"][0]
+    assert db.a.distinct("_id") == list(range(20))
+    db.a.drop()
+    db.a.create_index("mail", unique=True)
+    db.a.insert_one({"_id": 1, "mail": 0})
+    assert "--replace" in admin(node, "restoresnapshot", "-t", "even", code=1)
+
+
+def test_a_followed_backup_needs_no_time_unless_a_table_would_be_lost(node, db, tmp_path):
+    for key in range(2):
+        db.a.insert_one({"_id": key})
+        follow_until_now(node, db, tmp_path / "b")
+    assert "--allow-older" in admin(node, "restore", tmp_path / "b", "--replace", code=1)
+    db.a.drop()
+    assert "--at latest" in admin(node, "restore", tmp_path / "b")["warnings"][0]
+    assert db.a.distinct("_id") == [0]
+    db.a.rename("newer")
+    follow_until_now(node, db, tmp_path / "b")
+    assert f"{db.name}.newer" in admin(node, "restore", tmp_path / "b", code=1)
+
+
+def test_a_folder_that_is_copied_back_continues_its_backups_unless_it_is_outdated(new_node, tmp_path):
+    node = new_node(num_shards=1)
+    for night in "12":
+        with node.start().connect() as client:
+            client.bank.a.insert_one({})
+            follow_until_now(node, client.bank, tmp_path / "b")
+        report = admin(node, "backup", "--incremental", tmp_path / "series" / night)
+        node.kill()
+        shutil.copytree(node.data.rename(tmp_path / night), node.data)
+    assert report["base"] == "1"
+    shutil.rmtree(node.data)
+    shutil.copytree(tmp_path / "1", node.data)
+    assert "has writes that this one lacks" in admin(node.start(), "backup", "--follow", tmp_path / "b", "bank", code=1)
+    # Another container has the same path and machine id.
+    own = f'"{socket.gethostname().lower()}"'.encode()
+    with intercepting(node, "backupschema", edit=lambda answer: answer.replace(own, b'"staging"')) as port:
+        assert admin(None, "--port", port, "backup", "--keep", 1, tmp_path / "series/3")["deleted"] == []
 
 
 def test_snapshots_of_different_moments_are_restored_node_by_node(cluster, tmp_path):

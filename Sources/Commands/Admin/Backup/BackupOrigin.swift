@@ -24,12 +24,10 @@ struct BackupOrigin {
     }
 
     /// Whether this earlier origin is the same cluster as a later one.
-    func matches(_ later: BackupOrigin) -> Bool { matches(later, mayHaveMoved: false) }
+    func matches(_ later: BackupOrigin) -> Bool { [.same, .copiedInPlace].contains(relation(to: later)) }
 
-    func matches(_ later: BackupOrigin, mayHaveMoved: Bool) -> Bool {
-        guard let cluster, let other = later.cluster else {
-            return storageIDs.isEmpty || !storageIDs.isDisjoint(with: later.storageIDs)
-        }
-        return cluster.isSame(as: other, mayHaveMoved: mayHaveMoved)
+    func relation(to later: BackupOrigin) -> ClusterIdentity.Relation {
+        if let cluster, let other = later.cluster { return cluster.relation(to: other) }
+        return storageIDs.isEmpty || !storageIDs.isDisjoint(with: later.storageIDs) ? .same : .unrelated
     }
 }

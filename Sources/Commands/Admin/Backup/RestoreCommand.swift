@@ -138,7 +138,6 @@ struct RestoreCommand: ConnectedCommand {
         let options = cut == time && !clusterTime ? "--at" : "--cluster-time --at"
         let again = cut.map { "Run the command again with \(options) \(ClusterTime.text($0))" } ?? "Run the command again"
         let outline = try RestoreOutline(names, at: time, problems: source.problems)
-        if let backup, !allowOlder { try outline.requireNoLaterChanges(in: backup) }
         var warnings = outline.warnings
         var selection = try RestoreSelection(names, from: source.schema, source: backup == nil ? "the history" : "the backup")
         if let newName { selection.rename(to: newName) { UUID(random: SystemRandom().next(), SystemRandom().next()) } }
@@ -163,6 +162,8 @@ struct RestoreCommand: ConnectedCommand {
         let origin = "\(backup == nil ? "the history" : "the backup") as of \(report.time ?? report.created)"
         report.plan = outline.lines(for: selection, from: origin, existing: step.existing ?? [], replaces: replace)
         if !allowOlder {
+            let replaced = tables.filter { replace && step.existing?.contains(selection.source(of: $0).title) != false }
+            if let backup { warnings += try outline.checkLaterChanges(in: backup, replacing: replaced.map(\.title)) }
             try outline.requireNoLaterExpiry(in: report.plan ?? [], expiring: step.expiring ?? [])
             try await outline.requireNoLoss(in: selection, replaces: replace) { table in
                 // A copy beside the table destroys nothing, so it needs no permission to read the table.

@@ -55,17 +55,24 @@ struct RestoreOutline {
         }
     }
 
-    /// Refuses to leave out the later changes that a followed backup has of the chosen tables.
-    func requireNoLaterChanges(in backup: Backup) throws {
-        guard time == nil, let log = try backup.history(), let range = log.range else { return }
+    /// Returns a warning if a followed backup has later changes of the chosen tables, which a restore without a time leaves out.
+    ///
+    /// Refuses instead if the older rows would replace a changed table, or if a whole table would be missing.
+    func checkLaterChanges(in backup: Backup, replacing replaced: [String]) throws -> [String] {
+        guard time == nil, let log = try backup.history(), let range = log.range else { return [] }
         let older = "pass --allow-older for the data of \(backup.manifest.created)"
         let changed: [String]
         do { changed = try log.changedTables(since: backup.schema).filter(isChosen).sorted() } catch {
-            throw AdminError(error, state: "To restore without the history, \(older).")
+            guard replaced.isEmpty else { throw AdminError(error, state: "To restore without the history, \(older).") }
+            return ["the backup's history is left out, and cannot be read: \(AdminError(error, state: nil))"]
         }
-        guard !changed.isEmpty else { return }
-        let latest = ClusterTime.rounded(range).last
-        try refuse(["the backup's history has changes of \(AnswerText.list(changed)); pass --at latest for \(latest), or \(older)"])
+        guard !changed.isEmpty else { return [] }
+        let text =
+            "the backup's history has later changes of \(AnswerText.list(changed)), which are left out; "
+            + "pass --at latest for \(ClusterTime.rounded(range).last)"
+        let harmless = Set(backup.schema.tables.map(\.title)).subtracting(replaced)
+        if !harmless.isSuperset(of: changed) { try refuse(["\(text), or \(older)"]) }
+        return [text]
     }
 
     /// Refuses a table without a history that lacks writes from before the time, or would replace rows that nobody has named.

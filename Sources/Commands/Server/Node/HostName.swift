@@ -42,11 +42,16 @@ enum HostName {
         return !found.isEmpty && found.allSatisfy { $0.count == 4 ? $0[0] == 127 : $0 == Array(repeating: 0, count: 15) + [1] }
     }
 
+    /// This machine's name as set, in lower case.
+    static var own: String? {
+        var buffer = [CChar](repeating: 0, count: 256)
+        guard gethostname(&buffer, buffer.count - 1) == 0 else { return nil }
+        return String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self).lowercased()
+    }
+
     /// This machine's name in lower case: as set, short, and fully qualified. Looked up at the first use.
     static let ownNames: Set<String> = {
-        var buffer = [CChar](repeating: 0, count: 256)
-        guard gethostname(&buffer, buffer.count - 1) == 0 else { return [] }
-        let name = String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self).lowercased()
+        guard let name = own else { return [] }
         var names: Set<String> = [name, String(name.prefix { $0 != "." })]
         var wanted = addrinfo()
         wanted.ai_flags = AI_CANONNAME

@@ -5,12 +5,14 @@ internal import Environment
 package import Model
 package import Storage
 
-/// Finds out whether a table would have exactly a snapshot's rows once they are merged into it.
+/// Counts how a table would differ from a snapshot's rows once they are merged into it.
 ///
 /// It reads the snapshot only where the table has rows or tombstones, so an empty table costs little.
 package final class SnapshotComparison: @unchecked Sendable {  // Owner: the restore, on one thread at a time.
-    /// Whether some row would be missing, changed or added.
-    package private(set) var differs: Bool = false
+    /// The saved rows that would be missing, those that would have other values, and the rows that only the table has.
+    package private(set) var deleted: Int = 0
+    package private(set) var changed: Int = 0
+    package private(set) var added: Int = 0
     /// The least and the greatest timestamp among the table's writes and deletions.
     package private(set) var earliest: Int64 = .max
     package private(set) var latest: Int64 = .min
@@ -28,11 +30,11 @@ package final class SnapshotComparison: @unchecked Sendable {  // Owner: the res
         self.node = node
     }
 
-    /// Stops once there is a difference and a timestamp after `limit`.
+    /// Stops once a saved row differs and there is a timestamp after `limit`.
     package func run(tokens: [TokenRange], limit: Int64) async throws {
         for range in tokens.map({ KeyBounds($0) }) {
             var next: [UInt8]? = range.lower
-            while let key = next, !differs || latest <= limit {
+            while let key = next, deleted + changed == 0 || latest <= limit {
                 let page = try await page(from: key)
                 next = page.next.flatMap { range.upper.isEmpty || $0.lexicographicallyPrecedes(range.upper) ? $0 : nil }
                 if page.mutation.isEmpty { continue }
@@ -61,7 +63,6 @@ package final class SnapshotComparison: @unchecked Sendable {  // Owner: the res
 
     private func compare(_ mutation: [UInt8], in bounds: KeyBounds) throws {
         try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in try noteTimestamps(key, value) }
-        if differs { return }
         if files.isEmpty {
             files = try contents.files.map { try SSTableReader.open(fileSystem: node.environment.fileSystem, path: $0.path) }
         }
@@ -71,11 +72,16 @@ package final class SnapshotComparison: @unchecked Sendable {  // Owner: the res
         let now = node.environment.clock.secondsSinceEpoch()
         var wanted = ByteWriter()
         var found = ByteWriter()
-        repeat {
-            try readLiveRow(from: saved, at: now, into: &wanted)
-            try readLiveRow(from: merged, at: now, into: &found)
-            differs = wanted.view.compare(found.view) != 0
-        } while !differs && wanted.count > 0
+        var order = 0
+        while true {
+            if order <= 0 { try readLiveRow(from: saved, at: now, into: &wanted) }
+            if order >= 0 { try readLiveRow(from: merged, at: now, into: &found) }
+            if wanted.count + found.count == 0 { return }
+            order = wanted.count == 0 ? 1 : found.count == 0 ? -1 : Int(saved.key.compare(merged.key))
+            if order < 0 { deleted += 1 }
+            if order > 0 { added += 1 }
+            if order == 0, wanted.view.compare(found.view) != 0 { changed += 1 }
+        }
     }
 
     private func cursor(in bounds: KeyBounds, adding others: [SourceCursor]) -> MergeCursor {
@@ -99,7 +105,6 @@ package final class SnapshotComparison: @unchecked Sendable {  // Owner: the res
                 cell.flags.remove(.baseTimestamp)
                 RowEncoder.append(cell, base: 0, to: &row)
             }
-            if row.count > 0 { row.appendLengthPrefixed(cursor.key) }
         }
     }
 

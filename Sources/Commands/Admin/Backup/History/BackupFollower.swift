@@ -45,7 +45,8 @@ final class BackupFollower {
         )
         guard let listed = try backup.history() else { throw unfit }
         let saved = BackupOrigin(backup.manifest.cluster, backup.schema)
-        let expected = try saved.cluster == nil ? listed.origin() ?? saved : saved
+        let last = try listed.origin() ?? saved
+        let expected = last.cluster == nil && saved.cluster != nil ? saved : last
         // Before it takes the history from the right cluster's follower.
         origin = try await Self.check(client, against: expected, listed.lastSeal()?.lastWrite, of: backup)
         _ = try listed.store.begin()
@@ -74,11 +75,16 @@ final class BackupFollower {
         let schema = try await client.existingSchema(of: keyspaces, hidden: true).schema
         var present = BackupOrigin(try await client.closedTime(of: keyspaces).cluster, schema)
         if origin.cluster == nil { await present.addFormerTables(from: client) }
-        // A volume may return on another machine. The saved write tells it from an earlier clone.
-        guard origin.matches(present, mayHaveMoved: true) else { throw BackupError.otherCluster(backup.folder.store.path) }
-        guard let write, present.cluster != nil,
-            let table = schema.tables.first(where: { $0.storageID.description == write.storageID })
-        else { return present }
+        // A volume may return on another machine, or a folder as a copy. The saved write tells them from an earlier clone.
+        let relation = origin.relation(to: present)
+        let refusal = BackupError.otherCluster(backup.folder.store.path)
+        guard relation != .unrelated else { throw refusal }
+        guard let write, present.cluster != nil else { return present }
+        guard let table = schema.tables.first(where: { $0.storageID.description == write.storageID }) else {
+            // The follower forgets the writes of tables that it sees go, so the copy may be older than this table.
+            if relation == .copiedInPlace { throw refusal }
+            return present
+        }
         var isFound = false
         let times = (write.time - 1, write.time)
         let isCovered = try await client.readRecords(
@@ -89,7 +95,7 @@ final class BackupFollower {
             noteTime: { _ in isFound = true },
             { _ in }
         )
-        guard isFound || !isCovered else { throw BackupError.otherCluster(backup.folder.store.path) }
+        guard isFound || !isCovered else { throw refusal }
         return present
     }
 
@@ -126,7 +132,7 @@ final class BackupFollower {
 
     private func addRound(_ report: (String) -> Void) async throws {
         let closed = try await client.closedTime(of: keyspaces, startingHistories: true)
-        if let known = origin.cluster, closed.cluster?.isSame(as: known, mayHaveMoved: false) == false {
+        if let known = origin.cluster, let present = closed.cluster, known.relation(to: present) != .same {
             origin = try await Self.check(client, against: origin, lastWrite, of: backup)
             return
         }
@@ -162,7 +168,7 @@ final class BackupFollower {
             if time.isPostdated { postdated.append(time) }
             if postdated.count > Self.postdatedMax { postdated = ChangeTime.summary(of: postdated) }
         }
-        var newest = lastWrite
+        var newest = schema.tables.contains { $0.storageID.description == lastWrite?.storageID } ? lastWrite : nil
         for database in continued.sorted() {
             let isWhole = try await client.readRecords(
                 of: database,

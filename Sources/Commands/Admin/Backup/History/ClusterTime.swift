@@ -28,6 +28,11 @@ enum ClusterTime {
                     + "'2026-03-06 15:01 Europe/Oslo'; or the output of date; or '10 minutes ago'"
             )
         }
+        // Earlier releases accepted this one ambiguous name.
+        if ordered.last?.uppercased() == "PST", localOffset(named: ordered.last ?? "", near: time / 1_000_000) == nil {
+            let advice = "if you mean Manila, write Asia/Manila"
+            Terminal.write("Warning: PST is taken for US Pacific time, which gives \(Self.text(time)); \(advice)\n", toError: true)
+        }
         return time
     }
 

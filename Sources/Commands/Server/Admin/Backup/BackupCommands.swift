@@ -234,11 +234,13 @@ enum BackupCommands {
 
 extension AdminContext {
     func clusterIdentity() async -> ClusterIdentity {
-        ClusterIdentity(
+        var identity = ClusterIdentity(
             name: system.clusterName,
             ids: await node.clusterIDs().map(\.description),
             folders: await ClusterReports.folders(node)
         )
+        identity.hostNames = HostName.own.map { [node.hostID.description: $0] }
+        return identity
     }
 }
 

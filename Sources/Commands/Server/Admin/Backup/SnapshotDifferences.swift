@@ -59,7 +59,14 @@ struct SnapshotDifferences {
         do { try await rows.run(tokens: saved.tokens, limit: limit) } catch {
             return conflicts.append("\(name) cannot be compared with the snapshot: \(error)")
         }
-        guard rows.differs else { return }
+        // In a collection that was created again, the saved documents may collide with the others, which costs the index.
+        let mayCollide =
+            rows.added > 0 && saved.table.storageID != translation.target.storageID
+            && !CollectionTables.indexes(of: translation.target, with: "unique").isEmpty
+        guard rows.deleted + rows.changed > 0 || mayCollide else {
+            if rows.added > 0 { warnings.append("\(name) keeps the rows that this node's snapshot lacks; --replace removes them") }
+            return
+        }
         let text = "\(name) has writes or deletions that this node's snapshot lacks"
         if rows.earliest <= created, rows.latest <= limit {
             warnings.append("\(text); they stay, since their times fit another node's part of the snapshot")
