@@ -72,7 +72,7 @@ struct StatementAuthorizer {
         case .alterKeyspace(let alter): try require(.alter, on: .keyspace(alter.keyspace.name))
         case .dropKeyspace(let drop): try require(.drop, on: .keyspace(drop.keyspace.name))
         case .createTable(let create): try require(.create, on: allTables(around: create.table))
-        case .alterTable(let alter): try require(.alter, on: table(alter.table))
+        case .alterTable(let alter): try authorize(alter)
         case .dropTable(let drop): try require(.drop, on: table(drop.name))
         case .createIndex(let create): try require(.alter, on: table(create.table))
         case .dropIndex(let drop):
@@ -90,6 +90,25 @@ struct StatementAuthorizer {
         case .createTrigger, .dropTrigger: try requireSuperuser("Only superusers are allowed to perform \(statement.title) queries")
         case .access(let access): try authorize(access)
         }
+    }
+
+    /// The role `readWrite` has ALTER for the sake of indexes, which must not let it uncover masked values.
+    private func authorize(_ alter: AlterTableStatement) throws(AccessDenied) {
+        try require(.alter, on: table(alter.table))
+        let uncovered: [Identifier] =
+            switch alter.change {
+            case .mask(let column, _, _): [column]
+            // Values that are newer than the drop return without their mask when the column is added again.
+            case .dropColumns(let columns, _, let timestamp): timestamp == nil ? [] : columns
+            case .addColumns, .renameColumns, .alterType, .dropCompactStorage, .setProperties: []
+            }
+        guard let table = definition(around: alter.table)?.tables[alter.table.name.name],
+            uncovered.compactMap({ table.column($0.name) }).contains(where: { table.masks.byColumn[$0.id] != nil })
+        else { return }
+        let isGranted = [table.resource, .allTables(keyspace: table.keyspace)].contains { resource in
+            privileges.roles.contains { $0.grants[resource]?.contains(.alter) == true }
+        }
+        if !isGranted, !privileges.allows(.alter, on: .keyspace(table.keyspace)) { try require(.unmask, on: table.resource) }
     }
 
     // MARK: Roles
