@@ -119,6 +119,20 @@ extension AdminCommand {
         }
 
         func text(_ answer: SnapshotRestored) -> String { dryRun ? AnswerText.plan(of: answer) : AnswerText.restoresnapshot(answer) }
+
+        func run() async throws {
+            let client = try connect()
+            if replace, !dryRun, !isJSON, Terminal.isAttended {
+                do {
+                    let arguments = request.arguments.merging(["dry_run": .flag(true)]) { $1 }
+                    let checked: SnapshotRestored = try await client.call(request.command, arguments)
+                    try Terminal.confirm(checked.plan ?? [], warnings: checked.warnings ?? [])
+                } catch {
+                    throw report(AdminError(error, state: nil))
+                }
+            }
+            try await send(to: client)
+        }
     }
 
     struct ClearSnapshot: AdminSubcommand {

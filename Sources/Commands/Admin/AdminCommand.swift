@@ -207,7 +207,11 @@ extension AdminSubcommand {
 
     func run() async throws {
         for warning in warnings { Terminal.write("Warning: \(TerminalText.escaped(warning))\n", toError: true) }
-        let client = try connect()
+        try await send(to: connect())
+    }
+
+    /// Sends the request, and prints the answer.
+    func send(to client: AdminClient) async throws {
         // Its options don't change any more.
         nonisolated(unsafe) let command = self
         let body = try await showing(progress: { await command.progress(client) }) { () async throws(AdminError) in

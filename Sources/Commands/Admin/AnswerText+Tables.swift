@@ -202,12 +202,14 @@ extension AnswerText {
     }
 
     static func restoresnapshot(_ answer: SnapshotRestored) -> String {
-        (answer.warnings ?? []).map { "Warning: \(TerminalText.escaped($0))\n" }.joined()
+        plan(of: answer)
             + "Restored \(list(answer.tables)) in \(answer.milliseconds) ms: \(count(answer.sstables, "SSTable"))\n"
     }
 
     static func plan(of answer: SnapshotRestored) -> String {
-        ((answer.warnings ?? []).map { "Warning: \($0)" } + (answer.plan ?? []).map(\.text)).map { $0 + "\n" }.joined()
+        let plan = answer.plan ?? []
+        let warnings = (answer.warnings ?? []).map { "Warning: \(TerminalText.escaped($0))" }
+        return (warnings + plan.map(\.text) + plan.compactMap(\.lossText)).map { $0 + "\n" }.joined()
     }
 
     static func clearsnapshot(_ answer: SnapshotList) -> String {

@@ -81,7 +81,7 @@ package struct BackupRows: Codable, Sendable, Equatable {
 /// The answer to the steps of a restore.
 package struct RestoreStep: Codable, Sendable, Equatable {
     package var warnings: [String]
-    /// The roles that `restoreroles` creates.
+    /// The roles that `restoreroles` creates or replaces.
     package var roles: [String]?
     /// The restored tables whose names are in use.
     package var existing: [String]?
@@ -89,6 +89,12 @@ package struct RestoreStep: Codable, Sendable, Equatable {
     package var expiring: [String]?
     /// The materialized views that are still being built.
     package var unbuilt: [String]?
+    /// The `details` of the plan's lines, by table or role.
+    package var details: [String: [String]]?
+    /// How many later changes each replaced role loses.
+    package var lost: [String: Int]?
+    /// The `ids` of the target's `ClusterIdentity`.
+    package var clusterIds: [String]?
 
     package init(warnings: [String] = []) { self.warnings = warnings }
 }

@@ -159,6 +159,12 @@ class Shop:
         wanted = before | expected | {name: before[name] for name in kept}
         different = {name: (after.get(name), wanted.get(name)) for name in after | wanted if after.get(name) != wanted.get(name)}
         assert not different, (arguments, different, json.loads(done.stdout)["warnings"])
+        plan = {line["table"].split(".")[1]: line for line in json.loads(done.stdout)["plan"]}
+        assert {name for name in after if after[name] != before.get(name) and "_" not in name} <= plan.keys(), arguments
+        for name, line in plan.items():
+            assert (line["action"] == "create") == (name not in before), (arguments, line)
+            if line["action"] == "replace" and name in "abc" and kind != "snapshot":
+                assert line["lost"] == sum(each not in after[name][2] for each in before[name][2]), (arguments, line)
         for view in after.keys() & {"t_by_v", "u_by_v"}:
             rows = sorted(self.cql(f"SELECT k, v FROM {keyspace}.{view[0]} WHERE v >= 0 ALLOW FILTERING"))
             wait_for(

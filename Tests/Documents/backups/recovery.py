@@ -55,6 +55,13 @@ def following(command, folder):
             process.kill()
 
 
+def follow_until_now(node, db, folder):
+    time = now(db)
+    with following([BINARY, "admin", "--port", node.admin_port, "backup", "--follow", folder, db.name], folder) as wait_until_saved:
+        wait_until_saved(time)
+    return time
+
+
 @contextlib.contextmanager
 def intercepting(node, path, step_in=lambda: None, edit=lambda answer: answer):
     """Yields the port of a proxy for the admin port, which calls `step_in` after the node has answered a request for `path`."""

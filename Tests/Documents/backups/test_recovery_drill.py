@@ -120,8 +120,12 @@ def test_the_drill_of_the_manual(new_node, tmp_path):
 
             with Load(client) as load:
                 second, expected = load.choose_second()
-                client.drop_database("bank")
+                client.bank.accounts.drop()
+            ledger = contents(client.bank)["ledger"]
             admin(nodes[-1], *page.next(second))
+            assert contents(client.bank) == expected | {"ledger": ledger}
+            client.drop_database("bank")
+            admin(nodes[-1], "restore", "--at", text_of(second * 1_000_000), "bank", "--replace")
             assert contents(client.bank) == expected
             wait_until_saved(now(client.bank))
 

@@ -11,14 +11,7 @@ import pytest
 from command_line import Tools
 from nodes import BINARY, wait_for
 from pymongo.errors import OperationFailure
-from recovery import admin, covered_until, following, intercepting, kill_after, now
-
-
-def follow_until_now(node, db, folder):
-    time = now(db)
-    with following([BINARY, "admin", "--port", node.admin_port, "backup", "--follow", folder, db.name], folder) as wait_until_saved:
-        wait_until_saved(time)
-    return time
+from recovery import admin, covered_until, follow_until_now, intercepting, kill_after, now
 
 
 def test_backups_of_another_cluster_or_behind_a_link_are_left_alone(node, db, new_node, tmp_path):
@@ -312,6 +305,8 @@ def test_a_snapshot_of_the_cluster_reaches_the_present_replicas(cluster, tmp_pat
     tools.shell("-e", f"DROP KEYSPACE regrown; {keyspace.format(3)}")
     assert admin(cluster[0], "restoresnapshot", "--cluster", "-t", "all")["warnings"] == []
     assert [len(Tools(tmp_path, "regrown", node).query("SELECT k FROM t")) for node in cluster] == [40] * 3
+    shares = [admin(node, "restoresnapshot", "-t", "all", "--dry-run")["warnings"][0] for node in cluster]
+    assert "--cluster" in shares[0] and 97 <= sum(int(text.split(" %")[0].split()[-1]) for text in shares) <= 100
     admin(cluster[1], "clearsnapshot", "-t", "all")
     assert "some ranges are in none" in admin(cluster[0], "restoresnapshot", "--cluster", "-t", "all", code=1)
     assert len(admin(cluster[0], "clearsnapshot", "--cluster", "-t", "all")["snapshots"]) == 2

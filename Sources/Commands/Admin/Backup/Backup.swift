@@ -41,6 +41,17 @@ final class Backup: RestoreSource {
     /// Lists what `--follow` has added; nil if the backup cannot have a history.
     func history() throws -> HistoryLog? { try HistoryLog(folder, manifest) }
 
+    /// For each table whose writes a round lacks, a sentence with the time that it can return to.
+    func uncovered(by seal: HistoryLog.Seal?) -> [String] {
+        let saved = Set(schema.tables.map(\.title))
+        let ended = Set((seal?.tables ?? [:]).values.map(\.title))
+        return (seal?.unfollowed ?? schema.unfollowed).map { title in
+            let time = ended.contains(title) ? "the time when it had cdc" : saved.contains(title) ? manifest.created : nil
+            return "\(title) is not followed, since it lacks cdc = true; "
+                + (time.map { "it can return only to \($0)" } ?? "it is newer than the backup, and cannot be restored")
+        }
+    }
+
     func prepare(_ tables: [TableSchema]) throws { try addChanges(of: tables, to: changes) }
 
     func rows(of table: TableSchema) throws -> Blocks {

@@ -24,6 +24,8 @@ struct ListBackupsCommand: ConnectedCommand {
         /// The first and last second that `restore --at` can bring back.
         var earliest: String?
         var latest: String?
+        /// The tables that these times do not cover.
+        var warnings: [String]?
 
         /// Nil if the folder holds no backup.
         init?(_ backup: BackupFolder) throws {
@@ -36,6 +38,7 @@ struct ListBackupsCommand: ConnectedCommand {
                 let report: BackupReport = BackupReport(opened.manifest, opened.schema, folder: folder)
                 let history = try opened.history()
                 base = report.base
+                if let history, history.range != nil { warnings = opened.uncovered(by: try? history.lastSeal()) }
                 earliest = history?.range.map(ClusterTime.rounded)?.first
                 latest = history?.range.map(ClusterTime.rounded)?.last
                 problem = history?.hole.map { AdminError($0, state: nil).description }
@@ -53,7 +56,8 @@ struct ListBackupsCommand: ConnectedCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "listbackups",
         abstract: "List the backups in a folder or under an s3:// address, oldest first.",
-        discussion: "It needs no node, and reads only manifests and schemas. With --json it also names the tables."
+        discussion:
+            "It needs no node, and reads only manifests, schemas and the end of each history. With --json it also names the tables."
     )
 
     @Argument(help: "The folder or address directly above the backups.", completion: .directory, transform: BackupLocation.parse)
@@ -78,7 +82,9 @@ struct ListBackupsCommand: ConnectedCommand {
             ]
             table.add(cells.map { TerminalText.escaped($0 ?? "-") })
         }
-        Terminal.write(table.text(gap: 2) + entries.compactMap(\.problem).map { "Warning: \(TerminalText.escaped($0))\n" }.joined())
+        let warnings =
+            entries.compactMap(\.problem) + entries.flatMap { entry in (entry.warnings ?? []).map { "\(entry.folder): \($0)" } }
+        Terminal.write(table.text(gap: 2) + warnings.map { "Warning: \(TerminalText.escaped($0))\n" }.joined())
     }
 }
 
@@ -110,6 +116,7 @@ struct VerifyBackupCommand: ConnectedCommand {
             progress.value = "Verifying the history"
             try history.read(history.segments) { _ in true }
             if let hole = history.hole { throw hole }
+            if let seal = try history.lastSeal() { report.warnings += opened.uncovered(by: seal) }
             report.earliest = history.range.map(ClusterTime.rounded)?.first
             report.latest = history.range.map(ClusterTime.rounded)?.last
             return report

@@ -32,6 +32,10 @@ struct BackupReport: Encodable {
     /// What a dry run would change.
     var changes: [RowComparison]?
     var plan: [PlannedRestore]?
+    /// The plan's lines for users and roles.
+    var accounts: [PlannedRestore]?
+
+    var wholePlan: [PlannedRestore] { (plan ?? []) + (accounts ?? []) }
 
     init(_ schema: Schema, folder: String, created: String) {
         self.folder = folder
@@ -64,16 +68,34 @@ struct BackupReport: Encodable {
         var subject: String = subject ?? (keyspaces.isEmpty ? "no keyspaces" : AnswerText.list(keyspaces))
         if let time { subject += " as of \(time)" }
         var lines = warnings.map { "Warning: \($0)" } + (deleted ?? []).map { "Deleted \($0)" }
-        if showsPlan { lines += (plan ?? []).map(\.text) }
+        if showsPlan { lines += wholePlan.map(\.text) }
         lines += (changes ?? []).map {
             "\($0.table): would insert \(AnswerText.count($0.inserts, "row")), change \($0.updates) and delete \($0.deletes)"
         }
+        if showsPlan { lines += wholePlan.compactMap(\.lossText) }
         lines.append("\(verb) \(subject) \(preposition) \(folder) in \(milliseconds) ms: \(counts.joined(separator: ", "))")
         Terminal.write(lines.map { TerminalText.escaped($0) + "\n" }.joined())
     }
 }
 
 extension Terminal {
+    /// Whether a person can answer a question: all three standard streams are a terminal, and the process is in its foreground.
+    static var isAttended: Bool { (0...2).allSatisfy { isatty($0) == 1 } && tcgetpgrp(0) == getpgrp() }
+
+    /// Prints a restore's plan on standard error. If it loses later changes, a person at the terminal must agree.
+    static func confirm(_ plan: [PlannedRestore], warnings: [String]) throws(AdminFailure) {
+        let losses = plan.compactMap(\.lossText)
+        let asks = isAttended && !losses.isEmpty
+        let lines = (asks ? warnings.map { "Warning: \($0)" } : []) + plan.map(\.text) + losses
+        if isSeen { write(ProgressLine.written("", width: width), toError: true) }
+        write(lines.map { TerminalText.escaped($0) + "\n" }.joined(), toError: true)
+        guard asks else { return }
+        write("Restore, and lose these changes? [y/N] ", toError: true)
+        guard ["y", "yes"].contains(readLine()?.lowercased()) else {
+            throw AdminFailure(.failed, "nothing was restored: the plan was declined")
+        }
+    }
+
     static func write(json value: some Encodable) throws {
         let encoder: JSONEncoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]

@@ -200,6 +200,10 @@ struct BackupScan {
                     + (table.options.cdc ? "" : "; set cdc = true")
             )
         }
+        for table in schema.baseTables
+        where [table, copy(of: table)?.table].contains(where: { $0?.options.extensions[TableSchema.restoreMark] != nil }) {
+            warnings.append("the backup of \(table.title) may lack rows: a restore into it was running or had been interrupted")
+        }
         if isLevelAutomatic, consistency != "all" {
             warnings.append("some replicas did not answer, so the backup may lack writes that fewer than a majority acknowledged")
         }

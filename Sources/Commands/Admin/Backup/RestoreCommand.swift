@@ -18,7 +18,10 @@ struct RestoreCommand: ConnectedCommand {
             keyspace first. If the restore is interrupted, run it again.
 
             Unless keyspaces or tables are named, a superuser's restore also creates the users and roles that are missing, with their \
-            passwords and grants. Existing ones stay as they are.
+            passwords and grants. Existing ones stay as they are. The name system_auth restores them alone, and system_auth.NAME one of \
+            them; with these names, --replace turns existing ones back too.
+
+            Every run prints its plan. At a terminal, it asks before it loses later changes.
 
             With --at and no backup, it reads the history in the cluster, which covers collections and tables with cdc, also dropped \
             ones. With --at and a backup, it reads the history that backup --follow has added.
@@ -88,6 +91,7 @@ struct RestoreCommand: ConnectedCommand {
     private var folder: String? { first.flatMap { at == nil || BackupLocation.isLocation($0) ? $0 : nil } }
     private var names: [String] { (folder == nil ? [first].compactMap { $0 } : []) + rest }
     private var keyspaces: [String] { Set(names.map { RestoreSelection.split($0).keyspace }).sorted() }
+    private var namesAccounts: Bool { keyspaces.contains(RestoreSelection.accounts) }
 
     func validate() throws {
         if first == nil, at == nil { throw ValidationError("Missing expected argument '<folder>'") }
@@ -101,6 +105,9 @@ struct RestoreCommand: ConnectedCommand {
         if merge, replace { throw ValidationError("--merge and --replace exclude each other") }
         if merge, at != nil {
             throw ValidationError("--merge would let the later writes win over those of --at; pass --replace or --as")
+        }
+        if namesAccounts, folder == nil || newName != nil {
+            throw ValidationError("\(RestoreSelection.accounts) needs the folder of a backup, and cannot be renamed with --as")
         }
         guard let newName else { return }
         guard names.count == 1 else { throw ValidationError("--as needs exactly one keyspace or table after the backup's folder") }
@@ -157,23 +164,32 @@ struct RestoreCommand: ConnectedCommand {
         }
         // Conflicts are found in a moment, while checksums can take an hour.
         var step = try await begin(isDryRun: true)
-        var roles: RestoreStep = try await restoreRoles(of: source.schema, client, isDryRun: true)
-        try await source.prepare(tables)
         let origin = "\(backup == nil ? "the history" : "the backup") as of \(report.time ?? report.created)"
-        report.plan = outline.lines(for: selection, from: origin, existing: step.existing ?? [], replaces: replace)
+        var roles = try await restoreRoles(of: source, client, isDryRun: true)
+        try await source.prepare(tables)
+        let replaced = tables.filter { replace && step.existing?.contains(selection.source(of: $0).title) != false }
+        if let backup, !allowOlder { warnings += try outline.checkLaterChanges(in: backup, replacing: replaced.map(\.title)) }
+        let counted = dryRun && (replace || at != nil) ? tables : replaced
+        let changes = try await verify(selection, comparing: counted, source, client, progress)
+        report.plan = outline.lines(for: selection, from: origin, step, changes, replaces: replace)
+        report.accounts = outline.lines(forRoles: roles, from: origin)
         if !allowOlder {
-            let replaced = tables.filter { replace && step.existing?.contains(selection.source(of: $0).title) != false }
-            if let backup { warnings += try outline.checkLaterChanges(in: backup, replacing: replaced.map(\.title)) }
             try outline.requireNoLaterExpiry(in: report.plan ?? [], expiring: step.expiring ?? [])
-            try await outline.requireNoLoss(in: selection, replaces: replace) { table in
+            let isOwn = !Set(step.clusterIds ?? []).isDisjoint(with: backup?.manifest.cluster?.ids ?? [])
+            let liveSince = try isOwn || at == nil ? Int64.min : Self.end(of: backup)
+            try await outline.requireNoLoss(in: selection, replaces: replace, liveSince: liveSince) { table in
                 // A copy beside the table destroys nothing, so it needs no permission to read the table.
                 guard replace else { return try? await compare([table], as: { $0 }, source, client).first }
+                if let known = changes.first(where: { $0.table == selection.source(of: table).title }) { return known }
                 return try await compare([table], as: selection.source, source, client).first
             }
         }
-        if backup != nil { try await source.forEachBlock(of: tables, progress: { progress.value = "Verifying \($0)" }) { _, _ in } }
         var violations: [String] = []
         if !dryRun {
+            progress.value = nil
+            if !isJSON {
+                try Terminal.confirm(report.wholePlan, warnings: report.warnings + warnings + step.warnings + roles.warnings)
+            }
             // A node from before release 0.4.0 lists no existing tables, and would refuse the argument.
             step = try await begin(isDryRun: false, sendsOriginal: newName != nil && step.existing != nil)
             state = "The restore is incomplete\(replace ? ", and has replaced nothing" : ""). \(again) to complete it."
@@ -181,7 +197,7 @@ struct RestoreCommand: ConnectedCommand {
             step.warnings += loaded.warnings
             if at != nil { (report.rows, report.bytes) = (loaded.rows, loaded.bytes) }
             // Before the last step, after which a second run would find tables with data.
-            roles = try await restoreRoles(of: source.schema, client, isDryRun: false)
+            roles = try await restoreRoles(of: source, client, isDryRun: false)
             progress.value = "Building unique indexes"
             state = "The restore may be incomplete. \(again) to complete it."
             let finished: RestoreStep = try await client.call("restorefinish", identity)
@@ -191,8 +207,8 @@ struct RestoreCommand: ConnectedCommand {
         }
         progress.value = "Comparing the rows"
         if dryRun, replace || at != nil {
-            report.changes = try await compare(tables, as: selection.source, source, client)
-            report.rows = report.changes?.reduce(0) { $0 + $1.savedCount } ?? 0
+            report.changes = changes
+            report.rows = changes.reduce(0) { $0 + $1.savedCount }
         }
         warnings += selection.warnings + step.warnings + roles.warnings
         if merge, !dryRun { warnings += await countHiddenRows(selection, source, client, into: &report) }
@@ -254,6 +270,26 @@ struct RestoreCommand: ConnectedCommand {
         return loaded
     }
 
+    /// Reads each table of a backup once, which verifies its checksums, and compares some tables with the present ones on the way.
+    private func verify(
+        _ selection: RestoreSelection,
+        comparing tables: [TableSchema],
+        _ source: any RestoreSource,
+        _ client: AdminClient,
+        _ progress: ProgressText
+    ) async throws -> [RowComparison] {
+        var changes: [RowComparison] = []
+        for table in tables {
+            progress.value = "Comparing the rows of \(table.title)"
+            // A damaged table, or one that the user may not read, can still be replaced. The plan then says that it has no count.
+            do { changes += try await compare([table], as: selection.source, source, client) } catch { if dryRun { throw error } }
+        }
+        let compared = Set(changes.map(\.table))
+        let unread = selection.saved.baseTables.filter { folder != nil && !compared.contains(selection.source(of: $0).title) }
+        try await source.forEachBlock(of: unread, progress: { progress.value = "Verifying \($0)" }) { _, _ in }
+        return changes
+    }
+
     private func compare(
         _ tables: [TableSchema],
         as named: (TableSchema) -> TableSchema,
@@ -295,14 +331,28 @@ struct RestoreCommand: ConnectedCommand {
         }
     }
 
-    private func restoreRoles(of schema: Schema, _ client: AdminClient, isDryRun: Bool) async throws(AdminError) -> RestoreStep {
-        guard !schema.roles.isEmpty else { return RestoreStep() }
-        guard names.isEmpty else {
-            return RestoreStep(warnings: [
-                "the backup's users, roles and grants are not restored, because keyspaces or tables are named"
-            ])
+    private func restoreRoles(of source: any RestoreSource, _ client: AdminClient, isDryRun: Bool) async throws -> RestoreStep {
+        let saved = source.schema.roles.all
+        guard names.isEmpty || namesAccounts else {
+            let text =
+                "the backup's users, roles and grants are not restored, because keyspaces or tables are named; "
+                + "the name \(RestoreSelection.accounts) restores them"
+            return RestoreStep(warnings: saved.isEmpty ? [] : [text])
         }
-        let roles: AdminRequest.Value = .encoded { for role in schema.roles.all { SchemaEdit.putRole(role).encode(to: &$0) } }
-        return try await client.call("restoreroles", ["schema": roles, "dry_run": .flag(isDryRun)])
+        let doubts = (source as? ReplayedBackup)?.roles.warnings ?? []
+        let named = names.map(RestoreSelection.split).filter { $0.keyspace == RestoreSelection.accounts }
+        let chosen = named.flatMap { $0.table.map { [$0] } ?? saved.map(\.name) }
+        let missing = chosen.filter { source.schema.roles[$0] == nil }
+        if namesAccounts, chosen.isEmpty || !missing.isEmpty {
+            let text = "the backup has no " + (chosen.isEmpty ? "users or roles" : "role \(AnswerText.list(missing))")
+            throw BackupError.wrongFolder(([text] + doubts).joined(separator: "\n"))
+        }
+        guard !saved.isEmpty else { return RestoreStep(warnings: doubts) }
+        var arguments: [String: AdminRequest.Value] = ["dry_run": .flag(isDryRun)]
+        arguments["schema"] = .encoded { for role in saved { SchemaEdit.putRole(role).encode(to: &$0) } }
+        if namesAccounts { arguments.merge(["names": .texts(chosen), "replace": .flag(replace)]) { $1 } }
+        var step: RestoreStep = try await client.call("restoreroles", arguments)
+        step.warnings += doubts
+        return step
     }
 }

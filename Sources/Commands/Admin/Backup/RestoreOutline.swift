@@ -31,13 +31,22 @@ struct RestoreOutline {
             case .omission, .refusal: refusals.append("\(problem.title) \(problem.text)")
             }
         }
+        if problems.contains(where: { $0.effect == .refusal && !names.contains($0.title) }) {
+            refusals.append("To restore the other tables, name each as KEYSPACE.TABLE. A backup of another time may have these.")
+        }
         try refuse(refusals)
     }
 
     /// - Parameters:
     ///   - source: where rows come from unless they have a problem, with its time.
-    ///   - existing: the restored names that are in use.
-    func lines(for selection: RestoreSelection, from source: String, existing: [String], replaces: Bool) -> [PlannedRestore] {
+    ///   - step: the node's answer to a dry run.
+    func lines(
+        for selection: RestoreSelection,
+        from source: String,
+        _ step: RestoreStep,
+        _ changes: [RowComparison],
+        replaces: Bool
+    ) -> [PlannedRestore] {
         selection.saved.baseTables.flatMap { saved -> [PlannedRestore] in
             let effects = problems.filter { $0.title == saved.title }.map(\.effect)
             var data = source
@@ -45,13 +54,32 @@ struct RestoreOutline {
             let name = selection.source(of: saved)
             guard let table = selection.restored.table(name.keyspace, name.name) else { return [] }
             return ([table] + selection.restored.views(of: table)).map {
-                PlannedRestore(
+                var line = PlannedRestore(
                     table: $0.title,
-                    action: !existing.contains($0.title) ? .create : replaces ? .replace : .merge,
+                    action: step.existing?.contains($0.title) != true ? .create : replaces ? .replace : .merge,
                     data: $0.view != nil || $0.isDocumentView ? nil : data,
                     definition: effects.contains(.otherDefinition) ? Self.otherTime : data
                 )
+                line.details = step.details?[line.table]
+                let found = changes.first { $0.table == line.table }
+                if line.action == .replace { line.lost = found.map { $0.updates + $0.deletes } }
+                return line
             }
+        }
+    }
+
+    func lines(forRoles step: RestoreStep, from source: String) -> [PlannedRestore] {
+        (step.roles ?? []).map { name in
+            let title = "\(RestoreSelection.accounts).\(name)"
+            var line = PlannedRestore(
+                table: title,
+                action: step.lost?[name] == nil ? .create : .replace,
+                data: nil,
+                definition: source
+            )
+            line.details = step.details?[name]
+            line.lost = step.lost?[name]
+            return line
         }
     }
 
@@ -77,10 +105,13 @@ struct RestoreOutline {
 
     /// Refuses a table without a history that lacks writes from before the time, or would replace rows that nobody has named.
     ///
-    /// - Parameter compare: compares a saved table with the one that it would replace, or else with its original.
+    /// - Parameters:
+    ///   - liveSince: writes after it are an application's, and not from an earlier restore.
+    ///   - compare: compares a saved table with the one that it would replace, or else with its original.
     func requireNoLoss(
         in selection: RestoreSelection,
         replaces: Bool,
+        liveSince: Int64,
         _ compare: (TableSchema) async throws -> RowComparison?
     ) async throws {
         var refusals: [String] = []
@@ -90,8 +121,9 @@ struct RestoreOutline {
             else { continue }
             let isEmpty = found.inserts >= found.savedCount && found.updates + found.deletes == 0
             let changes = isEmpty ? 0 : found.inserts + found.updates + found.deletes
-            // In the original, a later write may hide one from before the time.
-            let mayLose = replaces && changes > 0 && found.isOriginal && !names.contains(table.title)
+            // In a table that is in use, a later write may hide one from before the time.
+            let isInUse = found.isOriginal || found.lastUnsavedWrite >= liveSince
+            let mayLose = replaces && changes > 0 && isInUse && !names.contains(table.title)
             guard mayLose || found.firstUnsavedWrite <= time ?? .min else { continue }
             refusals.append(
                 "\(table.title) \(problem.text), without the later changes of \(AnswerText.count(changes, "row")); "

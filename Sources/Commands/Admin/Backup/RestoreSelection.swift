@@ -4,6 +4,9 @@ import Model
 
 /// The part of a backup that is restored, under the names that it gets.
 struct RestoreSelection {
+    /// The keyspace whose name stands for the users and roles, as Cassandra keeps them there.
+    static let accounts: String = "system_auth"
+
     /// The chosen keyspaces and tables as they were saved, without roles.
     let saved: Schema
     /// What the cluster gets.
@@ -14,7 +17,7 @@ struct RestoreSelection {
     /// `names` are keyspaces or `KEYSPACE.TABLE`; none stands for all. `source` is what errors call the schema's origin.
     init(_ names: [String], from whole: Schema, source: String = "the backup") throws(BackupError) {
         var chosen: [String: KeyspaceSchema] = names.isEmpty ? whole.keyspaces : [:]
-        for (name, tableName) in names.map(Self.split) {
+        for (name, tableName) in names.map(Self.split) where name != Self.accounts {
             guard let keyspace = whole.keyspaces[name] else {
                 throw .wrongFolder("\(source) has no keyspace \"\(name)\"; it has: \(AnswerText.list(whole.keyspaceNames))")
             }

@@ -68,6 +68,11 @@ extension Schema {
         return Schema(keyspaceNames.flatMap { keyspaces[$0]?.edits ?? [] })
     }
 
+    /// The titles of the tables whose writes a follower cannot save.
+    var unfollowed: [String] {
+        baseTables.filter { $0.collection == nil && !$0.hasHistory }.map(\.title).filter(TableSchema.isFinished)
+    }
+
     func views(of table: TableSchema) -> [TableSchema] { keyspaces[table.keyspace]?.views(of: table) ?? [] }
 }
 

@@ -50,8 +50,9 @@ function problemsCard(signal) {
   const item = ({ severity, text, advice }) =>
     h("li", h(`span.badge.${severity === "critical" ? "critical" : "warning"}`, severity), h("div", h("p", text), note(advice)));
   async function refresh() {
-    const { problems } = await command("doctor");
-    view.show(h("ul.problems", problems.length ? problems.map(item) : h("li", h("span.badge.good", "healthy"), h("p", "No problems found."))));
+    const { problems, notes = [] } = await command("doctor");
+    const items = problems.length ? problems.map(item) : [h("li", h("span.badge.good", "healthy"), h("p", "No problems found."))];
+    view.show(h("ul.problems", [...items, ...notes.map((text) => h("li", h("span.badge", "note"), h("p", `${text}.`)))]));
   }
   poll(signal, 3000, refresh, view.fail);
   return view.element;

@@ -106,7 +106,8 @@ extension NodeCommand {
         let ids = Set(tables.map(\.storageID))
         made.warnings = try await context.onSnapshots { (store) throws(SnapshotError) in
             try store.list().filter { $0.name == name }.compactMap { try? store.contents(of: $0) }
-                .filter { ids.contains($0.table.storageID) }.compactMap(\.missingFilesWarning)
+                .filter { ids.contains($0.table.storageID) }
+                .flatMap { [$0.missingFilesWarning, $0.unfinishedRestoreWarning].compactMap { $0 } }
         }
         return made
     }

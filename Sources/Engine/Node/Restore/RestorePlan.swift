@@ -74,6 +74,23 @@ package struct RestorePlan {
         _ = add(table, named: renamed.flatMap { $0.hasPrefix("$") ? nil : $0 } ?? table.name, isSnapshot: true)
     }
 
+    /// Gives each target and its views the masks of the saved rows that it lacks, since it may be a table that an application created.
+    ///
+    /// The saved table itself stays as it is: its mask was removed on purpose, and its readers see these rows already.
+    package mutating func addMasks(_ saved: (TableSchema) -> ColumnMasks) {
+        for translation in translations where translation.source.storageID != translation.target.storageID {
+            guard let table = schema.table(id: translation.target.id) else { continue }
+            let wanted = saved(translation.source)
+            var masks = table.masks
+            for (old, new) in translation.columnIDs where masks.byColumn[new] == nil { masks.byColumn[new] = wanted.byColumn[old] }
+            if masks == table.masks { continue }
+            if masks.secret.isEmpty { masks.secret = wanted.secret }
+            let masked = table.changing(masks: masks)
+            apply(.putTable(masked))
+            for view in schema.keyspaces[table.keyspace]?.views(of: table) ?? [] { apply(.putTable(view.following(masked))) }
+        }
+    }
+
     /// Whether the SSTables of `translation.source` can become the target's unchanged.
     package func canLink(_ translation: RowTranslation) -> Bool {
         translation.source.id == translation.target.id && translation.target.agrees(with: translation.source)
@@ -105,7 +122,9 @@ package struct RestorePlan {
             let fields = type.fields.map { "\($0.name) \($0.type)" }.joined(separator: ", ")
             let warning = "the type \(type.keyspace).\(type.name) keeps its present fields, not the saved ones (\(fields))"
             if isReordered || !existing.agrees(with: type) {
-                conflicts.append("the type \(type.keyspace).\(type.name) lacks the saved fields (\(fields)); drop it")
+                conflicts.append(
+                    "the type \(type.keyspace).\(type.name) lacks the saved fields (\(fields)); drop it with its tables, or alter it"
+                )
             } else if existing != type, !typeWarnings.contains(warning) {
                 typeWarnings.append(warning)
             }

@@ -36,6 +36,7 @@ final class BackupFollower {
     /// They are removed only at the next join, since a restore may be reading them.
     private var superseded: [HistoryLog.Segment]
     private var mayRemove: Bool = true
+    private var warned: Set<String> = []
 
     /// Takes the history over, and finds where it ends.
     init(_ backup: Backup, _ client: AdminClient) async throws {
@@ -137,8 +138,7 @@ final class BackupFollower {
             return
         }
         guard closed.time > reached else { return }
-        var schema = try await client.existingSchema(of: keyspaces, hidden: true).schema
-        schema = Schema(schema.keyspaceNames.flatMap { schema.keyspaces[$0]?.edits ?? [] })
+        let (schema, hasRoles) = try await readSchema()
         let schemaTime = schema.encoded == savedSchema ? closed.time : try await client.closedTime(of: keyspaces).time
         let segment = HistoryLog.Segment(start: reached, end: closed.time)
         var writer = BlockFile.Writer(try log.store.createAtomically(segment.name))
@@ -208,6 +208,8 @@ final class BackupFollower {
         seal.wallTime = closed.wallTime
         if !postdated.isEmpty { seal.postdated = postdated }
         seal.lastWrite = newest
+        if hasRoles { seal.rolesTime = schemaTime }
+        seal.unfollowed = schema.unfollowed
         try append(.seal(seal))
         recent.append((segment, try writer.finish().bytes))
         reached = segment.end
@@ -215,6 +217,14 @@ final class BackupFollower {
         lastWrite = newest
         savedSchema = schema.encoded
         origin = BackupOrigin(seal.cluster, schema)
+        for text in backup.uncovered(by: seal) where warned.insert(text).inserted { report("Warning: \(text)") }
+    }
+
+    /// The node gives the roles only to a superuser who names no keyspaces.
+    private func readSchema() async throws -> (schema: Schema, hasRoles: Bool) {
+        guard keyspaces.isEmpty else { return (try await client.existingSchema(of: keyspaces, hidden: true).schema, false) }
+        let whole = try await client.schema(of: [], hidden: true)
+        return (whole.schema, whole.answer.roles != nil)
     }
 
     /// The schema is read after a round's end, so it may show these changes already.
@@ -283,6 +293,7 @@ final class BackupFollower {
                 seal.tables = [:]
                 seal.cluster = nil
                 seal.lastWrite = nil
+                seal.unfollowed = nil
                 block = .seal(seal)
             }
             try writer.append(block.encoded())

@@ -49,6 +49,10 @@ struct HistoryLog {
         var postdated: [ChangeTime]?
         /// For the follower that resumes here.
         var lastWrite: Write?
+        /// A time after the roles in the schema were read; nil if the follower could not save them.
+        var rolesTime: Int64?
+        /// The tables without a history, in a segment's last round.
+        var unfollowed: [String]?
     }
 
     enum Block {
@@ -95,11 +99,7 @@ struct HistoryLog {
         self.times = times
         store = folder.store.child(Self.folderName)
         backupID = manifest.id
-        let all: [Segment] = try (store.list() ?? []).compactMap { name in
-            let numbers = name.dropLast(Self.suffix.count).split(separator: "-").compactMap { Int64($0) }
-            guard numbers.count == 2, numbers[0] < numbers[1] else { return nil }
-            return [Segment(start: numbers[0], end: numbers[1])].first { $0.name == name }
-        }
+        let all = try Self.list(store)
         let longest = Dictionary(all.map { ($0.start, $0) }) { $0.end > $1.end ? $0 : $1 }
         let chain = longest[times.start].map { Array(sequence(first: $0) { longest[$0.end] }) } ?? []
         let end = chain.last?.end ?? times.start
@@ -108,6 +108,14 @@ struct HistoryLog {
         superseded = all.filter { $0.end <= end && (!starts.contains($0.start) || longest[$0.start] != $0) }
         hole = all.filter { $0.end > end }.map(\.start).min().map { [store] next in
             .damaged(store.path, "it lacks the segment \(Segment(start: end, end: next).name)")
+        }
+    }
+
+    private static func list(_ store: any BackupStore) throws -> [Segment] {
+        try (store.list() ?? []).compactMap { name in
+            let numbers = name.dropLast(suffix.count).split(separator: "-").compactMap { Int64($0) }
+            guard numbers.count == 2, numbers[0] < numbers[1] else { return nil }
+            return [Segment(start: numbers[0], end: numbers[1])].first { $0.name == name }
         }
     }
 
@@ -157,11 +165,12 @@ struct HistoryLog {
 
     /// Reads and verifies the blocks of some segments in their order, until `body` returns false.
     func read(_ segments: [Segment], _ body: (Block) throws -> Bool) throws {
-        for segment in segments {
+        for wanted in segments {
+            var (segment, reader) = try open(wanted)
             let path = store.path(of: segment.name)
-            var reader = try BlockFile.Reader(segment.name, nil, in: store)
             var reached = segment.start
-            while let bytes = try reader.next() {
+            while reached < wanted.end || segment == wanted, let bytes = try reader.next() {
+                let isWanted = reached >= wanted.start
                 let block: Block
                 do { block = try Block(bytes) } catch { throw BackupError.damaged(path, "\(error)") }
                 if case .seal(let seal) = block {
@@ -170,9 +179,19 @@ struct HistoryLog {
                     }
                     reached = seal.end
                 }
-                guard try body(block) else { return }
+                guard try !isWanted || body(block) else { return }
             }
-            guard reached == segment.end else { throw BackupError.damaged(path, "it is cut short") }
+            guard reached == wanted.end else { throw BackupError.damaged(path, "it is cut short") }
+        }
+    }
+
+    /// Opens a segment, or the longer one that the follower has joined it into since it was listed.
+    private func open(_ segment: Segment) throws -> (Segment, BlockFile.Reader) {
+        do { return (segment, try BlockFile.Reader(segment.name, nil, in: store)) } catch let error as BackupError {
+            guard let joined = try Self.list(store).first(where: { $0.start <= segment.start && segment.end <= $0.end }) else {
+                throw error
+            }
+            return (joined, try BlockFile.Reader(joined.name, nil, in: store))
         }
     }
 }

@@ -27,6 +27,7 @@ final class ReplayedBackup: RestoreSource {
 
     private(set) var schema: Schema
     private(set) var problems: [RestoreProblem] = []
+    private(set) var roles: PastRoles
 
     private let backup: Backup
     private let log: HistoryLog
@@ -58,6 +59,7 @@ final class ReplayedBackup: RestoreSource {
         self.log = log
         self.time = time
         schema = backup.schema
+        roles = PastRoles(at: time, saved: backup.schema.roles, savedAt: log.times.end)
         for table in schema.baseTables where !table.isDocumentView {
             tables[table.id] = Table(title: table.title, definition: [table] + schema.views(of: table))
         }
@@ -109,6 +111,8 @@ final class ReplayedBackup: RestoreSource {
             case .seal(let seal):
                 defer { unsealed = nil }
                 newest = unsealed ?? newest
+                roles.add(newest.roles, of: seal)
+                if let unsealed, seal.start < time { adoptMasks(of: unsealed, isEarlier: seal.end + Self.schemaDelay <= time) }
                 if round == nil, seal.end >= time { round = (seal, newest) }
                 if seal.end + Self.schemaDelay <= time {
                     if let unsealed { adopt(unsealed) }
@@ -185,6 +189,29 @@ final class ReplayedBackup: RestoreSource {
         }
     }
 
+    /// A table without a history keeps its saved columns, but needs the masks of the time. In doubt, a column is masked.
+    private func adoptMasks(of later: Schema, isEarlier: Bool) {
+        for (id, known) in tables where !known.isFollowed {
+            guard let saved = known.definition.first, let form = later.table(id: id) ?? later.table(saved.keyspace, saved.name)
+            else {
+                continue
+            }
+            var masks = saved.masks
+            for column in saved.columns {
+                guard let other = form.id == id ? form.column(id: column.id) : form.column(column.name),
+                    other.type.description == column.type.description
+                else { continue }
+                if let mask = form.masks.byColumn[other.id] {
+                    masks.byColumn[column.id] = mask
+                    masks.secret = form.masks.secret
+                } else if isEarlier, form.storageID == saved.storageID, form.droppedColumns == saved.droppedColumns {
+                    masks.byColumn[column.id] = nil
+                }
+            }
+            if masks != saved.masks { tables[id]?.definition[0] = saved.changing(masks: masks) }
+        }
+    }
+
     private func assemble(latest: Schema) {
         var found = Array(views.values.joined())
         func note(_ effect: RestoreProblem.Effect, _ title: String, _ text: String) {
@@ -241,6 +268,6 @@ final class ReplayedBackup: RestoreSource {
         where !table.hasHistory && TableSchema.isFinished(table.title) && !titles.contains(table.title) {
             note(.omission, table.title, "has no history, and is newer than the backup")
         }
-        schema = Schema(schema.replacingTables(by: found).edits + backup.schema.roles.all.map(SchemaEdit.putRole))
+        schema = Schema(schema.replacingTables(by: found).edits + roles.roles.map(SchemaEdit.putRole))
     }
 }

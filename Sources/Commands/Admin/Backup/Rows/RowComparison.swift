@@ -26,8 +26,9 @@ struct RowComparison: Encodable {
     /// The saved rows of which the table lacks some value, or all.
     private(set) var hidden: Int = 0
     private(set) var savedCount: Int = 0
-    /// The earliest timestamp of the table's writes that the saved rows lack.
+    /// The earliest and latest timestamp of the table's writes that the saved rows lack.
     private(set) var firstUnsavedWrite: Int64 = .max
+    private(set) var lastUnsavedWrite: Int64 = .min
 
     /// `present` is nil if there is no such table.
     init(_ name: String, saved: (table: TableSchema, rows: Blocks), present: (table: TableSchema, rows: Blocks)?) async throws {
@@ -69,7 +70,10 @@ struct RowComparison: Encodable {
 
     private mutating func noteUnsaved(_ row: Entry, after saved: Entry?) throws {
         let known = try saved.flatMap { try Self.timestamps(in: $0).max() } ?? .min
-        for time in try Self.timestamps(in: row) where time > known { firstUnsavedWrite = min(firstUnsavedWrite, time) }
+        for time in try Self.timestamps(in: row) where time > known {
+            firstUnsavedWrite = min(firstUnsavedWrite, time)
+            lastUnsavedWrite = max(lastUnsavedWrite, time)
+        }
     }
 
     private static func timestamps(in row: Entry) throws -> [Int64] {

@@ -97,7 +97,10 @@ enum BackupCommands {
             "restoreroles",
             .change,
             "Create the roles of a backup that are missing.",
-            [schema, Argument("dry_run", .flag, "Only check.")],
+            [
+                schema, Argument("dry_run", .flag, "Only check."), Argument("names", .texts, "Only these roles. Default: all."),
+                Argument("replace", .flag, "Replace existing roles too, except the caller's."),
+            ],
             needs: NodeCommand.restoring
         ) { (arguments, context) throws(AdminFailure) in try await RoleRestore(arguments, context).run() },
     ]

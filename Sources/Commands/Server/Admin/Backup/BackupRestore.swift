@@ -111,7 +111,14 @@ struct BackupRestore: Sendable {
         guard conflicts.isEmpty else { throw AdminFailure(.conflicts(conflicts)) }
         let merged = plan.translations.filter { each in existing.contains { $0.id == each.target.id } }
         var step = RestoreStep(warnings: plan.warnings + target.warnings(aboutMerging: merged, isDryRun: isDryRun && merges))
-        if replacement?.revertedTypes(in: schema).isEmpty != false { step.warnings += plan.typeWarnings }
+        step.warnings += plan.typeWarnings
+        step.clusterIds = await node.clusterIDs().map(\.description)
+        step.details = [:]
+        for source in saved.tables {
+            guard let table = try? filledTable(for: source, in: plan.schema) else { continue }
+            let wasDropped = schema.table(id: source.id)?.isDroppedCollection == true
+            step.details?[source.qualifiedName] = target.details(of: table, wasDropped: wasDropped)
+        }
         step.existing = saved.tables.filter { schema.table($0.keyspace, $0.name).map(isMarked) == false }.map(\.qualifiedName)
         step.expiring = saved.tables.filter { !CollectionTables.indexes(of: $0, with: "expireAfterSeconds").isEmpty }.map(
             \.qualifiedName
@@ -145,7 +152,7 @@ struct BackupRestore: Sendable {
 
     private func plan(into schema: Schema) -> RestorePlan {
         let filled = replacement?.staged ?? saved
-        return target.plan(into: schema, reusesIDs: replacement == nil) { plan in
+        return target.plan(into: replacement?.revertingTypes(in: schema) ?? schema, reusesIDs: replacement == nil) { plan in
             // Another restore has left these.
             for table in filled.tables.compactMap({ schema.table($0.keyspace, $0.name) })
             where replacement != nil && table.view == nil && !isMarked(table) {
@@ -156,6 +163,7 @@ struct BackupRestore: Sendable {
                 let isCreated = schema.table(id: table.id) == nil
                 if isCreated || !isMarked(table) { plan.apply(.putTable(Self.marking(table, with: mark, isCreated: isCreated))) }
             }
+            plan.addMasks(\.masks)
         }
     }
 

@@ -78,8 +78,11 @@ struct ClusterSnapshots: Sendable {
         guard !tables.isEmpty else { return restored }
         try request.requireKeyspaces(among: restored.tables, in: context.node.schema)
         // The nodes may have taken it at different times, of which the plan shows the earliest.
-        let lines = Dictionary(outcomes.flatMap { $0.outcome.restored?.plan ?? [] }.map { ($0.table, $0) }) {
-            $0.definition <= $1.definition ? $0 : $1
+        let lines = Dictionary(outcomes.flatMap { $0.outcome.restored?.plan ?? [] }.map { ($0.table, $0) }) { one, other in
+            var line = one.definition <= other.definition ? one : other
+            // Replicas count the same rows, so their counts do not add up.
+            line.lost = one.lost.flatMap { count in other.lost.map { max(count, $0) } }
+            return line
         }
         restored.plan = lines.values.sorted { $0.table < $1.table }
         var partial: [String] = []
@@ -90,6 +93,7 @@ struct ClusterSnapshots: Sendable {
             let isCovered = ranges.reduce([TokenRange.all], { TokenRange.subtract($0, $1) }).isEmpty
             guard found < expected || !isCovered else { continue }
             request.unlinked.append(table)
+            if !isCovered, let index = restored.plan?.firstIndex(where: { $0.table == table }) { restored.plan?[index].lost = nil }
             var text = "\(found) of the \(expected) nodes that had \(table) have the snapshot"
             if !isCovered { text += ", and some ranges are in none" }
             text += ", so writes that only the others had are missing"

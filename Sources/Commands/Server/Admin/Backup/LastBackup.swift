@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Access
 import AdminProtocol
 internal import Environment
+import Model
 internal import Node
 import Synchronization
 
@@ -40,5 +42,21 @@ final class LastBackup: Sendable {
         } catch {
             throw AdminFailure(.failed, "\(error)")
         }
+    }
+}
+
+extension AdminContext {
+    /// For `doctor`: the tables whose writes the follower does not save, if one has run through this node in the last day.
+    var followerNotes: [String] {
+        let tables = node.schema.tables.filter {
+            $0.collection == nil && $0.view == nil && !$0.options.cdc && !$0.name.hasPrefix("$")
+                && !Resource.systemKeyspaces.contains($0.keyspace)
+        }
+        guard followedBackup.age ?? .max < 86_400, !tables.isEmpty else { return [] }
+        let last = lastBackup.time > 0 ? " (the last one is of \(NodeCommand.timeText(lastBackup.time * 1_000_000)))" : ""
+        return [
+            "These tables lack cdc = true, so backup --follow does not save their writes, and they can return only to a backup "
+                + "that holds them\(last): \(tables.map(\.qualifiedName).joined(separator: ", "))"
+        ]
     }
 }

@@ -29,7 +29,7 @@ struct Replacement: Sendable {
     }
 
     /// The saved types that were altered since; none if anything that stays uses one of them.
-    func revertedTypes(in schema: Schema) -> [UserType] {
+    private func revertedTypes(in schema: Schema) -> [UserType] {
         let all = saved.keyspaceNames.flatMap { saved.keyspaces[$0]?.typesInOrder ?? [] }
         let altered = all.filter { schema.keyspaces[$0.keyspace]?.types[$0.name] ?? $0 != $0 }
         let isNeeded = altered.contains { type in
@@ -40,6 +40,11 @@ struct Replacement: Sendable {
             return tables.flatMap(\.columns).contains { $0.type.mentions(type) } || fields.contains { $0.type.mentions(type) }
         }
         return isNeeded ? [] : altered
+    }
+
+    /// The schema with the types that the swap will leave. Until then only the staging tables have them, in their columns.
+    func revertingTypes(in schema: Schema) -> Schema {
+        revertedTypes(in: schema).reduce(into: schema) { $0.apply(.putType($1), version: schema.version) }
     }
 
     /// What would make the swap fail, or lose a materialized view.
@@ -55,7 +60,7 @@ struct Replacement: Sendable {
             }
         }
         guard conflicts.isEmpty else { return conflicts }
-        return target.plan(into: schema) { plan in
+        return target.plan(into: revertingTypes(in: schema)) { plan in
             for edit in droppingOldTables(in: schema) { plan.apply(edit) }
             for name in saved.keyspaceNames { saved.keyspaces[name].map { plan.add($0, cluster: target.fit) } }
         }.conflicts
@@ -72,10 +77,11 @@ struct Replacement: Sendable {
         guard conflicts.isEmpty else { throw .conflicts(conflicts) }
         var edits = droppingOldTables(in: schema)
         // A drop takes the grants on its table with it.
-        let replaced = tables.map { Resource.table(keyspace: $0.keyspace, name: $0.name) }
+        let replaced = saved.tables.map { Resource.table(keyspace: $0.keyspace, name: $0.name) }
         edits += schema.roles.all.filter { role in replaced.contains { role.grants[$0] != nil } }.map { .putRole($0) }
-        let types = revertedTypes(in: schema)
-        edits += types.map(SchemaEdit.putType)
+        edits += revertedTypes(in: schema).map(SchemaEdit.putType)
+        let final = revertingTypes(in: schema)
+        let types = saved.keyspaceNames.flatMap { final.keyspaces[$0]?.typesInOrder ?? [] }
         var events: [RestoreEvent?] = []
         for table in tables {
             let filled = try staging(table)

@@ -32,6 +32,13 @@ struct RestoreTarget: Sendable {
         return plan
     }
 
+    /// What the plan says about access to a restored table.
+    func details(of table: TableSchema, wasDropped: Bool) -> [String] {
+        let masked = table.columns.filter { table.masks.byColumn[$0.id] != nil }.map(\.name)
+        return (masked.isEmpty ? [] : ["masks on \(masked.joined(separator: ", "))"])
+            + (wasDropped && !node.schema.roles.isEmpty ? ["grants that ended with a drop must be given again"] : [])
+    }
+
     /// Why rows cannot be written to a majority of the replicas of these keyspaces.
     func obstacles(toWriting keyspaces: Set<String>, in schema: Schema) -> [String] {
         guard !keyspaces.isEmpty else { return [] }

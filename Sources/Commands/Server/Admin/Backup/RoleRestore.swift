@@ -9,9 +9,12 @@ import Storage
 
 /// `restoreroles`: creates the users and roles of a backup that the cluster lacks.
 ///
-/// Existing roles stay as they are, so a restore neither locks out its operator nor undoes a new password or a revoke.
+/// Without `replace`, existing roles stay as they are, so a restore undoes no new password or revoke. The operator's own always stay.
 struct RoleRestore: Sendable {
-    private let saved: [RoleSchema]
+    private let saved: Roles
+    /// Empty for all.
+    private let names: Set<String>
+    private let replaces: Bool
     private let principal: Principal
     private let isDryRun: Bool
     private let context: AdminContext
@@ -19,11 +22,13 @@ struct RoleRestore: Sendable {
     private var node: Node { context.node }
 
     init(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) {
-        saved = try arguments.savedSchema().roles.all
+        saved = try arguments.savedSchema().roles
+        names = Set(arguments.texts("names"))
+        replaces = arguments.flag("replace", default: false)
         principal = arguments.principal
         isDryRun = arguments.flag("dry_run", default: false)
         self.context = context
-        if let problem = saved.lazy.compactMap({ Roles.problem(withName: $0.name) }).first {
+        if let problem = saved.all.lazy.compactMap({ Roles.problem(withName: $0.name) }).first {
             throw AdminFailure(.badRequest, "schema: \(problem)")
         }
     }
@@ -31,21 +36,13 @@ struct RoleRestore: Sendable {
     func run() async throws(AdminFailure) -> RestoreStep {
         // Anybody else could make a superuser from a backup of their own making.
         guard node.privileges(of: principal).isSuperuser else {
-            return RestoreStep(warnings: ["the backup's users, roles and grants are not restored; only a superuser can do that"])
+            let text = "the backup's users, roles and grants are not restored; only a superuser can do that"
+            guard names.isEmpty else { throw AdminFailure(.failed, text) }
+            return RestoreStep(warnings: [text])
         }
-        let before: Roles = node.schema.roles
-        var step: RestoreStep = RestoreStep()
-        step.roles = saved.map(\.name).filter { before.conflict(withNew: $0) == nil }
-        let kept: [String] = saved.filter { role in
-            before.conflict(withNew: role.name).map { $0 != Self.copy(of: role, id: $0.id) } ?? false
-        }.map { AdminService.quoted($0.name) }
-        if !kept.isEmpty {
-            step.warnings = [
-                "existing roles keep their own passwords and grants, not the saved ones: \(kept.joined(separator: ", "))"
-            ]
-        }
+        let step = plan(for: node.schema).step
         guard !isDryRun else { return step }
-        try await RestoreTarget(context: context).changeSchema { edits(for: $0) }
+        try await RestoreTarget(context: context).changeSchema { plan(for: $0).edits }
         for name in step.roles ?? [] {
             let resource: String = "\(Resource.role(name))"
             node.audit.record(
@@ -55,30 +52,83 @@ struct RoleRestore: Sendable {
         return step
     }
 
-    private func edits(for schema: Schema) -> [SchemaEdit] {
-        var result: Schema = schema
-        var created: [RoleSchema] = []
-        for role in saved where result.roles.conflict(withNew: role.name) == nil {
-            // The id is new, so that connections of a dropped role do not come back to life.
-            let copy: RoleSchema = Self.copy(
-                of: role,
-                id: UUID(random: node.environment.random.next(), node.environment.random.next())
-            )
-            created.append(copy)
+    private func plan(for schema: Schema) -> (edits: [SchemaEdit], step: RestoreStep) {
+        let own = Privileges(principal, in: schema).roles.map(\.name)
+        var result = schema
+        var step = RestoreStep()
+        var restored: [RoleSchema] = []
+        var kept: [String] = []
+        for role in saved.all where names.isEmpty || names.contains(role.name) {
+            let existing = result.roles.conflict(withNew: role.name)
+            if let existing, existing == Self.copy(of: role, id: existing.id) { continue }
+            if let existing, !replaces || existing.name != role.name || own.contains(role.name) {
+                kept.append(AdminService.quoted(role.name))
+                continue
+            }
+            // A new id keeps out the connections of a dropped role, and those that logged in with another password.
+            let id = existing?.verifier == role.verifier ? existing?.id : nil
+            let copy = Self.copy(of: role, id: id ?? UUID(random: node.environment.random.next(), node.environment.random.next()))
+            restored.append(copy)
             result.apply(.putRole(copy), version: result.version)
         }
-        return created.map { role in
-            var role: RoleSchema = role
-            role.memberOf = Set(role.memberOf.compactMap { result.roles.conflict(withNew: $0)?.name })
-            // A grant on something that is missing would apply to whatever gets its name later.
-            role.grants = role.grants.filter { Self.exists($0.key, in: result) }
-            return .putRole(role)
+        if !kept.isEmpty {
+            step.warnings = [
+                "existing roles keep their own passwords and grants, not the saved ones: \(kept.joined(separator: ", "))"
+            ]
         }
+        for var role in restored {
+            // A grant on something that is missing would apply to whatever gets its name later. A dry run has not created the tables.
+            let unused = role.grants.keys.filter { !isDryRun && !Self.exists($0, in: result) }
+            let missing = unused + role.memberOf.filter { result.roles.conflict(withNew: $0) == nil }.map(Resource.role)
+            step.warnings += missing.map { "the role \(role.name) lacks its grant for \($0), which does not exist" }.sorted()
+            for resource in unused { role.grants[resource] = nil }
+            role.memberOf = Set(role.memberOf.compactMap { result.roles.conflict(withNew: $0)?.name })
+            result.apply(.putRole(role), version: result.version)
+        }
+        step.warnings += removeWiderMemberships(in: &result, before: schema.roles, restored: Set(restored.map(\.name)))
+        let changed = result.roles.all.filter { schema.roles[$0.name] != $0 }
+        step.roles = changed.map(\.name)
+        step.details = [:]
+        step.lost = [:]
+        for role in changed {
+            let old = schema.roles[role.name]
+            let gained = role.attributes.subtracting(old?.attributes ?? []).sorted()
+            var lost = (old?.attributes ?? []).subtracting(role.attributes).sorted()
+            if let old, old.verifier != role.verifier { lost.append("its present password") }
+            step.details?[role.name] = [("gets ", gained), ("loses ", lost)].filter { !$1.isEmpty }.map {
+                $0 + $1.joined(separator: ", ")
+            }
+            if old != nil { step.lost?[role.name] = lost.count }
+        }
+        return (changed.map(SchemaEdit.putRole), step)
+    }
+
+    /// A member and its role may be of different times, and together give rights that the member had at neither. Returns warnings.
+    private func removeWiderMemberships(in result: inout Schema, before: Roles, restored: Set<String>) -> [String] {
+        var warnings: [String] = []
+        // A role comes before its members, which then need not leave it.
+        let ordered = result.roles.all.map { (role: $0, depth: result.roles.inherited(by: $0).count) }.sorted {
+            $0.depth < $1.depth
+        }
+        for var role in ordered.map(\.role) {
+            var had: Set<String> = []
+            for roles in restored.contains(role.name) || saved[role.name]?.id == role.id ? [before, saved] : [before] {
+                if roles[role.name]?.canLogin == true || !role.canLogin { had.formUnion(roles.rights(of: role.name)) }
+            }
+            if had.contains(RoleSchema.superuserRight) { continue }
+            for name in role.memberOf.sorted() where !result.roles.rights(of: name).isSubset(of: had) {
+                role.memberOf.remove(name)
+                warnings.append("the role \(role.name) is left without the role \(name), which would give it more than it had")
+            }
+            result.apply(.putRole(role), version: result.version)
+        }
+        return warnings
     }
 
     private static func exists(_ resource: Resource, in schema: Schema) -> Bool {
         switch resource {
-        case .table(let keyspace, let name): schema.table(keyspace, name) != nil
+        case .table(let keyspace, let name):
+            [name, TableSchema.stagingName(for: name)].contains { schema.table(keyspace, $0) != nil }
         case .role(let name): schema.roles[name] != nil
         default: resource.keyspace.map { schema.hasKeyspace($0) } ?? true
         }
@@ -92,4 +142,27 @@ struct RoleRestore: Sendable {
         copy.actionGrants = role.actionGrants
         return copy
     }
+}
+
+extension Roles {
+    fileprivate func rights(of name: String) -> Set<String> { Set(self[name].map(inherited)?.flatMap(\.rights) ?? []) }
+}
+
+extension RoleSchema {
+    fileprivate static let superuserRight: String = "SUPERUSER"
+
+    /// One text for each permission, built-in role and action that its members inherit.
+    fileprivate var rights: [String] {
+        var all = grants.flatMap { resource, granted in granted.names.map { "\($0) on \(resource)" } }
+        all += builtInRoles.map { "\($0.documentName.role) on \($0.documentName.database)" }
+        for grant in actionGrants {
+            var scope = "the cluster"
+            if case .collections(let database, let name) = grant.scope { scope = "{db: '\(database)', collection: '\(name)'}" }
+            all += grant.actions.map { "\($0) on \(scope)" }
+        }
+        return all + (isSuperuser ? [Self.superuserRight] : [])
+    }
+
+    /// What the plan shows of it.
+    fileprivate var attributes: Set<String> { Set(rights + memberOf.map { "the role \($0)" } + (canLogin ? ["LOGIN"] : [])) }
 }

@@ -19,6 +19,11 @@ struct SavedTable: Sendable {
     private(set) var risks: [String]
 
     var table: TableSchema { contents.table }
+    /// The share of the ring in `tokens`; 100 only if nothing is missing.
+    var percentage: Int {
+        let missing = TokenRange.subtract([.all], tokens).map { Double($0.last.value) - Double($0.first.value) }
+        return missing.isEmpty ? 100 : min(Int(100 - missing.reduce(0, +) / 0x1p64 * 100), 99)
+    }
 
     static func all(for request: SnapshotRestore.Request, _ context: AdminContext) async throws(AdminFailure) -> [SavedTable] {
         let listed = try await context.snapshots()
@@ -52,6 +57,7 @@ struct SavedTable: Sendable {
                 tokens: (contents.origin ?? context.node.snapshotOrigin(of: contents.table.keyspace)).owned,
                 risks: [contents.missingFilesWarning].compactMap { $0 }
             )
+            saved.warnings += [contents.unfinishedRestoreWarning].compactMap { $0 }
             if contents.origin == nil { try await saved.judgeForeignRows(context) }
             all.append(saved)
         }
@@ -111,6 +117,11 @@ extension SnapshotFacts {
 }
 
 extension SnapshotContents {
+    var unfinishedRestoreWarning: String? {
+        guard table.options.extensions[TableSchema.restoreMark] != nil else { return nil }
+        return "the snapshot of \(table.qualifiedName) may lack rows: a restore into the table was running or had been interrupted"
+    }
+
     var missingFilesWarning: String? {
         guard let count = origin?.missingFiles, count > 0 else { return nil }
         return

@@ -66,6 +66,12 @@ struct SnapshotRestore: Sendable {
         guard !snapshots.isEmpty else { return restored }
         if !request.isClusterWide { try request.requireKeyspaces(among: restored.tables, in: node.schema) }
         restored.warnings = snapshots.flatMap { $0.warnings + $0.risks }
+        for saved in snapshots where !request.isClusterWide && saved.percentage < 100 {
+            restored.warnings?.append(
+                "this node's snapshot holds about \(saved.percentage) % of the rows of \(saved.table.qualifiedName); "
+                    + "pass --cluster, or restore the other nodes' snapshots too"
+            )
+        }
         let refusals = refusals(of: snapshots.flatMap(\.risks))
         guard refusals.isEmpty else { throw AdminFailure(.conflicts(refusals)) }
         guard let mark = request.stagingMark else {
@@ -73,9 +79,8 @@ struct SnapshotRestore: Sendable {
             if !request.isDryRun { try await merge(&restored) }
             return restored
         }
-        restored.plan = snapshots.map {
-            line(for: $0, into: $0.table, node.schema.table($0.table.keyspace, $0.table.name) == nil ? .create : .replace)
-        }
+        restored.plan = []
+        for saved in snapshots where request.isDryRun { restored.plan?.append(await replacingLine(for: saved)) }
         for saved in snapshots where !request.isDryRun {
             do throws(RestoreError) {
                 let table = try BackupRestore.markedTable(for: saved.table, mark, isStaged: true, in: node.schema)
@@ -159,7 +164,7 @@ struct SnapshotRestore: Sendable {
             }
             conflicts += refusals(of: target.expiryWarnings(translation))
             let exists = schema.table(id: table.id) != nil
-            restored.plan?.append(line(for: saved, into: table, exists ? .merge : .create))
+            restored.plan?.append(line(for: saved, into: plan.schema.table(id: table.id) ?? table, exists ? .merge : .create))
             guard exists, conflicts.isEmpty, !SchemaText.systemKeyspaces.contains(table.keyspace) else { continue }
             var differences = SnapshotDifferences(translation)
             if !request.merges { await differences.compareRows(of: saved, isNodeByNode: !request.isClusterWide, on: node) }
@@ -183,7 +188,24 @@ struct SnapshotRestore: Sendable {
 
     private func line(for saved: SavedTable, into table: TableSchema, _ action: PlannedRestore.Action) -> PlannedRestore {
         let source = "the snapshot" + (saved.facts.createdAt.map { " as of \(NodeCommand.timeText($0))" } ?? "")
-        return PlannedRestore(table: table.qualifiedName, action: action, data: source, definition: source)
+        var line = PlannedRestore(table: table.qualifiedName, action: action, data: source, definition: source)
+        line.details = target.details(of: table, wasDropped: action == .create)
+        return line
+    }
+
+    /// The line of `--replace`, with the later writes in the ranges of this node's snapshot.
+    private func replacingLine(for saved: SavedTable) async -> PlannedRestore {
+        let present = node.schema.table(saved.table.keyspace, saved.table.name)
+        let masked = saved.table.changing(masks: node.masks(restoring: saved.table))
+        var line = line(for: saved, into: masked, present == nil ? .create : .replace)
+        guard let present, let translation = try? RowTranslation(from: saved.table, to: present, byID: present.id == saved.table.id)
+        else { return line }
+        let rows = SnapshotComparison(saved.contents, translation, on: node)
+        // A damaged table can still be replaced.
+        do { try await rows.run(tokens: saved.tokens, limit: .max) } catch { return line }
+        line.lost = rows.changed + rows.added
+        line.isLowerBound = saved.percentage < 100
+        return line
     }
 
     /// Links serve only this node, so every other replica must have the same ranges in a snapshot of its own.
@@ -205,6 +227,7 @@ struct SnapshotRestore: Sendable {
                 let masks = node.masks(restoring: each.source)
                 if masks != each.target.masks { plan.apply(.putTable(each.target.changing(masks: masks))) }
             }
+            plan.addMasks(node.masks)
         }
     }
 }

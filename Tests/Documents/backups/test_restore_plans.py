@@ -1,0 +1,125 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A restore says what it loses, and a backup what it does not cover."""
+
+import os
+import pathlib
+import pty
+import shutil
+import subprocess
+
+import pytest
+from command_line import Tools
+from nodes import BINARY, wait_for
+from recovery import admin, follow_until_now, intercepting, kill_after, now
+
+
+def at_terminal(command, answer):
+    """The exit code of a command whose user types an answer."""
+    primary, secondary = pty.openpty()
+    try:
+        os.write(primary, answer)
+        return subprocess.call(["setsid", "--ctty", "--wait", *command], stdin=secondary, stdout=secondary, stderr=secondary)
+    finally:
+        os.close(primary)
+        os.close(secondary)
+
+
+@pytest.mark.parametrize("source", ["history", "backup", "snapshot"])
+def test_every_run_counts_its_losses_and_asks_at_a_terminal(node, db, tmp_path, source):
+    db.a.insert_many({"_id": n} for n in range(3))
+    db.b.insert_one({})
+    admin(node, "backup", tmp_path / "b", db.name)
+    admin(node, "snapshot", "-t", "planned", db.name)
+    arguments = {
+        "history": ["restore", "--at", now(db)],
+        "backup": ["restore", tmp_path / "b"],
+        "snapshot": ["restoresnapshot", "-t", "planned"],
+    }
+    command = [BINARY, "admin", "--port", str(node.admin_port), *arguments[source], db.name, "--replace"]
+    db.a.insert_one({"_id": 9})
+    db.a.update_one({"_id": 1}, {"$set": {"v": 1}})
+    db.a.delete_one({"_id": 2})
+    assert at_terminal(command, b"\n") == 1 and db.a.distinct("_id") == [0, 1, 9]
+    output = subprocess.check_output(command, stderr=subprocess.STDOUT, text=True)
+    assert ".a: loses later writes to 2 rows" in output and ".b: replace" in output and ".b: loses" not in output
+    assert at_terminal(command, b"\n") == 0
+    db.a.insert_one({"_id": 9})
+    assert at_terminal(command, b"y\n") == 0 and db.a.distinct("_id") == [0, 1, 2]
+
+
+def test_tables_without_cdc_are_named_and_stay_guarded(node, db, table_tools, tmp_path):
+    folder = tmp_path / "b"
+    db.a.insert_one({})
+    table_tools.query("CREATE TABLE plain (k int PRIMARY KEY, v int); INSERT INTO plain (k, v) VALUES (1, 0)")
+    follow_until_now(node, db, folder)
+    for _ in range(2):
+        time = now(db)
+        table_tools.query("UPDATE plain SET v = 2 WHERE k = 1; CREATE TABLE IF NOT EXISTS recent (k int PRIMARY KEY)")
+        follow_until_now(node, db, folder)
+        assert "--allow-older" in admin(node, "restore", "--at", time, folder, "--replace", code=1)
+        admin(node, "restore", "--at", time, folder, f"{db.name}.plain", "--replace")
+    (listed,) = admin(None, "listbackups", folder)["backups"]
+    plain, recent = listed["warnings"]
+    assert plain.endswith(f"only to {listed['created']}") and recent.endswith("cannot be restored")
+    command = [BINARY, "admin", "--port", str(node.admin_port)]
+    with subprocess.Popen([*command, "backup", "--follow", folder, db.name], stderr=subprocess.PIPE, text=True) as follower:
+        try:
+            assert follower.stderr.readline() == f"Warning: {plain}\n"
+            doctor = [*command, "--json", "doctor"]
+            wait_for(
+                lambda: f"{db.name}.plain" in subprocess.run(doctor, capture_output=True, text=True, check=False).stdout, "a note"
+            )
+        finally:
+            follower.kill()
+
+
+def test_copies_of_a_half_restored_table_say_so(node, db, tmp_path):
+    db.a.insert_one({})
+    admin(node, "backup", tmp_path / "whole", db.name)
+    db.a.drop()
+    kill_after(node, "restorerows", "restore", tmp_path / "whole")
+    for command in (
+        ["backup", tmp_path / "half"],
+        ["restore", "--replace", "--dry-run", tmp_path / "half"],
+        ["snapshot", "-t", "half"],
+        ["restoresnapshot", "-t", "half"],
+    ):
+        assert f"{db.name}.a may lack rows" in node.admin(*command, db.name)
+
+
+def test_a_second_replace_gives_a_type_its_later_field(new_node, tmp_path):
+    node = new_node(num_shards=1).start()
+    tools = Tools(tmp_path, "shop", node)
+    with node.connect() as client:
+        client.shop.a.insert_one({})
+        tools.query("CREATE TYPE place (x int); CREATE TABLE t (k int PRIMARY KEY, at place) WITH cdc = true")
+        early = now(client.shop)
+        tools.query("ALTER TYPE place ADD y int; INSERT INTO t (k, at) VALUES (1, {x: 2, y: 3})")
+        again = ["restore", "--at", now(client.shop), "shop.t", "--replace"]
+    admin(node, "restore", "--at", early, "shop.t", "--replace")
+    kill_after(node, "restorerows", *again)
+    node.kill()
+    admin(node.start(), *again)
+    assert tools.query("SELECT at FROM t") == [{"at": {"x": 2, "y": 3}}]
+
+
+def test_the_refusal_for_one_truncated_table_says_how_to_get_the_others(node, db, table_tools):
+    db.a.insert_one({})
+    table_tools.query("CREATE TABLE t (k int PRIMARY KEY) WITH cdc = true")
+    time = now(db)
+    table_tools.query("TRUNCATE t")
+    assert "To restore the other tables" in admin(node, "restore", "--at", time, db.name, "--replace", code=1)
+
+
+def test_a_restore_survives_the_joining_of_the_segments_that_it_has_listed(node, client, tmp_path):
+    folder = shutil.copytree(pathlib.Path(__file__).parent / "backup-4/joined", tmp_path / "b")
+
+    def join():
+        for file in folder.glob("history/*.segment"):
+            file.unlink()
+        shutil.copytree(folder / "later-history", folder / "history", dirs_exist_ok=True)
+
+    with intercepting(node, "restoreschema", join) as port:
+        admin(None, "--port", port, "restore", "--at", "latest", folder)
+    assert client.joined.a.distinct("_id") == [0, 1, 2]
+    client.drop_database("joined")

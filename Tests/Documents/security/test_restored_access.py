@@ -1,0 +1,207 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Users, grants and masks are part of what a restore brings back, and it gives nobody new access."""
+
+import contextlib
+import datetime
+import json
+import os
+import random
+import re
+import subprocess
+
+import pytest
+from cassandra import InvalidRequest, Unauthorized
+from logins import PASSWORD, driver, login_settings
+from nodes import ROOT, wait_for
+from secure_node import run_tool, tool_command
+from seeds import seeds
+
+CARDS = "CREATE TABLE shop.cards (id int PRIMARY KEY, number text)"
+CARD = "INSERT INTO shop.cards (id, number) VALUES (1, '4111')"
+MASK = "ALTER TABLE shop.cards ALTER number MASKED WITH DEFAULT"
+VIEW = """CREATE MATERIALIZED VIEW shop.by_id AS SELECT * FROM shop.cards
+    WHERE id IS NOT NULL AND number IS NOT NULL PRIMARY KEY (id, number)"""
+APP = f"CREATE ROLE app WITH LOGIN = true AND PASSWORD = '{PASSWORD}'"
+
+
+class Shop:
+    """A node with logins and the keyspace `shop`, as its superuser sees it."""
+
+    def __init__(self, node, folder, stack):
+        self.node = node
+        self.stack = stack
+        self.backup = folder / "followed"
+        self.password = ["--password-file", folder / "password"]
+        self.client = stack.enter_context(node.connect(username="cassandra", password=PASSWORD))
+        self.execute = self.session("cassandra")
+        self.run("CREATE KEYSPACE shop WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+
+    def session(self, user):
+        return self.stack.enter_context(driver(self.node, user)).connect().execute
+
+    def run(self, *statements):
+        for statement in statements:
+            self.execute(statement)
+
+    def admin(self, *arguments, user="cassandra", code=0):
+        output = run_tool(self.node, "admin", "--user", user, *self.password, "--json", *arguments, code=code)
+        return output if code else json.loads(output)
+
+    def follow(self):
+        """Lets the follower save one more round, and returns its end."""
+        known = set(self.backup.glob("history/*.segment"))
+        command = tool_command(self.node, "admin", "--user", "cassandra", *self.password, "backup", "--follow", self.backup)
+        with subprocess.Popen(command) as follower:
+            try:
+                new = wait_for(lambda: set(self.backup.glob("history/*.segment")) - known, "a round")
+            finally:
+                follower.kill()
+        end = datetime.timedelta(microseconds=int(max(new).stem.split("-")[1]))
+        return (datetime.datetime.fromtimestamp(0, datetime.UTC) + end).isoformat()
+
+    def number(self, user="app", password=PASSWORD, table="cards"):
+        """What a user reads of the card; None if the login or the read is refused."""
+        login = ["--user", user, "--format", "json", "-e", f"SELECT number FROM shop.{table}"]
+        environment = os.environ | {"THOLOS_PASSWORD": password}
+        done = subprocess.run(
+            tool_command(self.node, "shell", *login), env=environment, capture_output=True, text=True, check=False
+        )
+        assert done.returncode == 0 or re.search("permission|password", done.stderr), done.stderr
+        return None if done.returncode else json.loads(done.stdout)["number"]
+
+
+@pytest.fixture
+def new_shop(new_node, tmp_path):
+    with contextlib.ExitStack() as stack:
+        yield lambda: Shop(new_node(num_shards=1, **login_settings(tmp_path)).start(), tmp_path, stack)
+
+
+def test_a_role_gets_only_what_it_had_before_and_after_the_time(new_shop):
+    shop = new_shop()
+    shop.run(CARDS, CARD, APP, "GRANT SELECT ON shop.cards TO app", "GRANT UNMASK ON shop.cards TO app", "CREATE ROLE leaver")
+    shop.follow()
+    shop.run("DROP ROLE leaver", "REVOKE UNMASK ON shop.cards FROM app", MASK)
+    time = datetime.datetime.now(datetime.UTC).isoformat()
+    shop.run("CREATE ROLE newcomer")
+    shop.follow()
+    fresh = new_shop()
+    report = fresh.admin("restore", "--at", time, shop.backup, "--replace")
+    assert report["roles"] == ["app"] and report["accounts"][0]["details"] == ["gets LOGIN, SELECT on <table shop.cards>"]
+    assert re.findall(r"role (\w+) changed", str(report["warnings"])) == ["app", "cassandra", "leaver", "newcomer"]
+    assert report["plan"][0]["details"] == ["masks on number"] and fresh.number() == "****"
+    report = fresh.admin("restore", "--at", "latest", shop.backup, "system_auth")
+    assert (report["roles"], report["tables"]) == (["newcomer"], [])
+    assert "no role leaver" in fresh.admin("restore", "--at", "latest", shop.backup, "system_auth.leaver", code=2)
+
+
+def test_masks_and_grants_hold_in_existing_tables_and_their_views(new_shop):
+    shop = new_shop()
+    shop.run(CARDS, CARD, MASK, VIEW, APP)
+    shop.admin("backup", shop.backup)
+    shop.admin("snapshot", "-t", "masked", "shop")
+    for command in ["restore", shop.backup], ["restoresnapshot", "-t", "masked"]:
+        shop.run("DROP MATERIALIZED VIEW shop.by_id", "DROP TABLE shop.cards", CARDS, VIEW, "GRANT SELECT ON shop.by_id TO app")
+        for options in [], ["--replace"]:
+            shop.admin(*command, *options)
+            wait_for(lambda: shop.execute("SELECT id FROM shop.by_id").one(), "the view's row")
+            assert shop.number(table="by_id") == "****"
+
+
+def test_read_write_cannot_uncover_a_masked_column(new_shop):
+    shop = new_shop()
+    shop.run(CARDS, CARD)
+    shop.client.admin.command("createUser", "app", pwd=PASSWORD, roles=[{"role": "readWrite", "db": "shop"}])
+    run = shop.session("app")
+    run(MASK)
+    for change in "ALTER number DROP MASKED", "ALTER number MASKED WITH mask_inner(9, 9)", "DROP number USING TIMESTAMP 1":
+        with pytest.raises(Unauthorized, match="UNMASK"):
+            run(f"ALTER TABLE shop.cards {change}")
+    shop.run('GRANT ALTER ON shop.cards TO "admin.app"')
+    run("ALTER TABLE shop.cards ALTER number DROP MASKED")
+    assert shop.number() == "4111"
+
+
+def test_members_and_roles_of_different_times_give_no_new_access(new_shop):
+    shop = new_shop()
+    shop.run(CARDS, CARD, APP, "CREATE ROLE staff", "GRANT staff TO app")
+    early = shop.follow()
+    shop.run("DROP ROLE app", "GRANT SELECT ON shop.cards TO staff")
+    late = shop.follow()
+    for time, name in (early, "app"), (late, "staff"):
+        report = shop.admin("restore", "--cluster-time", "--at", time, shop.backup, f"system_auth.{name}", "--replace")
+        assert "app is left without the role staff" in report["warnings"][0] and shop.number() is None
+        shop.run("REVOKE SELECT ON shop.cards FROM staff", "GRANT staff TO app")
+
+
+def test_each_row_of_the_manual_undoes_its_mistake_and_nothing_else(new_shop):
+    commands = re.findall(r"^\|.*\| `(restore .*?)`", (ROOT / "docs/recovery.md").read_text(), re.MULTILINE)
+    shop = new_shop()
+    bank = shop.client.bank
+    shop.run("CREATE TABLE shop.orders (number int PRIMARY KEY) WITH cdc = true", "INSERT INTO shop.orders (number) VALUES (7)")
+    shop.run(APP, "GRANT SELECT ON shop.orders TO app", APP.replace("app", "operator"))
+    # These are the permissions that docs/security.md lists.
+    shop.run(*(f"GRANT {each} ON ALL KEYSPACES TO operator" for each in ["CREATE", "ALTER", "MODIFY", "DROP", "SELECT"]))
+    shop.run(*(f"GRANT {each} ON ALL MBEANS TO operator" for each in ["MODIFY", "SELECT"]))
+    for collection in bank.accounts, bank.ledger, shop.client.shop.notes:
+        collection.insert_one({"_id": 1})
+    shop.follow()
+    time = datetime.datetime.now(datetime.UTC).isoformat()
+    for collection in bank.ledger, shop.client.shop.notes:
+        collection.insert_one({"_id": 2})
+    shop.follow()
+
+    def undo(target=shop, user="operator"):
+        return target.admin(*({"TIME": time, "FOLDER": shop.backup}.get(word, word) for word in commands.pop(0).split()), user=user)
+
+    bank.accounts.delete_many({})
+    undo()
+    assert bank.old_accounts.distinct("_id") == [1]
+    bank.accounts.drop()
+    assert "grants" in undo()["plan"][0]["details"][0]
+    assert (bank.accounts.distinct("_id"), bank.ledger.distinct("_id")) == ([1], [1, 2])
+    shop.run("TRUNCATE shop.orders")
+    undo()
+    shop.client.drop_database(bank)
+    undo()
+    assert bank.accounts.distinct("_id") == bank.ledger.distinct("_id") == [1]
+    shop.run("DROP ROLE app", "DROP ROLE operator")
+    assert undo(user="cassandra")["roles"] == ["app"]
+    assert shop.number(table="orders") == 7 and shop.client.shop.notes.distinct("_id") == [1, 2]
+    fresh = new_shop()
+    undo(fresh, "cassandra")
+    assert fresh.number(table="orders") == 7 and commands == []
+
+
+@pytest.mark.parametrize("seed", seeds(1, 10))
+def test_random_accounts_read_what_they_read_at_the_time(new_shop, seed):
+    draw, shop, states = random.Random(seed), new_shop(), []
+    shop.run(CARDS, CARD, "CREATE ROLE staff", "GRANT SELECT ON shop.cards TO staff")
+    changes = ["DROP ROLE {0}", "ALTER ROLE {0} WITH PASSWORD = '{1}'", "REVOKE staff FROM {0}", *["GRANT staff TO {0}"] * 3, MASK]
+    changes += ["GRANT {2} ON shop.cards TO {3}", "REVOKE {2} ON shop.cards FROM {3}"] * 2
+
+    def readers(site):
+        return {(user, password): site.number(user, password) for user in "ab" for password in "xy"}
+
+    def accounts(site):
+        return {
+            row.role: (row.salted_hash, row.member_of, list(site.execute(f"LIST ALL PERMISSIONS OF {row.role} NORECURSIVE")))
+            for row in site.execute("SELECT * FROM system_auth.roles")
+        }
+
+    for _ in range(3):
+        for user in draw.choices("ab", k=8):
+            values = user, draw.choice("xy"), draw.choice(["SELECT", "UNMASK"]), draw.choice([user, "staff"])
+            shop.run(f"CREATE ROLE IF NOT EXISTS {user} WITH LOGIN = true AND PASSWORD = 'x'")
+            with contextlib.suppress(InvalidRequest):
+                shop.run(draw.choice(changes).format(*values))
+        states.append((shop.follow(), readers(shop), accounts(shop).keys()))
+    fresh = new_shop()
+    for time, expected, names in states:
+        fresh.run(*(f"DROP ROLE {name}" for name in accounts(fresh).keys() - names))
+        before = accounts(fresh)
+        plan = fresh.admin("restore", "--cluster-time", "--at", time, shop.backup, "shop", "system_auth", "--replace")["accounts"]
+        assert readers(fresh) == expected
+        changed = [name for name, state in accounts(fresh).items() if state != before.get(name)]
+        assert {line["table"]: line["action"] for line in plan} == {
+            f"system_auth.{name}": "replace" if name in before else "create" for name in changed
+        }
