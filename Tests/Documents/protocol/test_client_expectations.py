@@ -35,6 +35,7 @@ def test_a_difference_is_logged_once_when_it_is_met(new_node):
             "only touch": lambda: db.c.create_index([("area", "2dsphere")]),
             "$natural": lambda: [db.c.find_one(sort=[("$natural", direction)]) for direction in (1, -1)],
             "without a sort": db.c.find_one,
+            "distinct gives": lambda: db.c.distinct("a", hint=db.c.create_index("a")),
             "equal index keys": lambda: (db.log.create_index("a"), db.log.find_one({"a": 1})),
             "'s collation": lambda: db.create_collection("names", collation={"locale": "en", "strength": 2}),
             "earlier writes": lambda: db.command("collMod", "c", changeStreamPreAndPostImages={"enabled": True}),

@@ -9,7 +9,7 @@ internal import Synchronization
 /// Replies have no place for warnings that drivers show, so a node logs each when it first meets it.
 enum Difference: UInt64 {
     case naturalOrder, unsortedOrder, cappedOrder, cappedCopy, idCollation, touchingShapes, antimeridian
-    case writesAfterError, eventsOutOfOrder, earlierImages, expandedEvents, renameEvents, copyWithoutMajority
+    case writesAfterError, eventsOutOfOrder, earlierImages, expandedEvents, renameEvents, copyWithoutMajority, indexedDistinct
 
     fileprivate var text: String {
         switch self {
@@ -20,6 +20,7 @@ enum Difference: UInt64 {
             "a capped collection orders equal index keys by _id, and a transaction gets its changed documents last; add a sort"
         case .cappedCopy: "a capped copy of a collection keeps the documents with the greatest _id, not the newest"
         case .idCollation: "_id is unique without regard to the collection's collation; use another field with a unique index"
+        case .indexedDistinct: "distinct gives no value for a missing field or an empty array, also with an index"
         case .touchingShapes: "shapes that only touch may or may not intersect; let them overlap if it matters"
         case .antimeridian: "$nearSphere with a 2d index also finds places beyond the 180th meridian"
         case .writesAfterError:

@@ -64,11 +64,8 @@ enum CollectionOptions {
             _ = try Filter(validator, context: invocation.operation.context)
             // Earlier releases could not open the collection.
             guard invocation.operation.proxy.isEnabled(.encryptedSchemas) || !EncryptionKeywords.occur(in: validator) else {
-                let feature = ClusterFeature.encryptedSchemas.rawValue
-                throw DocumentError(
-                    .failedToParse,
-                    "\(feature) can be used once all nodes are upgraded and none holds the feature level"
-                )
+                let level = invocation.service.node.featureLevel
+                throw DocumentError(.failedToParse, ClusterFeature.encryptedSchemas.refusal(at: level))
             }
             guard validator.isEmpty || !["admin", "config", "local"].contains(namespace.database) else {
                 throw DocumentError(.invalidOptions, "collections in the database \(namespace.database) cannot have a validator")

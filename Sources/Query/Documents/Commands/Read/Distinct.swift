@@ -24,6 +24,7 @@ enum Distinct {
         let query: Query = try await invocation.parse { () throws(DocumentError) in try Self.query(invocation) }
         let stream: QueryStream = QueryStream(query, on: source, named: namespace, invocation.operation)
         if key.utf8.count < pathSizeMax { _ = try await stream.start(folding: GroupFold(distinct: key, context: query.context)) }
+        if key != "_id", stream.plan?.indexScan?.index.keyPattern[key] != nil { invocation.service.note(.indexedDistinct) }
         return try await stream.distinctValues(at: key, context: query.context)
     }
 }
