@@ -114,7 +114,7 @@ struct RequestSizeTests {
             "SELECT v, v FROM t WHERE p = 1", "SELECT v, v, p / 0 FROM t WHERE p = 1", "SELECT v, v, p / 0 FROM t",
             "SELECT JSON v, v, p / 0 FROM t", "SELECT count(*), v, v, p / 0 FROM t",
             "SELECT min(v), max(v), max(p / 0) FROM t", "SELECT collection_count(m), collection_count(m) FROM t",
-            "SELECT m[2], m[2] FROM t WHERE p = 1",
+            "SELECT m[1], m[1] FROM t WHERE p = 1",
         ]
     )
     func repeatedColumn(query: String) throws {

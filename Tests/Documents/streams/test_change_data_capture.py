@@ -295,3 +295,13 @@ def test_a_restored_table_is_followed_again(cql, db, node, tmp_path):
     with db.t.watch() as stream:
         cql("DELETE FROM t WHERE k IN (1, 2)")
         assert sorted(summary(take(stream, 2))) == [("delete", 1), ("delete", 2)]
+
+
+def test_a_conditional_batch_that_replaces_rows_has_an_event_for_each(db, cql):
+    cql(f"CREATE TABLE t {WIDE} WITH cdc = true", "UPDATE t SET v = 1 WHERE p = 1 AND c IN (1, 2)")
+    with db.t.watch() as stream:
+        cql(
+            "BEGIN BATCH DELETE FROM t WHERE p = 1; UPDATE t SET v = 2 WHERE p = 1 AND c = 2 IF v = 1;"
+            " INSERT INTO t (p, c) VALUES (1, 3) APPLY BATCH"
+        )
+        assert sorted((key["c"], kind) for kind, key in summary(take(stream, 3))) == [(1, "delete"), (2, "update"), (3, "insert")]
