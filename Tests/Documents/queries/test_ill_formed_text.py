@@ -14,7 +14,7 @@ CUT = "tea caf\udcc3"
 
 def raw(document):
     """The driver sends only valid text, so each `caf~` gets half of an é afterwards."""
-    return RawBSONDocument(bson.encode(document).replace(b"caf~", b"caf\xc3"))
+    return RawBSONDocument(bson.encode(document).replace(b"caf~", b"caf\xc3"), LENIENT.with_options(document_class=RawBSONDocument))
 
 
 @pytest.fixture
@@ -98,3 +98,4 @@ def test_a_table_keeps_encoded_surrogates(node, client, remote_tools):
         remote_tools.shell("-e", "COPY odd.t (k, m) TO 'm.csv'; DELETE m FROM odd.t WHERE k = 0; COPY odd.t (k, m) FROM 'm.csv'")
         shown = remote_tools.shell("-e", "SELECT v, m FROM odd.t WHERE k = 0").stdout
         assert "blobAsText(0x4869eda0bd) | {blobAsText(0x4869eda0bd): 1}" in shown
+        assert "copy to a file instead" in remote_tools.shell("-e", "COPY odd.t TO STDOUT", code=1).stderr

@@ -230,6 +230,8 @@ struct CompositeReader {
             guard let json = try? scanner.value() else { throw Invalid() }
             at += scanner.offset
             try convert(json, kind: .composite, converter, into: &data)
+        } else if first == "b", converter.type == .text, let text = readBlobAsText() {
+            data.append(text)
         } else if let number = try readNumberWithSeparators(converter, in: position) {
             try convert(number, kind: .text, converter, into: &data)
         } else {
@@ -248,6 +250,19 @@ struct CompositeReader {
             }
         }
         data.putBigEndian(Int32(truncatingIfNeeded: data.count - start - 4), at: start)
+    }
+
+    /// Takes `blobAsText(0x…)`, which is how an export writes an element with encoded surrogates.
+    private mutating func readBlobAsText() -> [UInt8]? {
+        let opening = "blobAsText(".utf8
+        guard view.dropFirst(at).buffer.starts(with: opening) else { return nil }
+        var ahead = self
+        ahead.at += opening.count
+        guard let bytes = try? CQLType.blob.parse(utf8: ahead.readBare(endsAt: .punctuation).array[...]), ahead.take(")"),
+            bytes.withView(CQLType.text.validate) == nil
+        else { return nil }
+        at = ahead.at
+        return bytes
     }
 
     /// Takes a number such as `1.234,5`; nil if the next value is to be read as in CQL.

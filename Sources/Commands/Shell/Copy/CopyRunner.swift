@@ -87,7 +87,12 @@ final class CopyRunner {
         try await export.run(selection) { chunk throws(ExportError) in
             if interruption.isRequested { throw .interrupted }
             count += chunk.rowCount
-            guard let file else { return shell.writeData(String(decoding: chunk.bytes, as: UTF8.self)) }
+            guard let file else {
+                guard let text = String(validating: chunk.bytes, as: UTF8.self) else {
+                    throw .failure("a row has text that is not valid UTF-8; copy to a file instead, which keeps its bytes")
+                }
+                return shell.writeData(text)
+            }
             scan.add(chunk.bytes)
             try file.write(chunk.bytes)
         }
