@@ -29,7 +29,7 @@ struct SSTableOpener: ~Copyable {
     private let footer: Footer
     private var tail: ByteWriter
     private let tailOffset: Int
-    private var scratch = ByteWriter(capacity: 64)
+    private var scratch: ByteWriter
 
     private static let tailCount = 32_768
     private static let sectionCountMax = 4096
@@ -61,6 +61,8 @@ struct SSTableOpener: ~Copyable {
         self.footer = footer
         self.tail = tail
         tailOffset = count - tailCount
+        // Swift 6.2 frees a property twice if the initializer of a noncopyable type throws while only some are set.
+        scratch = ByteWriter(capacity: 64)
     }
 
     private static func readFooter(
