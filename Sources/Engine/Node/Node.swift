@@ -71,6 +71,7 @@ package final class Node: Sendable {
     private let isSchemaKept: Bool
     /// Lines for the operator about writes that this start has found missing.
     package let commitLogWarnings: [String]
+    package let diskWatch: DiskWatch = DiskWatch()
 
     private struct State {
         var schema: Schema

@@ -156,6 +156,34 @@ import Testing
         #expect(try count(test) == 5)
     }
 
+    @Test func aNodeWhoseDiskHangsAnswersInTimeAndStepsAside() throws {
+        let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4])
+        let coordinator = test.coordinator
+        let node = test.node.node
+        node.diskWatch.start(node.shards) { _ in }
+        let outcomes = increment(test, 5, .one)
+        try answerRead(test, drains: false)
+        // Only the shards run, so the commit log's job never ends.
+        func wait(seconds: UInt64) {
+            test.node.settleShards()
+            test.node.clock.advance(nanoseconds: seconds * 1_000_000_000)
+            test.node.settleShards()
+        }
+        wait(seconds: 3)
+        #expect(outcomes.value == [.timeout(received: 0, required: 1, hasData: false)])
+        #expect(!node.diskWatch.isFailing)
+        node.shard(of: TestCoordinator.token).run { shard in
+            coordinator.increment(Self.increments(1), token: TestCoordinator.token, in: "k", .one, owner: shard) { _ in }
+        }
+        wait(seconds: 11)
+        #expect(test.network.takeSent().map(\.message.kind) == [.counter])
+        #expect(node.diskWatch.isFailing)
+        test.node.drain()
+        wait(seconds: 1)
+        #expect(!node.diskWatch.isFailing)
+        #expect(outcomes.value.count == 1)
+    }
+
     @Test func whoIsNoReplicaAsksOne() throws {
         let test = try TestCoordinator(replicas: 2, owners: [2, 3, 1, 4])
         let outcomes = increment(test, 5, .quorum)

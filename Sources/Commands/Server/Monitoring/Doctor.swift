@@ -214,7 +214,8 @@ struct Doctor {
 
     private mutating func checkService(_ context: AdminContext) async {
         switch context.unreadiness {
-        case nil: break
+        // A failing disk has a finding of its own.
+        case nil, .diskFailing: break
         case .starting:
             add(
                 "not_ready",

@@ -61,6 +61,7 @@ enum Unreadiness: String, Sendable {
     case ended = "stopping or decommissioned"
     case cutOff = "cut off from its cluster: it reaches fewer than half of the nodes"
     case superseded = "it belongs to a second cluster that was founded by mistake; see its log"
+    case diskFailing = "its disk fails or hangs; see its log"
 }
 
 extension AdminContext {
@@ -68,11 +69,13 @@ extension AdminContext {
     var unreadiness: Unreadiness? {
         let outage: MemberOutage? = node.member?.outage
         guard outage != .superseded else { return .superseded }
+        // Without other nodes, reads from this one are better than nothing.
+        let stepsAside = node.diskWatch.isFailing && !node.proxy.isAlone
         return switch clients.outage {
         case .starting: .starting
         case .ended: .ended
         case .disabled: isDrained ? .drained : .disabled
-        case nil: isDrained ? .drained : outage == .cutOff ? .cutOff : nil
+        case nil: isDrained ? .drained : outage == .cutOff ? .cutOff : stepsAside ? .diskFailing : nil
         }
     }
 }

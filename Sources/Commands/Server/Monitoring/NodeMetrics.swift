@@ -205,7 +205,7 @@ struct NodeMetrics {
         text.gauge(
             "tholos_commit_log_failed_shards",
             state.shards.count { $0.commitLogFailure != nil },
-            "Shards whose commit log has failed."
+            "Shards whose commit log has failed or hangs."
         )
         text.gauge("tholos_disk_size_bytes", state.disk?.size, "Size of the data folder's file system.")
         text.gauge("tholos_disk_free_bytes", state.disk?.free, "Free space on the data folder's file system.")

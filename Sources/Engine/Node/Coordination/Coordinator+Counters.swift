@@ -54,7 +54,7 @@ extension Coordinator {
         let rule = ConsistencyRule(level, placement.factors, localDataCenter: view.localDataCenter)
         let operation = WriteOperation(rule, replicas: replicas)
         if let unavailable = operation.unavailable { return completion(unavailable) }
-        guard let leader = replicas.first(where: { $0.isAlive && !$0.isPending }) else {
+        guard let leader = chooseLeader(among: replicas, rule, owner: owner) else {
             return completion(.unavailable(required: operation.required, alive: 0))
         }
         let restart = { @Sendable [self] in
@@ -86,13 +86,35 @@ extension Coordinator {
                 completion: completion
             )
         }
-        lead(increments, token, level, RequestTerms(epoch: view.epoch)) { failure in
-            // Nothing was done: under the epoch that this node has come to, others may have the rows.
-            if failure.reason == .staleEpoch, !isLast { return owner.run { _ in restart() } }
-            refused(failure)
-        } done: { outcome in
-            owner.run { _ in completion(outcome) }
+        // The disk may hang, so the deadline needs a timer.
+        let requests = pending[owner.index]
+        let end = Once<@Sendable () -> Void> { $0() }
+        let now = node.environment.clock.monotonicNanoseconds()
+        let timer = requests.add(timeout: options.writeTimeout, at: now) { event in
+            guard case .timeout = event else { return }
+            end.call { completion(.timeout(received: 0, required: operation.required, hasData: false)) }
         }
+        let finish = { @Sendable (step: @escaping @Sendable () -> Void) in
+            owner.run { _ in
+                requests.remove(timer)
+                end.call(step)
+            }
+        }
+        let terms = RequestTerms(epoch: view.epoch, deadline: now + options.writeTimeout, kind: .counter)
+        lead(increments, token, level, terms) { failure in
+            // Nothing was done: under the epoch that this node has come to, others may have the rows.
+            finish { failure.reason == .staleEpoch && !isLast ? restart() : refused(failure) }
+        } done: { outcome in
+            finish { completion(outcome) }
+        }
+    }
+
+    /// The nearest live replica. If that is this node and its disk is bad, the next one that can meet the level.
+    private func chooseLeader(among replicas: [Replica], _ rule: ConsistencyRule, owner: Shard) -> Replica? {
+        let nearest = replicas.first { $0.isAlive && !$0.isPending }
+        guard nearest?.id == local, node.diskWatch.isFailing || owner.store.logFault(patience: options.writeTimeout / 2) != nil
+        else { return nearest }
+        return replicas.first { $0.isAlive && !$0.isPending && $0.id != local && rule.counts($0.dataCenter) } ?? nearest
     }
 
     /// Has another node count.

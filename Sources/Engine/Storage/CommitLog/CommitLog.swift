@@ -84,6 +84,8 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
 
     /// Group mode: when the next timer looks whether the filling batch still has to be held for those who come back.
     private var windowTimer: UInt64?
+    /// When the last batch was given to a background job, on the monotonic clock.
+    private var writeStart: UInt64 = 0
 
     /// In periodic mode, so many bytes that wait for the disk make writers wait too, and so many that were
     /// written since the last sync make for the next one.
@@ -144,6 +146,9 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
 
     /// How many segments the log has on disk, without those of earlier runs.
     package var segmentCount: Int { olderSegments.count + (tail.segment == nil ? 0 : 1) }
+
+    /// For how many nanoseconds the current batch has waited for the disk.
+    var writeDuration: UInt64 { isWriting ? environment.clock.monotonicNanoseconds() - writeStart : 0 }
 
     /// The memory of the buffers that are not being written, in bytes.
     package var bufferBytes: Int { filling.bytes.capacity + (spare?.bytes.capacity ?? 0) }
@@ -323,6 +328,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
         swap(&batch.waiters, &waiting)
         filling = next
         spare = nil
+        writeStart = environment.clock.monotonicNanoseconds()
         isWanted = false
         prepareSpare()
         let sync = options.sync == .group || isSyncDue || isClosed

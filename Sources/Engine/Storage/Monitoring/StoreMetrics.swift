@@ -22,7 +22,7 @@ package struct ShardMetrics: Sendable {
         heldWrites = store.heldWriteCount
         commitLogSegments = store.log?.segmentCount ?? 0
         commitLogWrittenBytes = store.loggedBytes
-        commitLogFailure = store.log?.failed.map { "\($0)" }
+        commitLogFailure = store.logFault()
         backgroundFailure = store.lastBackgroundError.map { "\($0)" }
     }
 }
@@ -59,5 +59,16 @@ package struct TableMetrics: Sendable {
         heldTombstoneBytes += other.heldTombstoneBytes
         compactionBacklog = max(compactionBacklog, other.compactionBacklog)
         isCompactionDisabled = isCompactionDisabled || other.isCompactionDisabled
+    }
+}
+
+extension ShardStore {
+    /// Why the commit log makes no write durable; nil if it works.
+    ///
+    /// - Parameter patience: after so many nanoseconds, a write to the disk counts as hanging.
+    package func logFault(patience: UInt64 = 10_000_000_000) -> String? {
+        if let failure = log?.failed { return "\(failure)" }
+        guard let duration = log?.writeDuration, duration > patience else { return nil }
+        return "a write has waited \(duration / 1_000_000_000) s for the disk"
     }
 }
