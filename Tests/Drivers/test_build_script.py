@@ -11,7 +11,7 @@ from nodes import ROOT, output_of
 
 # Like the compiler, it warns only of a source that has changed.
 SWIFT = """#!/bin/sh
-[ "$2" != --show-bin-path ] || exit 0
+[ "$1" != --version ] && [ "$2" != --show-bin-path ] || exit 0
 echo build >>builds
 mkdir -p .build/debug
 [ ! -e fails ] || { : >.build/debug/tholos; exit 1; }
