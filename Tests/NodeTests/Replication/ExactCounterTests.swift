@@ -137,5 +137,12 @@ import Testing
             cluster.run(seconds: 1)
         }
         #expect(try totals() == [10, 100])
+
+        // A replica that was back meanwhile may alone hold a deletion of that cell.
+        cluster.network.lost = []
+        cluster.run(seconds: 10)
+        cluster.network.lost = [cluster.members[2].address]
+        try send(cell(1), .quorum)
+        #expect(try totals() == [1, 10, 100])
     }
 }

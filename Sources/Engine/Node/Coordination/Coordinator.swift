@@ -70,6 +70,8 @@ package final class Coordinator: Sendable {
         /// Those of `alive` that have failed since their last message: gossip takes 20 s to mark a node down.
         var suspects: [NodeID: Suspicion] = [:]
         var patience: [NodeID: Patience] = [:]
+        /// When a node that was down or suspected was last heard again, in microseconds since 1970.
+        var lastReturn: Int64 = .min
         /// The nodes that have failed to adopt a schema in time and have not caught up since, as with a full disk.
         var behind: Set<NodeID> = []
         /// The schema that this node's shards have.
@@ -178,6 +180,7 @@ package final class Coordinator: Sendable {
             let place = state.alive.place(of: id)
             guard isAlive != (place != nil) else { return }
             if let place { state.alive.remove(at: place) } else { state.alive.insert(id, at: state.alive.firstIndexAtLeast(id)) }
+            if place == nil { state.lastReturn = node.environment.clock.microsecondsSinceEpoch() }
             suspect(id, nil, &state)
             changeCount.add(1, ordering: .releasing)
         }
@@ -329,8 +332,14 @@ package final class Coordinator: Sendable {
     }
 
     private func noteMessage(from address: NodeAddress) {
-        state.withLock { if let id = $0.view.node(at: address), $0.suspects[id] != nil { suspect(id, nil, &$0) } }
+        state.withLock { state in
+            guard let id = state.view.node(at: address), state.suspects[id] != nil else { return }
+            suspect(id, nil, &state)
+            state.lastReturn = node.environment.clock.microsecondsSinceEpoch()
+        }
     }
+
+    var lastReturn: Int64 { state.withLock { $0.lastReturn } }
 
     private func suspect(_ id: NodeID, _ suspicion: Suspicion?, _ state: inout State) {
         if state.suspects[id] == .unreachable || suspicion == .unreachable { changeCount.add(1, ordering: .releasing) }

@@ -87,7 +87,8 @@ struct CounterRead: Sendable {
         let centers = unheard.compactMap { view.dataCenter(of: $0) }
         let formQuorum = centers.contains { ConsistencyRule(.localQuorum, factors, localDataCenter: $0).isMet(by: centers) }
         // An application that increments at ONE is likely to delete at ONE too.
-        let doubt: CounterState.Doubt = formQuorum || rule.required == 1 ? .anyDeletion : .belowQuorum
+        let doubt: CounterState.Doubt =
+            formQuorum || rule.required == 1 ? .anyDeletion : .belowQuorum(lastReturn: coordinator.lastReturn)
         found.change { $0.doubt = max($0.doubt, doubt) }
     }
 

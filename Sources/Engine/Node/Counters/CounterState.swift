@@ -53,8 +53,8 @@ package struct CounterState: Sendable {
     /// Which deletions the leader may have missed, since it has not heard every replica.
     enum Doubt: Comparable, Sendable {
         case nothing
-        /// Only those that no quorum has acknowledged.
-        case belowQuorum
+        /// Only those that no quorum has acknowledged. A cell from before `lastReturn` belongs to an earlier outage.
+        case belowQuorum(lastReturn: Int64)
         case anyDeletion
     }
 

@@ -31,7 +31,9 @@ struct CounterTotal: Sendable {
         guard doubt != .nothing else { return usual }
         let prefix = prefix(host, era: era)
         var periods = totals.filter { $0.path.count == prefix.count + 8 && $0.path.starts(with: prefix) }
-        if doubt == .belowQuorum, let last = periods.last, last.timestamp > usual.timestamp { return last }
+        if case .belowQuorum(let lastReturn) = doubt, let last = periods.last, last.timestamp > max(usual.timestamp, lastReturn) {
+            return last
+        }
         beginPeriodIfDue(&periods, prefix: prefix, now: now)
         return periods[periods.count - 1]
     }
