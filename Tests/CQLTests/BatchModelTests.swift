@@ -21,7 +21,7 @@ import Testing
             }
         }
 
-        static func random(_ numbers: inout SplitMix64) -> Statement {
+        static func random(using numbers: inout SplitMix64) -> Statement {
             let row = Int.random(in: 0..<5, using: &numbers)
             switch Int.random(in: 0..<8, using: &numbers) {
             case 0: return .deleteRow(row)
@@ -62,7 +62,7 @@ import Testing
         ])
         var rows: [Int: Int] = [:]
         for step in 1...80 {
-            let batch = (0..<Int.random(in: 1...5, using: &numbers)).map { _ in Statement.random(&numbers) }
+            let batch = (0..<Int.random(in: 1...5, using: &numbers)).map { _ in Statement.random(using: &numbers) }
             let condition = ["", "null", "null", "1"][Int.random(in: 0..<4, using: &numbers)]
             let test = condition.isEmpty ? "" : "UPDATE t SET s = null WHERE p = 0 IF s = \(condition);"
             let text = "BEGIN BATCH \(test) \(batch.map(\.text).joined(separator: " ")) APPLY BATCH"
