@@ -30,6 +30,12 @@ import Testing
         )
     }
 
+    /// On a slow node, two writes fit between the steps of a read.
+    @Test(arguments: [(PlantedBug.readDroppedAsEmpty, 1), (.loseMovedRow, 3)])
+    func aMatchThatAnAnswerLacksIsFound(bug: PlantedBug, nodes: Int) throws {
+        try expectFound(bug, by: .wholeAnswer, nodes: nodes, [Fault(time: 0, kind: .slowNode, duration: 4000, amount: 5)])
+    }
+
     /// The hybrid clock stays ahead after the wall clock is set right.
     @Test func aLostWriteOfATableWithCDCIsFound() throws {
         try expectFound(

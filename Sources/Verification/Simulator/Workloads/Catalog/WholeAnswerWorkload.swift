@@ -21,7 +21,7 @@ final class WholeAnswerWorkload: Workload {
     private static let judgedTimeMax: UInt64 = 250 * SimulatedTime.millisecond
 
     let sessionCount: Int = 1
-    let pauseFactor: Int = 8
+    let pauseFactor: Int = 24
     let preparation: [String] = []
     private(set) var violations: [Violation] = []
     private let context: WorkloadContext
@@ -29,6 +29,7 @@ final class WholeAnswerWorkload: Workload {
     private let accesses: [Access]
     private var random: SplitMix64
     private var copyCount: Int = 0
+    private var moveCount: Int = 0
 
     init(_ context: WorkloadContext) {
         self.context = context
@@ -59,7 +60,9 @@ final class WholeAnswerWorkload: Workload {
 
     /// The statement that gives a document a new place in each index, among those of its owner.
     private func move(_ id: Int, of owner: Int) -> Value {
-        let number = 10 * owner + random.pick(0...Self.rankMax)
+        moveCount += 1
+        // Most moves go from one end to the other, across the position of any scan.
+        let number = 10 * owner + (random.chance(0.8) ? moveCount % 2 * Self.rankMax : random.pick(0...Self.rankMax))
         let rank = Value.integer(number)
         let fields: Value = [
             "owner": .integer(owner), "hashed": .integer(owner), "serial": .double(Double(number) + Double(id) / 8), "rank": rank,
@@ -85,14 +88,18 @@ final class WholeAnswerWorkload: Workload {
 
     /// Sessions pause too long for a race, so a step runs its own writers and readers without pauses.
     func step(_ session: Int, _ done: @escaping () -> Void) {
-        if copyCount < Self.copiesMax, random.chance(0.1) { return readCopy(done) }
-        let owner = random.pick(0...1)
+        if copyCount < Self.copiesMax, random.chance(0.2) { return readCopy(done) }
+        let owner = random.chance(0.7) ? 0 : 1
+        // The writes of one coordinator do not compete, so they follow each other closely.
+        let writer = context.coordinator()
+        let end = context.now + SimulatedTime.second
         var running = 4
         for worker in 0..<running {
-            inSequence(3) { [self] _, next in
+            inSequence(worker < 2 ? 6 : 12) { [self] _, next in
+                guard context.now < end else { return next() }
                 guard worker < 2 else { return ask(for: owner, next) }
                 let id = Self.owned[owner][random.pick(0...Self.owned[owner].count - 1)]
-                context.send(client.request("update", ["updates": [move(id, of: owner)]])) { _ in next() }
+                context.send(client.request("update", ["updates": [move(id, of: owner)]]), to: writer) { _ in next() }
             } done: {
                 running -= 1
                 if running == 0 { done() }
