@@ -56,7 +56,8 @@ extension OrderedIndexCursor {
         let first: ByteView? = try firstTerm(key, fragment, source, credit: credit)
         guard source.terms.isAbandoned else {
             let isCostly = credit - source.terms.credit + fragment.count / 32 > Self.cheapRowWork
-            if source.isMultikey, !mayBeSeen, isCostly || first != nil && !hasOnePosting && source.terms.lastRowRepeats(in: scan) {
+            if source.isMultikey, !mayBeSeen, isCostly || first != nil && remembersRepeats && source.terms.lastRowRepeats(in: scan)
+            {
                 source.table.firstTerms.insert(first, of: key, in: scan)
             }
             guard first?.equals(term) == true else { return first == nil || !source.terms.lastRowHas(term) }
@@ -73,6 +74,9 @@ extension OrderedIndexCursor {
         }
         return false
     }
+
+    /// Whether cheap rows with several terms are remembered too. A short scan reads them again, and so finds their stale postings.
+    private var remembersRepeats: Bool { !hasOnePosting && (scan.after != nil || page.rowsExamined > PostingWatch.rowsMax) }
 
     /// `judge` for a multikey row that counts at each of its terms, since the scan may have jumped over its first.
     private func judgeInGroup(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
