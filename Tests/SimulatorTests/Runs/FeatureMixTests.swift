@@ -30,10 +30,11 @@ import Testing
         )
     }
 
+    @Test func aCursorThatEndsAtADropIsFound() throws { try expectFound(.readDroppedAsEmpty, by: .wholeAnswer, nodes: 1, []) }
+
     /// On a slow node, two writes fit between the steps of a read.
-    @Test(arguments: [(PlantedBug.readDroppedAsEmpty, 1), (.loseMovedRow, 3)])
-    func aMatchThatAnAnswerLacksIsFound(bug: PlantedBug, nodes: Int) throws {
-        try expectFound(bug, by: .wholeAnswer, nodes: nodes, [Fault(time: 0, kind: .slowNode, duration: 4000, amount: 5)])
+    @Test func aLookupThatMissesAMovedDocumentIsFound() throws {
+        try expectFound(.loseMovedRow, by: .wholeAnswer, nodes: 3, [Fault(time: 0, kind: .slowNode, duration: 4000, amount: 5)])
     }
 
     /// The hybrid clock stays ahead after the wall clock is set right.
