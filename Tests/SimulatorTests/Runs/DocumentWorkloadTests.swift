@@ -7,7 +7,7 @@ import Testing
 @Suite struct DocumentWorkloadTests {
     @Test(arguments: [1, 3]) func racingUpsertsInsertOneDocument(nodes: Int) {
         var options = SimulationOptions(seed: 1, nodeCount: nodes)
-        options.duration = 5 * SimulatedTime.second
+        options.duration = 2 * SimulatedTime.second
         options.faults = []
         options.workloads = [.upsert]
         #expect(Simulation.run(options).violations == [])

@@ -28,11 +28,11 @@ extension StorageProxy {
         announceIntents()
     }
 
-    /// The hashes of the open transactions that write or define a collection, on the nodes that answer.
-    package func openTransactions(writing collection: String) async -> Set<UInt64> {
+    /// The hashes of the open transactions that write or define a collection, on the nodes that answer within `timeout` nanoseconds.
+    package func openTransactions(writing collection: String, timeout: UInt64) async -> Set<UInt64> {
         let key = WriteIntents.hash(ofCollection: collection)
         let peers = isEnabled(.transactionalDefinitions) ? responsivePeers : []
-        let others = await ask(peers, .writers(collection: key), timeout: Self.intentTimeout)
+        let others = await ask(peers, .writers(collection: key), timeout: timeout)
         return Set(node.intents.writers(of: key) + others.joined())
     }
 

@@ -67,7 +67,10 @@ enum IndexCommands {
         if let existing = try catalog.collection(namespace) {
             let build: IndexBuild = IndexBuild(collection: existing, operation: invocation.operation)
             let missing = try request.missing(from: existing.table)
-            if !missing.isEmpty, invocation.step == nil { try await invocation.operation.awaitTransactions(writing: namespace) }
+            // Transactions write only where there is a history.
+            if !missing.isEmpty, existing.history != nil, invocation.step == nil {
+                try await invocation.operation.awaitTransactions(writing: namespace)
+            }
             try await build.checkDocuments(missing, onlyLarge: true)
         }
         let outcome: Collected<Addition?> = Collected(nil)

@@ -9,6 +9,8 @@ internal import Synchronization
 extension Operation {
     /// A waiting write checks its deadline after so many nanoseconds.
     private static let intentWaitStep: UInt64 = 100_000_000
+    /// A node that hangs holds up a change of definitions for so many nanoseconds.
+    private static let peerPatience: UInt64 = 1_000_000_000
 
     /// Call it before a plain write reads its documents. It waits for the open transactions that have written them.
     ///
@@ -35,12 +37,12 @@ extension Operation {
     /// It gives up after half of their lifetime, since their client may be gone, or be waiting for this very command.
     func awaitTransactions(writing namespace: Namespace) async throws(DocumentError) {
         let end = service.clock.monotonicNanoseconds() + service.settings.transactionLifetime / 2
-        var open = await proxy.openTransactions(writing: namespace.description)
+        var open = await proxy.openTransactions(writing: namespace.description, timeout: Self.peerPatience)
         var attempt = 0
         while !open.isEmpty, service.clock.monotonicNanoseconds() < end {
             attempt += 1
             try await backOff(attempt: attempt)
-            open.formIntersection(await proxy.openTransactions(writing: namespace.description))
+            open.formIntersection(await proxy.openTransactions(writing: namespace.description, timeout: Self.peerPatience))
         }
     }
 

@@ -11,6 +11,9 @@ internal import Synchronization
 ///
 /// Any node may do so. Each step is a schema change on the condition that the `DefinitionMark` is still the same.
 final class ProvisionalDefinitions: Sendable {
+    /// A node that does not answer for so many nanoseconds loses the definitions of its transactions.
+    private static let silenceMax: UInt64 = 5_000_000_000
+
     /// An epoch of the schema without marks, which lets commands pass without a lock.
     private let unmarkedEpoch: Atomic<UInt64> = Atomic(.max)
     private let known: Mutex<(epoch: UInt64, tables: [TableSchema])> = Mutex((.max, []))
@@ -54,7 +57,7 @@ final class ProvisionalDefinitions: Sendable {
     /// Settles a mark unless some node still has its transaction.
     static func settleIfEnded(_ table: TableSchema, _ operation: Operation) async throws(DocumentError) {
         guard let id = table.definitionMark?.transaction else { return }
-        let open = await operation.proxy.openTransactions(writing: "\(table.keyspace).\(table.name)")
+        let open = await operation.proxy.openTransactions(writing: "\(table.keyspace).\(table.name)", timeout: silenceMax)
         if !open.contains(WriteIntents.hash(of: id.session, number: id.number)) { try await settle(table, operation) }
     }
 
