@@ -310,3 +310,10 @@ def test_dots_that_may_belong_to_a_name_get_a_warning(load, db):
     ]
     load(content, " ".join(["--drop", *advice]))
     assert stored(db)[0] == {"avg_temp": 3, "Amount": 1, "amount_1": 2, "year": {"2024": 5}}
+
+
+def test_round_billions_are_no_addresses(load, db, remote_tools):
+    content = "id;budget\n1;1.200.000.000\n"
+    load(content, "--decimal ,")
+    load(content, "--decimal , --key id", table=True)
+    assert stored(db) == remote_tools.query("SELECT * FROM t") == [{"id": 1, "budget": 1_200_000_000}]

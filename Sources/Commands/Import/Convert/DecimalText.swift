@@ -50,10 +50,12 @@ struct DecimalText {
             && unsigned.buffer.count { $0 &- 0x30 <= 9 } == unsigned.count - 1
     }
 
-    /// Whether a number with thousands separators is also an IPv4 address.
+    /// Whether a number with thousands separators is also an IPv4 address, whose parts have no leading zeros.
     static func isAddress(_ view: ByteView) -> Bool {
         guard view.buffer.count(where: { $0 == UInt8(ascii: ".") }) == 3 else { return false }
-        return view.buffer.split(separator: UInt8(ascii: ".")).allSatisfy { UInt8(String(decoding: $0, as: UTF8.self)) != nil }
+        return view.buffer.split(separator: UInt8(ascii: ".")).allSatisfy {
+            $0.first != UInt8(ascii: "0") && UInt8(String(decoding: $0, as: UTF8.self)) != nil
+        }
     }
 
     /// Whether a number is whole and has thousands separators, as a phone number such as `600 100 200` seems to have.
