@@ -368,3 +368,11 @@ def test_a_row_whose_cells_are_too_large_is_one_reject(remote, embedded, tmp_pat
 def test_a_dry_run_creates_no_database(embedded, tmp_path):
     assert b"CREATE TABLE" in embedded("import", "--dry-run", "@.t", "-", data=b"id,v\n1,a\n")
     assert not (tmp_path / "data").exists()
+
+
+def test_no_part_of_a_rejected_row_with_several_write_times_is_stored(embedded):
+    embedded.cql("CREATE TABLE t (id int PRIMARY KEY, a text, v list<text>) WITH default_time_to_live = 1000000")
+    fitting = {"id": 1, "a": "a" * 270_000, "writetime(a)": 1700000000000000, "v": ["c"], "writetime(v)": 1700000000000005}
+    data = json.dumps(fitting) + "\n" + json.dumps(fitting | {"id": 2, "v": ["c" * 200] * 75_500})
+    assert b"the row is too large" in embedded("import", "--rejects", "rejects", "@.t", "-", data=data.encode(), code=1)
+    assert embedded.cql("SELECT id, writetime(a) AS a, v FROM t") == '{"id": 1, "a": 1700000000000000, "v": ["c"]}\n'

@@ -109,12 +109,21 @@ package final class EmbeddedImportTarget: ImportTarget {
             now: node.environment.clock.secondsSinceEpoch(),
             random: node.environment.random
         )
-        let mutations = try await encode(batch, of: plan.table, with: encoder)
+        var mutations = try await encode(batch, of: plan.table, with: encoder)
         guard !mutations.isEmpty else { return }
         if plan.hasCounters {
             for (shard, bytes) in mutations { try await increment(bytes, on: shard) }
             return
         }
+        // A record that is too large is rejected, so its other parts must wait until the largest is accepted.
+        if mutations.count > 1, Int(batch.write(row: batch.rowCount - 1).part) == batch.rowCount - 1 {
+            mutations.sort { $0.bytes.count < $1.bytes.count }
+            try await store([mutations.removeLast()])
+        }
+        try await store(mutations)
+    }
+
+    private func store(_ mutations: [(shard: Int, bytes: [UInt8])]) async throws {
         let failure = await withCheckedContinuation {
             (continuation: CheckedContinuation<WriteError?, Never>) in
             let gate = Countdown<WriteError>(mutations.count) {
