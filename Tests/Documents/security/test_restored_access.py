@@ -205,3 +205,23 @@ def test_random_accounts_read_what_they_read_at_the_time(new_shop, seed):
         assert {line["table"]: line["action"] for line in plan} == {
             f"system_auth.{name}": "replace" if name in before else "create" for name in changed
         }
+
+
+def test_a_user_from_an_earlier_restore_keeps_a_role_that_is_turned_back(new_shop):
+    shop = new_shop()
+    shop.run(CARDS, CARD, APP, "CREATE ROLE staff", "GRANT SELECT ON shop.cards TO staff", "GRANT staff TO app")
+    shop.admin("backup", shop.backup)
+    for mistake in "DROP ROLE app", "REVOKE SELECT ON shop.cards FROM staff":
+        shop.run(mistake)
+        shop.admin("restore", shop.backup, "system_auth", "--replace")
+        assert shop.number() == "4111"
+
+
+def test_a_restore_makes_no_cycle_of_roles(new_shop):
+    shop = new_shop()
+    shop.run("CREATE ROLE a", "CREATE ROLE b", "GRANT a TO b")
+    shop.admin("backup", shop.backup)
+    shop.run("REVOKE a FROM b", "GRANT b TO a")
+    for name, members in ("system_auth.b", ["a"]), ("system_auth", ["b"]):
+        shop.admin("restore", shop.backup, name, "--replace")
+        assert [row.role for row in shop.execute("SELECT * FROM system_auth.roles") if row.member_of] == members

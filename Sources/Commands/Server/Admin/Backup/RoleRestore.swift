@@ -83,6 +83,11 @@ struct RoleRestore: Sendable {
             step.warnings += missing.map { "the role \(role.name) lacks its grant for \($0), which does not exist" }.sorted()
             for resource in unused { role.grants[resource] = nil }
             role.memberOf = Set(role.memberOf.compactMap { result.roles.conflict(withNew: $0)?.name })
+            for name in role.memberOf.sorted()
+            where result.roles[name].map(result.roles.inherited)?.contains(where: { $0.name == role.name }) == true {
+                role.memberOf.remove(name)
+                step.warnings.append("the role \(role.name) is left without the role \(name), which is now one of its members")
+            }
             result.apply(.putRole(role), version: result.version)
         }
         step.warnings += removeWiderMemberships(in: &result, before: schema.roles, restored: Set(restored.map(\.name)))
@@ -112,7 +117,11 @@ struct RoleRestore: Sendable {
         }
         for var role in ordered.map(\.role) {
             var had: Set<String> = []
-            for roles in restored.contains(role.name) || saved[role.name]?.id == role.id ? [before, saved] : [before] {
+            // An earlier restore has given the role a new id, but the saved password with its salt.
+            let isSaved = saved[role.name].map {
+                $0.id == role.id || ($0.verifier != nil && $0.verifier == role.verifier) || Self.copy(of: $0, id: role.id) == role
+            }
+            for roles in restored.contains(role.name) || isSaved == true ? [before, saved] : [before] {
                 if roles[role.name]?.canLogin == true || !role.canLogin { had.formUnion(roles.rights(of: role.name)) }
             }
             if had.contains(RoleSchema.superuserRight) { continue }
