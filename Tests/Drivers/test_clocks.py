@@ -330,6 +330,9 @@ def test_a_conditional_batch_and_a_transaction_replace_rows_from_the_future(lab)
         if key >= 2:
             lab.run(f"BEGIN TRANSACTION {update}; {delete}; COMMIT TRANSACTION")
             assert lab.run(f"SELECT c FROM {table} WHERE p = {key}") == []
+            later = f"UPDATE {table} SET w = 3 WHERE p = {key} AND c IN (1, 2)"
+            lab.run(f"BEGIN TRANSACTION {update}; {delete}; {later}; COMMIT TRANSACTION")
+            assert lab.run(f"SELECT c, v, w FROM {table} WHERE p = {key}") == [(1, None, 3), (2, None, 3)]
 
 
 def test_a_deletion_of_ranges_finds_a_future_row_beyond_its_first_round(pair):

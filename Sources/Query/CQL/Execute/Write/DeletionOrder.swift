@@ -12,7 +12,7 @@ internal import Storage
 enum DeletionOrder {
     /// Cassandra's rule: deletions of ranges and partitions come first, wherever they stand.
     case conditionalBatch
-    /// A deletion comes first if a later statement writes one of its rows.
+    /// A deletion removes what earlier statements have written, and keeps what later ones write.
     case transaction
 
     private typealias Entry = (key: ByteView, value: ByteView)
@@ -31,18 +31,24 @@ enum DeletionOrder {
             return entries[a].key.compare(entries[b].key) < 0
         }
         func rank(of key: ByteView) -> Int { written.prefixCount { entries[$0].key.compare(key) < 0 } }
+        var backdated: [Int: [UInt8]] = [:]
+        var deleted: Set<Int> = []
+        for case (let position, let deletion?) in earlier.enumerated() {
+            let covered = written[rank(of: entries[position].key)..<deletion.end.withView(rank)]
+            try charge(32 + (self == .transaction ? covered.count : 0))
+            switch self {
+            case .conditionalBatch: guard !covered.isEmpty, !deletion.isOfRow else { continue }
+            case .transaction:
+                guard covered.contains(where: { $0 > position }) else { continue }
+                // The tombstone no longer hides the writes of earlier statements.
+                deleted.formUnion(covered.lazy.filter { $0 < position })
+            }
+            backdated[position] = deletion.value
+        }
         var result = MutationWriter(capacity: mutation.count)
         result.begin(table: table.storageID)
-        for (position, entry) in entries.enumerated() {
-            if let deletion = earlier[position] {
-                let covered = written[rank(of: entry.key)..<deletion.end.withView(rank)]
-                try charge(32 + (self == .transaction ? covered.count : 0))
-                if self == .transaction ? covered.contains(where: { $0 > position }) : !covered.isEmpty && !deletion.isOfRow {
-                    deletion.value.withView { result.add(key: entry.key, value: $0) }
-                    continue
-                }
-            }
-            result.add(key: entry.key, value: entry.value)
+        for (position, entry) in entries.enumerated() where !deleted.contains(position) {
+            (backdated[position] ?? entry.value.array).withView { result.add(key: entry.key, value: $0) }
         }
         return result.bytes.array
     }
