@@ -30,6 +30,7 @@ def test_queries_tell_it_from_its_replacement(lines, index):
     for condition in ["tea caf~", {"$in": ["tea caf~", "x"]}, {"$lt": "tea café"}]:
         assert list(lines.find(raw({"s": condition}), {"s": 1, "_id": 0})) == [{"s": CUT}]
     assert [each["_id"] for each in lines.find({"s": {"$regex": "^tea caf.$"}}).sort("s")] == [2, 1, 3]
+    assert lines.count_documents({"s": {"$regex": "^tea caf\ufffd"}}) == 2
     assert set(lines.distinct("s")) == {each["_id"] for each in lines.aggregate([{"$group": {"_id": "$s"}}])} > {CUT}
 
 

@@ -103,6 +103,9 @@ enum ParquetRows {
         // CQL also allows an empty int or timestamp.
         guard let value, !value.isEmpty || type == .text || type == .ascii || type == .blob else { return out.append(utf8: "null") }
         switch (type, target) {
+        case (.text, _) where value.firstInvalidUTF8Index != nil:
+            let start = TerminalText.escaped(bytes: value.buffer.prefix(100))
+            throw ExportError.failure("the text \"\(start)\" is not valid UTF-8, which Parquet requires; export CSV instead")
         case (.text, _), (.ascii, _): JSONString.plain.append(value, to: &out)
         case (.boolean, _), (.tinyint, _), (.smallint, _), (.int, _), (.bigint, _), (.counter, _):
             ValueWriter.append(value, type, to: &out)

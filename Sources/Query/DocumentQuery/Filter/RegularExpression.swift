@@ -239,6 +239,10 @@ package final class RegularExpression: @unchecked Sendable {  // PCRE2 only read
         if ["*", "?", "{", "(?#"].contains(where: { rest.starts(with: $0.utf8) }) {
             while let last = prefix.popLast(), UTF8.isContinuation(last) {}
         }
+        // U+FFFD also matches bytes that are not valid UTF-8, which sort elsewhere.
+        if prefix.contains(0xEF), let replacement = prefix.firstRange(of: "\u{FFFD}".utf8) {
+            return (Array(prefix[..<replacement.lowerBound]), false)
+        }
         return (prefix, rest.isEmpty || rest.elementsEqual(".*".utf8))
     }
 
