@@ -74,7 +74,7 @@ def test_a_retry_may_index_the_collection_again_and_an_abort_keeps_older_indexes
     assert definitions(db) == ["a_1"]
 
 
-@pytest.mark.parametrize("count", [0, 1])
+@pytest.mark.parametrize("count", [0, 2])
 def test_the_cap_of_an_aborted_transaction_evicts_nothing(client, db, count):
     with client.start_session() as session:
         for options, inserts in ({}, 0), ({"capped": True, "size": 4096, "max": 1}, count):
@@ -87,15 +87,30 @@ def test_the_cap_of_an_aborted_transaction_evicts_nothing(client, db, count):
     assert (db.c.count_documents({}), "capped" in db.c.options()) == (count + 2, count > 0)
 
 
-def test_an_index_that_another_client_has_asked_for_outlasts_the_abort(client, db):
+@pytest.mark.parametrize(("end", "more"), [("abortTransaction", []), ("commitTransaction", ["at", "validator"])])
+def test_indexes_that_another_client_asks_for_neither_wait_nor_go_with_an_abort(client, db, end, more):
+    db.c.watch().close()
+    raw = begin_migration(db)
+    for index in INDEXES[0], {"key": {"other": 1}, "name": "other"}:
+        db.command("createIndexes", "c", indexes=[index], maxTimeMS=20_000)
+    assert raw.send(client.admin, {end: 1})["ok"] == 1
+    assert definitions(db) == sorted(["other", "user", *more])
+
+
+def test_no_copy_takes_uncommitted_definitions(client, db):
     raw = begin_migration(db)
     with pytest.raises(ExecutionTimeout):
-        db.command(MIGRATION[1] | {"maxTimeMS": 100})
-    with ThreadPoolExecutor() as pool:
-        build = pool.submit(db.command, MIGRATION[1])
-        raw.send(client.admin, {"abortTransaction": 1})
-        build.result()
-    assert definitions(db) == ["at", "user"]
+        client.admin.command("renameCollection", db.c.full_name, to="elsewhere.c", maxTimeMS=200)
+    assert failure(db.source.aggregate, [{"$out": "c"}]) == (125, [])
+    raw.send(client.admin, {"abortTransaction": 1})
+    assert definitions(db) == []
+
+
+def test_a_cap_holds_from_its_commit(client, db):
+    with client.start_session() as session, session.start_transaction():
+        db.create_collection("c", capped=True, size=4096, max=1, session=session).insert_many([{}, {}])
+    db.c.insert_one({"_id": 1})
+    assert list(db.c.find()) == [{"_id": 1}]
 
 
 def test_a_ttl_index_deletes_nothing_before_its_commit_and_goes_with_a_killed_node(new_node):

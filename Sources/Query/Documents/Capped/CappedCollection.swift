@@ -27,6 +27,8 @@ struct CappedCollection: Sendable {
             throw Catalog.unreadable(try Namespace(database: table.keyspace, collection: table.name))
         }
         headTable = head
+        // The transaction that has set the limits may still abort.
+        let options = table.definitionMark?.ownsOptions == true ? Document() : options
         sizeMax = options["size"]?.asExactInt64.map(Int.init) ?? Self.sizeLimit
         countMax = options["max"]?.asExactInt64.map(Int.init) ?? .max
     }

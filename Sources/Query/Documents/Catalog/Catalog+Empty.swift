@@ -26,7 +26,7 @@ extension Catalog {
         let fence = (["v": CollectionTables.version, "options": .document(options), "movingTo": ""] as Document).array
         let unchanged: @Sendable (Schema) -> TableSchema? = { schema in
             guard let current = schema.liveTable(id: table.id), current.definitionMark == table.definitionMark,
-                current.indexes == table.indexes, CollectionTables.options(of: current) == options
+                current.indexes == table.indexes, current.keptIndexes.isEmpty, CollectionTables.options(of: current) == options
             else { return nil }
             return current
         }

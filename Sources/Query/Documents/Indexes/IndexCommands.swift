@@ -35,14 +35,13 @@ enum IndexCommands {
 
     private static func create(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let namespace: Namespace = try invocation.namespace()
-        try await invocation.awaitDefinitions(of: namespace)
         let request = try IndexRequest(invocation)
         let level: Consistency = commitLevel(invocation)
         while true {
             let addition: Addition = try await add(request, to: namespace, invocation)
             let collection: Collection = addition.collection
             // Also those that another client is building: when the command returns, all that it names are ready.
-            let named = collection.indexes.filter { index in request.definitions.contains { $0.hasSameName(as: index.definition) } }
+            let named = request.named(in: collection)
             let build = IndexBuild(collection: collection, operation: invocation.operation)
             do throws(DocumentError) {
                 try await build.finish(named, new: addition.added, at: level)
@@ -69,12 +68,12 @@ enum IndexCommands {
             let missing = try request.missing(from: existing.table)
             // Transactions write only where there is a history.
             if !missing.isEmpty, existing.history != nil, invocation.step == nil {
-                try await invocation.operation.awaitTransactions(writing: namespace)
+                try await invocation.operation.awaitTransactions(writing: namespace.description)
             }
             try await build.checkDocuments(missing, onlyLarge: true)
         }
         let outcome: Collected<Addition?> = Collected(nil)
-        try await invocation.changeDefinition { (schema) throws(DocumentError) in
+        let plan: @Sendable (Schema) throws(DocumentError) -> [SchemaEdit] = { (schema) throws(DocumentError) in
             let existing = Catalog.table(namespace, in: schema)
             if existing == nil { try invocation.permissions?.require(.create, on: namespace) }
             if existing != nil { _ = try Catalog.existing(namespace, in: schema) }
@@ -88,7 +87,14 @@ enum IndexCommands {
             let added: [UInt32] = zip(new, table.nextIndexID...).map(\.1)
             let addition = Addition(collection: try Catalog.existing(namespace, in: changed), added: added, isNew: existing == nil)
             outcome.change { $0 = addition }
-            return edits
+            guard invocation.step == nil, table.definitionMark != nil else { return edits }
+            let named = request.named(in: addition.collection).map(\.schema.id)
+            return edits.dropLast() + [.putTable(addition.collection.table.keeping(named))]
+        }
+        if invocation.step == nil {
+            try await invocation.changeSchema(.schemaChange, plan)
+        } else {
+            try await invocation.changeDefinition(plan)
         }
         guard let addition = outcome.value else { throw IndexBuild.aborted(namespace) }
         return addition
@@ -195,6 +201,12 @@ enum IndexCommands {
     private static func missing(_ namespace: Namespace) -> DocumentError {
         // Drivers look for this wording.
         DocumentError(.namespaceNotFound, "ns not found: \(namespace)")
+    }
+}
+
+extension IndexRequest {
+    fileprivate func named(in collection: Collection) -> [Collection.Index] {
+        collection.indexes.filter { index in definitions.contains { $0.hasSameName(as: index.definition) } }
     }
 }
 

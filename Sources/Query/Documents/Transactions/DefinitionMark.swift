@@ -8,13 +8,16 @@ struct DefinitionMark: Equatable, Sendable {
     static let key: String = "transaction"
 
     let transaction: RetryID
-    /// The indexes from this id on are the transaction's.
+    /// The indexes from this id on are the transaction's, but for `TableSchema.keptIndexes`.
     let firstIndex: UInt32
     let ownsOptions: Bool
     /// When the commit began, in milliseconds since 1970.
     var commitTime: Int64 = 0
     /// The database that decides the outcome; nil before the commit.
     var home: String?
+
+    /// The name under which the transactions that define a collection are listed, apart from those that write its documents.
+    static func scope(of namespace: String) -> String { "$" + namespace }
 
     var text: String {
         "\(transaction.session) \(transaction.number) \(firstIndex) \(ownsOptions) \(commitTime)" + (home.map { " " + $0 } ?? "")
@@ -23,6 +26,7 @@ struct DefinitionMark: Equatable, Sendable {
 
 extension TableSchema {
     private static let leftoverKey: String = "leftover"
+    private static let keptKey: String = "transaction.kept"
 
     var definitionMark: DefinitionMark? {
         guard let text = options.extensions[DefinitionMark.key], isVisibleCollection else { return nil }
@@ -40,9 +44,19 @@ extension TableSchema {
         options.extensions[Self.leftoverKey] != nil && indexes.count == 1 && CollectionTables.options(of: self).isEmpty
     }
 
+    /// The indexes that other clients have asked for since the mark was set. An abort leaves them.
+    var keptIndexes: [UInt32] { options.extensions[Self.keptKey]?.split(separator: " ").compactMap { UInt32($0) } ?? [] }
+
+    func keeping(_ ids: [UInt32]) -> TableSchema {
+        var marked = options
+        marked.extensions[Self.keptKey] = Set(keptIndexes + ids).sorted().map { String($0) }.joined(separator: " ")
+        return changing(options: marked)
+    }
+
     func marking(definitions mark: DefinitionMark?, isLeftover: Bool = false) -> TableSchema {
         var marked = options
         marked.extensions[DefinitionMark.key] = mark?.text
+        if mark == nil { marked.extensions[Self.keptKey] = nil }
         marked.extensions[Self.leftoverKey] = isLeftover ? "true" : nil
         return changing(options: marked)
     }

@@ -32,17 +32,17 @@ extension Operation {
         }
     }
 
-    /// Waits for the transactions that have written or defined a collection by now.
+    /// Waits for the transactions that have written a collection, or a `DefinitionMark.scope`, by now.
     ///
     /// It gives up after half of their lifetime, since their client may be gone, or be waiting for this very command.
-    func awaitTransactions(writing namespace: Namespace) async throws(DocumentError) {
+    func awaitTransactions(writing scope: String) async throws(DocumentError) {
         let end = service.clock.monotonicNanoseconds() + service.settings.transactionLifetime / 2
-        var open = await proxy.openTransactions(writing: namespace.description, timeout: Self.peerPatience)
+        var open = await proxy.openTransactions(writing: scope, timeout: Self.peerPatience)
         var attempt = 0
         while !open.isEmpty, service.clock.monotonicNanoseconds() < end {
             attempt += 1
             try await backOff(attempt: attempt)
-            open.formIntersection(await proxy.openTransactions(writing: namespace.description, timeout: Self.peerPatience))
+            open.formIntersection(await proxy.openTransactions(writing: scope, timeout: Self.peerPatience))
         }
     }
 

@@ -57,7 +57,8 @@ final class ProvisionalDefinitions: Sendable {
     /// Settles a mark unless some node still has its transaction.
     static func settleIfEnded(_ table: TableSchema, _ operation: Operation) async throws(DocumentError) {
         guard let id = table.definitionMark?.transaction else { return }
-        let open = await operation.proxy.openTransactions(writing: "\(table.keyspace).\(table.name)", timeout: silenceMax)
+        let scope = DefinitionMark.scope(of: "\(table.keyspace).\(table.name)")
+        let open = await operation.proxy.openTransactions(writing: scope, timeout: silenceMax)
         if !open.contains(WriteIntents.hash(of: id.session, number: id.number)) { try await settle(table, operation) }
     }
 
@@ -80,13 +81,14 @@ final class ProvisionalDefinitions: Sendable {
     private static func undo(_ mark: DefinitionMark, of table: TableSchema, _ operation: Operation) async throws(DocumentError) {
         let catalog = operation.service.catalog
         // A capped collection cannot become an ordinary one. With others' documents, it only loses its limits.
-        if table.isCapped, mark.ownsOptions { try await catalog.dropIfEmpty(table, operation) }
+        if table.isCapped, mark.ownsOptions, table.keptIndexes.isEmpty { try await catalog.dropIfEmpty(table, operation) }
         let options: Document = table.isCapped ? ["capped": true, "size": .integer(CappedCollection.sizeLimit)] : [:]
         try await catalog.change { schema in
             guard let current = schema.liveTable(id: table.id), current.definitionMark == mark else { return [] }
             let bare = current.marking(definitions: nil, isLeftover: true)
                 .changing(collection: mark.ownsOptions ? CollectionTables.definition(options: options) : nil)
-            return Catalog.removing(current.listedIndexes.filter { $0.id >= mark.firstIndex }, from: bare, in: schema)
+            let own = current.listedIndexes.filter { $0.id >= mark.firstIndex && !current.keptIndexes.contains($0.id) }
+            return Catalog.removing(own, from: bare, in: schema)
         }
     }
 }
@@ -153,7 +155,7 @@ extension Invocation {
             owner != step?.id
         else { return }
         guard step == nil else { throw .writeConflict("another open transaction has defined \(namespace)") }
-        try await operation.awaitTransactions(writing: namespace)
+        try await operation.awaitTransactions(writing: DefinitionMark.scope(of: namespace.description))
         try await ProvisionalDefinitions.settle(table, operation)
     }
 }

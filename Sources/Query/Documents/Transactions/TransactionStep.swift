@@ -119,7 +119,7 @@ extension Invocation {
         operation.snapshot = nil
         if command.transactionRole == .definition {
             try await checkDefinition(in: transaction)
-            service.node.intents.note(transaction.intents, writing: try namespace().description)
+            service.node.intents.note(transaction.intents, writing: DefinitionMark.scope(of: try namespace().description))
         } else {
             (operation.transaction, operation.snapshot) = (transaction, transaction.snapshot)
             if !command.isWrite, command.transactionRole == .statement, !transaction.snapshot.includes(database) {

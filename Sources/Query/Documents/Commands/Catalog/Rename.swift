@@ -70,6 +70,10 @@ struct Rename: Sendable {
             guard Catalog.table(target, in: schema) != nil else { return edits }
             let current: Collection = try Catalog.existing(target, in: schema)
             let indexes: [Document] = current.indexes.dropFirst().map(\.definition.specification)
+            // The result has copies of the target's definitions, which an abort would not undo.
+            guard current.table.definitionMark == nil || current.options.isEmpty && indexes.isEmpty else {
+                throw DocumentError(125, "an uncommitted transaction has defined \(target); run $out again after its end")
+            }
             guard current.options == result.options, indexes == result.indexes else {
                 throw DocumentError(125, "the indexes or options of \(target) were changed during $out; run it again")
             }
@@ -116,6 +120,8 @@ struct Rename: Sendable {
     /// writers remove the mark before they write: a copy that may lack a write never replaces it.
     private func runByCopying() async throws(DocumentError) -> Document {
         invocation.service.note(capping == nil ? .renameEvents : .cappedCopy)
+        // An abort would not undo the definitions of the copy.
+        try await invocation.awaitDefinitions(of: source)
         let name = invocation.service.temporaries.reserve(for: .rename)
         defer { invocation.service.temporaries.release(name) }
         let copy = try Namespace(database: target.database, collection: name)
