@@ -34,7 +34,7 @@ import Testing
 
     /// On a slow node, two writes fit between the steps of a read.
     @Test func aLookupThatMissesAMovedDocumentIsFound() throws {
-        try expectFound(.loseMovedRow, by: .wholeAnswer, nodes: 3, [Fault(time: 0, kind: .slowNode, duration: 4000, amount: 5)])
+        try expectFound(.loseMovedRow, by: .wholeAnswer, nodes: 3, [Fault(time: 0, kind: .slowNode, duration: 4000, amount: 2)])
     }
 
     /// The hybrid clock stays ahead after the wall clock is set right.

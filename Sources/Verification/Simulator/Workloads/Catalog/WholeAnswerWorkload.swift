@@ -86,18 +86,19 @@ final class WholeAnswerWorkload: Workload {
         return [client.request("createIndexes", ["indexes": .array(indexes)]), fill(client)]
     }
 
-    /// Sessions pause too long for a race, so a step runs its own writers and readers without pauses.
+    /// Sessions pause too long for a race, so a step runs its own writer and readers without pauses.
     func step(_ session: Int, _ done: @escaping () -> Void) {
         if copyCount < Self.copiesMax, random.chance(0.2) { return readCopy(done) }
         let owner = random.chance(0.7) ? 0 : 1
-        // The writes of one coordinator do not compete, so they follow each other closely.
+        // Two writes must fit between the steps of a read. So a slow node reads, and a single writer has no competitor.
+        let reader: Machine = context.members.first { $0.slowness > 0 } ?? context.coordinator()
         let writer = context.coordinator()
         let end = context.now + SimulatedTime.second
-        var running = 4
+        var running = 5
         for worker in 0..<running {
-            inSequence(worker < 2 ? 6 : 12) { [self] _, next in
-                guard context.now < end else { return next() }
-                guard worker < 2 else { return ask(for: owner, next) }
+            inSequence(worker == 0 ? 40 : 6) { [self] _, next in
+                guard context.now < end, running > 1 else { return next() }
+                guard worker == 0 else { return ask(reader, for: owner, next) }
                 let id = Self.owned[owner][random.pick(0...Self.owned[owner].count - 1)]
                 context.send(client.request("update", ["updates": [move(id, of: owner)]]), to: writer) { _ in next() }
             } done: {
@@ -107,7 +108,7 @@ final class WholeAnswerWorkload: Workload {
         }
     }
 
-    private func ask(for owner: Int, _ done: @escaping () -> Void) {
+    private func ask(_ machine: Machine, for owner: Int, _ done: @escaping () -> Void) {
         let filter = accesses[random.pick(0...accesses.count - 1)].filter(owner)
         let ids = Self.owned[owner]
         let touch: Value = ["$set": ["owner": .integer(owner)]]
@@ -126,7 +127,7 @@ final class WholeAnswerWorkload: Workload {
             request = client.request("find", ["filter": filter, "limit": 1])
             isRight = { Self.ids(of: $0.found).map(ids.contains) == [true] }
         }
-        context.send(request) { [self, isRight, start = context.now] outcome in
+        context.send(request, to: machine) { [self, isRight, start = context.now] outcome in
             if let reply = outcome.answer?.reply, context.now - start < Self.judgedTimeMax, !isRight(reply) {
                 violations.append(violation("\(request.text) gave \(reply.json), though \(ids) match"))
             }
@@ -174,5 +175,5 @@ final class WholeAnswerWorkload: Workload {
         }
     }
 
-    func finish(_ done: @escaping () -> Void) { inSequence(Self.owned.count, ask, done: done) }
+    func finish(_ done: @escaping () -> Void) { ask(context.coordinator(), for: 1, done) }
 }
