@@ -45,6 +45,9 @@ def test_every_run_counts_its_losses_and_asks_at_a_terminal(node, db, tmp_path, 
     assert at_terminal(command, b"\n") == 0
     db.a.insert_one({"_id": 9})
     assert at_terminal(command, b"y\n") == 0 and db.a.distinct("_id") == [0, 1, 2]
+    db.a.insert_one({"_id": 9})
+    script = ["sh", "-c", '"$@"; exit $?', "script", *command]
+    assert at_terminal(script, b"n\n") == 0 and db.a.distinct("_id") == [0, 1, 2]
 
 
 def test_tables_without_cdc_are_named_and_stay_guarded(node, db, table_tools, tmp_path):

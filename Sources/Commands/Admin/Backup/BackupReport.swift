@@ -79,8 +79,10 @@ struct BackupReport: Encodable {
 }
 
 extension Terminal {
-    /// Whether a person can answer a question: all three standard streams are a terminal, and the process is in its foreground.
-    static var isAttended: Bool { (0...2).allSatisfy { isatty($0) == 1 } && tcgetpgrp(0) == getpgrp() }
+    /// Whether the command was typed at a prompt: all standard streams are a terminal, and the process leads its foreground group.
+    ///
+    /// A script's commands stay in the script's group, and must not wait for an answer.
+    static var isAttended: Bool { (0...2).allSatisfy { isatty($0) == 1 } && tcgetpgrp(0) == getpid() }
 
     /// Prints a restore's plan on standard error. If it loses later changes, a person at the terminal must agree.
     static func confirm(_ plan: [PlannedRestore], warnings: [String]) throws(AdminFailure) {
