@@ -301,6 +301,15 @@ def test_a_decimal_comma_keeps_addresses_and_names_grouped_digits(load, db, remo
     assert stored(db)[0] == remote_tools.query("SELECT * FROM t WHERE id = 1")[0] == expected
 
 
+def test_a_merge_sets_columns_whose_names_have_a_dot(load, db):
+    db.c.insert_one({"_id": 1, "A": 0, "kept": 1})
+    load("_id,A,A.1,No.\n1,1,2,$x\n2,3,4,y\n", "--mode merge")
+    assert list(db.c.find().sort("_id")) == [
+        {"_id": 1, "A": 1, "kept": 1, "A.1": 2, "No.": "$x"},
+        {"_id": 2, "A": 3, "A.1": 4, "No.": "y"},
+    ]
+
+
 def test_dots_that_may_belong_to_a_name_get_a_warning(load, db):
     content = "Avg. Temp,Amount,Amount.1,year,year.2024\n3,1,2,,5\n4,,3,x,\n"
     advice = re.findall("--map '[^']*'", load(content))

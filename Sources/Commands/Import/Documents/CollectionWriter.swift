@@ -91,7 +91,7 @@ struct CollectionWriter: Sendable {
                 continue
             }
             let filter = Self.filter(for: document, fields: fields) ?? ["_id": ["$eq": document["_id"] ?? .null]]
-            let change: Value = merged.map { ["$set": .document($0.changes(for: document))] } ?? .document(document)
+            let change = merged?.update(for: document) ?? .document(document)
             pending.append((index, ["q": .document(filter), "u": change, "upsert": true]))
         }
         let command: Document = [
