@@ -232,6 +232,22 @@ def test_a_folder_that_is_copied_back_continues_its_backups_unless_it_is_outdate
         assert admin(None, "--port", port, "backup", "--keep", 1, tmp_path / "series/3")["deleted"] == []
 
 
+def test_keep_spares_the_backup_whose_writes_a_copied_folder_lacks(new_node, tmp_path):
+    node, series = new_node(num_shards=1), tmp_path / "series"
+    # The second night runs on a faithful copy, and the third on one that lacks the second's write.
+    for night, kept in ("1", ["1"]), ("2", ["2"]), ("3", ["2", "3"]):
+        with node.start().connect() as client:
+            client.bank.a.insert_one({"_id": night})
+        admin(node, "backup", "--keep", 1, series / night)
+        assert sorted(each.name for each in series.iterdir()) == kept
+        node.kill()
+        node.data.rename(tmp_path / night)
+        shutil.copytree(tmp_path / "1", node.data)
+    report = admin(node.start(), "backup", "--incremental", "--keep", 1, series / "4")
+    assert report["base"] == "3" and report["deleted"] == []
+    assert all(text in str(report["warnings"]) for text in ("an outdated copy", "series/2 is kept"))
+
+
 def test_snapshots_of_different_moments_are_restored_node_by_node(cluster, tmp_path):
     tools = Tools(tmp_path, "staggered", cluster[0])
     keyspace = "CREATE KEYSPACE staggered WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}"

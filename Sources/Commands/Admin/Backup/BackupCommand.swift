@@ -133,7 +133,7 @@ struct BackupCommand: ConnectedCommand {
                 let origin = BackupOrigin(manifest.cluster, schema)
                 let complete = try await BackupSeries(beside: output.store, of: selection, in: origin, client)
                 if !incremental { report.warnings += complete.warnings }
-                try complete.prune(keeping: keep, from: manifest, deleted: &deleted)
+                try await complete.prune(keeping: keep, from: manifest, deleted: &deleted, warnings: &report.warnings)
             } catch {
                 report.warnings.append("the backup is complete, but older ones cannot be deleted: \(AdminError(error, state: nil))")
             }

@@ -18,6 +18,7 @@ struct BackupSeries {
         var order: (String, Int64, String) { (manifest.created, manifest.times?.start ?? 0, folder.store.name) }
     }
 
+    private let origin: BackupOrigin
     /// The newest first.
     private let members: [Member]
     /// The complete backups of other keyspaces or clusters, those behind links, and those of releases that did not record the keyspaces.
@@ -65,6 +66,7 @@ struct BackupSeries {
                 foreign.append(member)
             }
         }
+        self.origin = origin
         members = own
         others = all.filter { member in !own.contains { $0.folder.store === member.folder.store } }
         let kinds = [("of another cluster or data folder", foreign), ("from before 0.4.0 whose cluster is unknown", unknown)]
@@ -77,6 +79,9 @@ struct BackupSeries {
     /// The base of the next backup; nil if that must be a full one, so that no chain has more than `chainLength` backups.
     func base(chainLength: Int, warnings: inout [String]) -> Backup? {
         guard let newest = members.first else { return nil }
+        if newest.origin.relation(to: origin) == .copiedInPlace {
+            warnings.append("a copy has replaced the data folder since \(newest.folder.store.path); an outdated copy lacks writes")
+        }
         do {
             return [try Backup(newest.folder)].first { $0.chain.count < chainLength }
         } catch {
@@ -87,9 +92,10 @@ struct BackupSeries {
 
     /// Deletes all but the newest `count`, except those that a remaining backup needs or whose history reaches into their time.
     /// The newest one with users and roles stays too. Those that are dated after `made` stay and do not count, since a clock may be wrong.
+    /// The last one before a copy replaced the data folder stays, unless the next one shows that the copy lacks none of its rows.
     ///
     /// `deleted` gets the paths, also if a later deletion fails.
-    func prune(keeping count: Int, from made: BackupManifest, deleted: inout [String]) throws {
+    func prune(keeping count: Int, from made: BackupManifest, deleted: inout [String], warnings: inout [String]) async throws {
         let count = min(count, members.count) + (members.firstIndex { $0.manifest.id == made.id } ?? 0)
         guard members.count > count else { return }
         guard problems.isEmpty else { throw BackupError.wrongFolder("one that cannot be read may need them: \(problems[0])") }
@@ -102,6 +108,15 @@ struct BackupSeries {
         for member in members.dropFirst(count) {
             let end = try HistoryLog(member.folder, member.manifest)?.segments.last?.end
             if let end, end > max(oldestKept, 0) - followerLag { kept.append(member) }
+        }
+        for (next, member) in zip(members, members.dropFirst()).dropFirst(count - 1)
+        where member.origin.relation(to: next.origin) == .copiedInPlace {
+            if (try? await Backup(next.folder).contains(Backup(member.folder))) == true { continue }
+            kept.append(member)
+            warnings.append(
+                "\(member.folder.store.path) is kept: a copy has replaced the data folder since, and may lack some of its writes; "
+                    + "if none is missing, delete it and the older backups once no newer one builds on them"
+            )
         }
         let byID = Dictionary((members + others).map { ($0.manifest.id, $0) }) { $1 }
         var needed: Set<String> = []
