@@ -232,6 +232,22 @@ def test_a_folder_that_is_copied_back_continues_its_backups_unless_it_is_outdate
         assert admin(None, "--port", port, "backup", "--keep", 1, tmp_path / "series/3")["deleted"] == []
 
 
+def test_a_follower_that_saw_no_write_refuses_a_copy_from_before_its_backup(new_node, tmp_path):
+    node = new_node(num_shards=1)
+    with node.start().connect() as client:
+        client.bank.a.insert_one({})
+        now(client.bank)
+    node.kill()
+    shutil.copytree(node.data, tmp_path / "outdated")
+    with node.start().connect() as client:
+        client.bank.a.insert_one({})
+        follow_until_now(node, client.bank, tmp_path / "b")
+    node.kill()
+    shutil.rmtree(node.data)
+    (tmp_path / "outdated").rename(node.data)
+    assert "has writes that this one lacks" in admin(node.start(), "backup", "--follow", tmp_path / "b", "bank", code=1)
+
+
 def test_keep_spares_the_backup_whose_writes_a_copied_folder_lacks(new_node, tmp_path):
     node, series = new_node(num_shards=1), tmp_path / "series"
     # The second night runs on a faithful copy, and the third on one that lacks the second's write.

@@ -178,13 +178,11 @@ final class BackupFollower {
                 noteTime: note
             ) { records in
                 try save(records)
-                guard let write = records.last(where: \.isWrite), write.time > newest?.time ?? .min,
-                    let table = schema.table(id: write.table)
-                else { return }
-                newest = HistoryLog.Seal.Write(time: write.time, storageID: table.storageID.description)
+                Self.advance(&newest, by: records, schema)
             }
             if !isWhole { continued.remove(database) }
         }
+        if newest == nil, savedSchema == nil { newest = try await earlierWrite(in: continued, closed, schema) }
         for (text, table) in known where !continued.contains(RestoreSelection.split(table.title).keyspace) {
             guard let id = Model.UUID(text) else { continue }
             if table.isCovered {
@@ -218,6 +216,34 @@ final class BackupFollower {
         savedSchema = schema.encoded
         origin = BackupOrigin(seal.cluster, schema)
         for text in backup.uncovered(by: seal) where warned.insert(text).inserted { report("Warning: \(text)") }
+    }
+
+    private static func advance(_ newest: inout HistoryLog.Seal.Write?, by records: [BackupRecord], _ schema: Schema) {
+        guard let write = records.last(where: \.isWrite), write.time > newest?.time ?? .min,
+            let table = schema.table(id: write.table)
+        else { return }
+        newest = HistoryLog.Seal.Write(time: write.time, storageID: table.storageID.description)
+    }
+
+    /// The last write before this round. Without it, a copy that is older than an idle backup would pass for the original.
+    private func earlierWrite(
+        in databases: Set<String>,
+        _ closed: BackupTime,
+        _ schema: Schema
+    ) async throws -> HistoryLog.Seal.Write? {
+        var newest: HistoryLog.Seal.Write?
+        for database in databases.sorted() {
+            var end = reached
+            // The periods double, so that little of a long history is read.
+            while let horizon = closed.horizon(of: database), end > max(horizon, newest?.time ?? .min) {
+                let start = max(horizon, end - max(reached - end, 1_000_000))
+                _ = try await client.readRecords(of: database, (start, end), image: "after", tables: nil) {
+                    Self.advance(&newest, by: $0, schema)
+                }
+                end = start
+            }
+        }
+        return newest
     }
 
     /// The node gives the roles only to a superuser who names no keyspaces.
