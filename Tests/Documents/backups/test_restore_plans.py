@@ -76,6 +76,15 @@ def test_tables_without_cdc_are_named_and_stay_guarded(node, db, table_tools, tm
             follower.kill()
 
 
+def test_a_snapshot_is_not_merged_unasked_into_a_new_capped_collection(node, db):
+    db.create_collection("log", capped=True, size=4096, max=2).insert_one({"_id": 1})
+    admin(node, "snapshot", "-t", "capped", db.name)
+    db.log.drop()
+    db.create_collection("log", capped=True, size=4096, max=2).insert_one({"_id": 2})
+    assert "--merge" in admin(node, "restoresnapshot", "-t", "capped", db.name, code=1)
+    assert db.log.distinct("_id") == [2]
+
+
 def test_copies_of_a_half_restored_table_say_so(node, db, tmp_path):
     db.a.insert_one({})
     admin(node, "backup", tmp_path / "whole", db.name)

@@ -60,9 +60,11 @@ struct SnapshotDifferences {
             return conflicts.append("\(name) cannot be compared with the snapshot: \(error)")
         }
         // In a collection that was created again, the saved documents may collide with the others, which costs the index.
+        // In a capped one they may exceed the cap, and the next insert would evict present documents.
+        let isCapped = saved.table.collection != nil && saved.table.column("position") != nil
         let mayCollide =
             rows.added > 0 && saved.table.storageID != translation.target.storageID
-            && !CollectionTables.indexes(of: translation.target, with: "unique").isEmpty
+            && (isCapped || !CollectionTables.indexes(of: translation.target, with: "unique").isEmpty)
         guard rows.deleted + rows.changed > 0 || mayCollide else {
             if rows.added > 0 { warnings.append("\(name) keeps the rows that this node's snapshot lacks; --replace removes them") }
             return
