@@ -282,6 +282,16 @@ def test_each_file_is_unescaped_as_often_as_it_was_escaped(session, warnings, tm
     assert [row.v for row in sorted(session.execute("SELECT * FROM t"))] == texts * 2
 
 
+@pytest.mark.parametrize("text", [r"\\srv\\temp", r"\\nas\\temp"])
+def test_a_warning_says_how_to_keep_backslashes_that_come_in_pairs(session, warnings, tmp_path, text):
+    session.execute("CREATE TABLE t (id int PRIMARY KEY, v text)")
+    (tmp_path / "a").write_text(f"1,{text}\n")
+    assert re.search("(?i)warning: 'a' .*ESCAPE = '\"'", warnings("COPY t FROM 'a'"))
+    assert "is read with escapes" not in warnings("COPY t FROM 'a' WITH ESCAPE = '\\'")
+    assert warnings("COPY t FROM 'a' WITH ESCAPE = '\"'") == ""
+    assert session.execute("SELECT v FROM t").one().v == text
+
+
 def test_copy_to_warns_of_a_name_that_promises_another_format(session, warnings):
     session.execute("CREATE TABLE t (id int PRIMARY KEY)")
     misnamed = ["t.parquet", "t.json", "t.csv.gz", "t.xlsx", "t.tsv"]

@@ -185,6 +185,14 @@ final class CopyRunner {
             guard scan?.isReadWithEscapes == true else { return }
         }
         options.onceEscapedFiles = onceEscapedFiles(options, environment, interruption)
+        // Plain CSV whose backslashes all come in pairs looks the same, so only the user knows which it is.
+        guard !isChosen,
+            let path = options.onceEscapedFiles.first(where: { scanTexts(of: $0, options, environment, interruption).hasBackslash })
+        else { return }
+        shell.warn(
+            #"'\#(spooled[path] ?? path)' is read with escapes, so \\ becomes one backslash. If its backslashes are data, "#
+                + "as this shell's COPY TO writes them, load it WITH ESCAPE = '\(Unicode.Scalar(options.quote ?? 0))'"
+        )
     }
 
     /// The files that cqlsh cannot have written. It escapes a text and then its CSV, while other programs escape only once.
@@ -194,7 +202,8 @@ final class CopyRunner {
             let path = options.files[index]
             shell.warn(
                 #"'\#(spooled[path] ?? path)' is read as cqlsh's COPY TO writes it, so \\t becomes a tab and \\\\ one backslash. "#
-                    + #"If another program wrote it, load it with `tholos import --escape '\'`"#
+                    + #"If another program escaped it, load it with `tholos import --escape '\'`; "#
+                    + "if its backslashes are data, give ESCAPE = '\(Unicode.Scalar(options.quote ?? 0))'"
             )
         }
         return zip(options.files, scans).filter { $1?.mayBeFromCqlsh == false }.map(\.0)
