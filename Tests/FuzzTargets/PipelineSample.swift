@@ -58,14 +58,19 @@ package struct PipelineSample: Sendable {
     /// Extreme, empty and rare values of every type.
     package static let extremes: [Value] = numbers + others
 
-    package static let numbers: [Value] =
-        [0, 1, -1, 2, 64, 32_767, -32_768].map(Value.int32) + [.int32(.max), .int32(.min)]
-        + [1 << 31, 1 << 53, 1 << 62, .max, .max - 1, .min, .min + 1].map(Value.int64)
-        + [-0.0, 0.5, 0x1p63, -0x1p63, 1e300, .greatestFiniteMagnitude, .leastNonzeroMagnitude, .infinity, -.infinity, .nan]
-        .map(Value.double)
-        + ["-0E+6111", "1E-6176", "-9.999999999999999999999999999999999E+6144", "9223372036854775807.5", "Infinity", "NaN"]
-        .compactMap { Decimal128($0).map(Value.decimal) }
-        + [.decimal(Decimal128(low: .max, high: 0x5FFF_FFFF_FFFF_FFFF)), .date(.max), .date(.min)]
+    package static let numbers: [Value] = {
+        let ints: [Int32] = [0, 1, -1, 2, 64, 32_767, -32_768, .max, .min]
+        let longs: [Int64] = [1 << 31, 1 << 53, 1 << 62, .max, .max - 1, .min, .min + 1]
+        let doubles: [Double] = [
+            -0.0, 0.5, 0x1p63, -0x1p63, 1e300, .greatestFiniteMagnitude, .leastNonzeroMagnitude, .infinity, -.infinity, .nan,
+        ]
+        let decimals = [
+            "-0E+6111", "1E-6176", "-9.999999999999999999999999999999999E+6144", "9223372036854775807.5", "Infinity", "NaN",
+        ]
+        var values = ints.map(Value.int32) + longs.map(Value.int64) + doubles.map(Value.double)
+        values += decimals.compactMap { Decimal128($0).map(Value.decimal) }
+        return values + [.decimal(Decimal128(low: .max, high: 0x5FFF_FFFF_FFFF_FFFF)), .date(.max), .date(.min)]
+    }()
 
     private static let others: [Value] = [
         .null, .undefined, .minKey, .maxKey, true, "", "\0", "e\u{301}🇳🇴", "$", "$missing", "$$ROOT", "$a", "a.",
