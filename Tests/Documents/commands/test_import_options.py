@@ -310,6 +310,14 @@ def test_a_merge_sets_columns_whose_names_have_a_dot(load, db):
     ]
 
 
+def test_a_key_whose_name_has_a_dot_must_be_renamed(load, db):
+    content = "A,A.1,v\n1,2,a\n1,3,b\n1,3,c\n"
+    assert "--map 'A.1=a_1'" in load(content, "--upsert-fields A,A.1", code=2)
+    assert db.c.count_documents({}) == 0
+    load(content, "--upsert-fields A,a_1 --map A.1=a_1")
+    assert sorted((each["a_1"], each["v"]) for each in db.c.find()) == [(2, "a"), (3, "c")]
+
+
 def test_dots_that_may_belong_to_a_name_get_a_warning(load, db):
     content = "Avg. Temp,Amount,Amount.1,year,year.2024\n3,1,2,,5\n4,,3,x,\n"
     advice = re.findall("--map '[^']*'", load(content))

@@ -75,6 +75,10 @@ final class CSVDocumentReader: DocumentReader {
             if numbered.plain.contains(index) || (isPath && name.contains(". ")) {
                 let effect = isPath ? "makes an embedded document" : "stays in the name, which a query's path cannot reach"
                 let option = "--map " + TableProposal.argument("\(column.name)=\(FieldName.folded(name))")
+                // The key would be read as a path and missed, so distinct records would overwrite each other.
+                guard isPath || !options.upsertFields.contains(name) else {
+                    throw .usage("--upsert-fields: the dot in \(ExtendedJSON.quoted(name)) \(effect); rename it with \(option)")
+                }
                 nameWarnings.append("the dot in \(ExtendedJSON.quoted(name)) \(effect); \(option) gives a plain field")
             }
             guard Self.add(isPath ? path[...] : [name], column: index, to: &members) else {
