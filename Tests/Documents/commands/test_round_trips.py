@@ -271,6 +271,13 @@ def test_keys_that_are_one_number_stay_apart_behind_the_sample(db, remote):
     assert {each["_id"] for each in db.c.find({}, ["_id"])} == {1.1, 7, 8, 9, 10, "1.10", "7.0"}
 
 
+def test_a_whole_key_finds_its_string_before_a_double(db, remote):
+    # An import stores `7` and `7.00` so if they follow a sample of padded keys.
+    db.c.insert_many([{"_id": "7"}, {"_id": 7.0}, {"_id": "8"}, {"_id": 8}])
+    remote("import", "--documents", "--mode", "upsert", "@.c", "-", data=b"_id,v\n7,new\n8,new\n")
+    assert {each["_id"] for each in db.c.find({"v": "new"})} == {"7", 8}
+
+
 def test_padded_keys_that_do_not_collide_are_numbers(db, remote):
     for mode in ("insert", "upsert"):
         remote("import", "--documents", "--mode", mode, "@.c", "-", data=f"_id,v\n1.5,a\n19.90,{mode}\n7,c\n8.0,d\n".encode())

@@ -22,9 +22,11 @@ extension CollectionWriter {
         for (index, keys) in readings.enumerated() {
             let parts = records[index].otherKeys.prefix(Self.ambiguousCountMax)
             // A stored string has the exact text, which a double may have lost.
-            let preferred = parts.indices.reduce(0) { $0 | (parts[$1].own.type == .double ? 1 << $1 : 0) }
+            let doubles = keys.first.flatMap { stored[Self.identity(of: $0, fields: fields)] } ?? []
+            let inexact = parts.indices.filter { parts[$0].own.type == .double || doubles.contains(parts[$0].path) }
+            let preferred = inexact.reduce(0) { $0 | 1 << $1 }
             let order = keys.indices.map { $0 ^ preferred }
-            guard let found = order.first(where: { stored.contains(Self.identity(of: keys[$0], fields: fields)) }), found > 0 else {
+            guard let found = order.first(where: { stored[Self.identity(of: keys[$0], fields: fields)] != nil }), found > 0 else {
                 continue
             }
             if let place = parts.indices.first(where: { found & (1 << $0) != 0 && parts[$0].isRespelled }) {
@@ -87,17 +89,20 @@ extension CollectionWriter {
         return Document(values.map { ("", $0) }).array
     }
 
-    /// The identities of those keys that stored documents have.
-    private func stored(among keys: [Document], fields: [String]) async throws(ImportError) -> Set<[UInt8]> {
-        guard !keys.isEmpty else { return [] }
+    /// The identities of those keys that stored documents have, each with its fields that are stored as doubles.
+    private func stored(among keys: [Document], fields: [String]) async throws(ImportError) -> [[UInt8]: [String]] {
+        guard !keys.isEmpty else { return [:] }
         let wanted = Set(keys.map { Self.identity(of: $0, fields: fields) })
         let conditions = fields.map { path -> (String, Value) in
             (path, ["$in": .array(keys.map { Self.value(at: path, in: $0) ?? .null })])
         }
         let names = Set(fields.map { String($0.prefix { $0 != "." }) })
-        return try await find(Document(conditions), projection: Document(names.map { ($0, Value.bool(true)) })) { document in
+        var found: [[UInt8]: [String]] = [:]
+        _ = try await find(Document(conditions), projection: Document(names.map { ($0, Value.bool(true)) })) { document in
             let identity = Self.identity(of: document, fields: fields)
-            return wanted.contains(identity) ? identity : nil
+            if wanted.contains(identity) { found[identity] = fields.filter { Self.value(at: $0, in: document)?.type == .double } }
+            return nil
         }
+        return found
     }
 }
