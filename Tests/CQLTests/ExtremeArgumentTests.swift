@@ -50,9 +50,13 @@ struct ExtremeArgumentTests {
             (texts + ["null"]).map { Argument(type: type, term: "(\(type))\($0)") }
         } + types.map { Argument(type: $0, term: "blobas\($0)(0x)") }
 
-    private static let functions: [String] =
-        ScalarFunction.byName.keys.sorted() + GenericFunction.byName.keys.sorted() + Aggregate.functionNames.sorted()
-        + types.flatMap { ["\($0)asblob", "blobas\($0)"] } + ["token", "from_json"]
+    private static let functions: [String] = {
+        var names = ScalarFunction.byName.keys.sorted()
+        names += GenericFunction.byName.keys.sorted()
+        names += Aggregate.functionNames.sorted()
+        for type in types { names += ["\(type)asblob", "blobas\(type)"] }
+        return names + ["token", "from_json"]
+    }()
 
     /// Evaluates the terms, and returns how many had a value.
     private static func evaluate(_ terms: [String]) throws -> Int {

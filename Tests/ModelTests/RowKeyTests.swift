@@ -40,6 +40,8 @@ struct RowKeyTests {
         }
     }
 
+    private static func isKey(joining parts: [UInt8]...) -> Bool { isKey(Array(parts.joined())) }
+
     @Test("those of a table's columns are told from others")
     func columns() {
         let partition = Self.partition(2)
@@ -47,14 +49,14 @@ struct RowKeyTests {
         // "x", descending.
         let text: [UInt8] = [Key.component, ~0x78, 0xFF]
         #expect(Self.isKey(partition + [Key.staticRow]))
-        #expect(Self.isKey(partition + [Key.clustered] + number + text + [Key.endRow]))
-        #expect(Self.isKey(partition + [Key.clustered] + number + [Key.componentEmpty, Key.endRow]))
+        #expect(Self.isKey(joining: partition, [Key.clustered], number, text, [Key.endRow]))
+        #expect(Self.isKey(joining: partition, [Key.clustered], number, [Key.componentEmpty, Key.endRow]))
 
         #expect(!Self.isKey(partition))
         #expect(!Self.isKey(Self.partition(1) + [Key.clustered] + number + text + [Key.endRow]))
-        #expect(!Self.isKey(partition + [Key.clustered] + number + [Key.endRow]))
-        #expect(!Self.isKey(partition + [Key.clustered] + text + number + [Key.endRow]))
-        #expect(!Self.isKey(partition + [Key.clustered] + number + text + text + [Key.endRow]))
+        #expect(!Self.isKey(joining: partition, [Key.clustered], number, [Key.endRow]))
+        #expect(!Self.isKey(joining: partition, [Key.clustered], text, number, [Key.endRow]))
+        #expect(!Self.isKey(joining: partition, [Key.clustered], number, text, text, [Key.endRow]))
     }
 
     @Test("partition keys are read back, zero bytes included, and those without an end are refused", arguments: [

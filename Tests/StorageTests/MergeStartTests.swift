@@ -75,7 +75,8 @@ struct MergeStartTests {
         #expect(cursor.key.array == Self.entries[90].key)
         let calls = ["fetch", "fetch", "fetch", "block", "block", "block"]
         // Index blocks, data blocks, and the data blocks behind these.
-        #expect(blocks.calls == calls + calls + calls.prefix(3))
+        let expected: [String] = calls + calls + Array(calls.prefix(3))
+        #expect(blocks.calls == expected)
         for entry in Self.entries[91...] {
             #expect(try cursor.next())
             #expect(cursor.key.array == entry.key)

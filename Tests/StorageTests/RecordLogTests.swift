@@ -92,8 +92,8 @@ struct RecordLogTests {
     func layout() {
         let bytes = LogImage(batches: [[0]]).bytes
         #expect(Array(bytes.prefix(8)) == Array("TholosCL".utf8))
-        #expect(Array(bytes[8..<32]) == [1, 0, 0, 0, 1, 0, 0, 0, 3] + [0, 0, 0, 0, 0, 0, 0, 5]
-            + [0, 0, 0, 0, 0, 0, 0])
+        let header: [UInt8] = [1, 0, 0, 0, 1, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0]
+        #expect(Array(bytes[8..<32]) == header)
         #expect(Array(bytes[48..<56]) == [8, 0, 0, 0, 40, 0, 0, 0])
         #expect(bytes.count == 40 + 16 + 8)
     }
