@@ -277,20 +277,22 @@ def test_key_columns_may_be_renamed_but_not_swapped(session, load):
     assert [list(session.execute(f"SELECT * FROM {table}")) for table in "tu"] == [[], [(1, 2, "x")]]
 
 
-def test_one_run_names_every_partition_that_cannot_be_loaded(session, load):
+def test_encoded_surrogates_keep_their_bytes(session, load):
     session.execute("CREATE TABLE t (id int PRIMARY KEY, body text)")
-    assert sorted(re.findall(r"id=(\d)", load("t", MOVES / "posts/snapshot", code=3))) == ["4", "5"]
-    assert not list(session.execute("SELECT * FROM t"))
+    load("t", MOVES / "posts/snapshot")
+    bodies = dict(list(session.execute("SELECT id, textAsBlob(body) FROM t")))
+    assert len(bodies) == 5
+    assert {key for key, body in bodies.items() if re.search(rb"\xed[\xa0-\xbf]", body)} == {4, 5}, bodies
 
 
 @pytest.mark.parametrize("column", ["s", "v"])
-def test_the_rows_and_range_deletions_of_a_refused_partition_are_passed_over(session, load, column):
+def test_one_run_names_every_partition_that_cannot_be_loaded(session, load, column):
     create(session, "deletions")
     session.execute(f"ALTER TABLE deletions DROP {column} USING TIMESTAMP 1")
     session.execute(f"ALTER TABLE deletions ADD {column} int")
     output = load("deletions", FIXTURES / "deletions", code=3)
     named = re.findall(r"(me-\d).* k=(\d+)", output)
-    assert f"{len(set(named))} partitions cannot be loaded" in output
+    assert len(set(named)) > 1 and f"{len(set(named))} partitions cannot be loaded" in output
 
 
 def kill_midway(load, state, *options):
