@@ -53,7 +53,7 @@ import Testing
         #expect(medians == [syncs, messages], "syncs \(syncCounts), messages \(messageCounts)")
     }
 
-    @Test(arguments: [(1, 1, 0), (3, 14, 46)]) func order(nodes: Int, syncs: Int, messages: Int) throws {
+    @Test(arguments: [(1, 1, 0), (3, 13, 46)]) func order(nodes: Int, syncs: Int, messages: Int) throws {
         try expect(syncs: syncs, messages: messages, nodes: nodes) { session in
             for name in ["stock", "customers"] {
                 try session.index(name, by: ["warehouse": 1, "number": 1], isUnique: true)
