@@ -348,3 +348,22 @@ def test_a_query_of_a_table_that_was_never_flushed_says_so(db):
     said = sstable("query", "SELECT count(*) FROM k.unflushed", db.data).stderr
     db.session.execute("DROP TABLE unflushed")
     assert "writes since the last flush are not included" in said
+
+
+def test_a_table_is_named_after_its_data_folder(db):
+    for command in ["ls", "dump"]:
+        assert objects(command, db.data, "t", "k.hits") == objects(command, db.folder("t"), db.folder("hits"))
+    assert "k.hits" in sstable("ls", db.data, "hit", code=2).stderr
+
+
+def test_schema_prints_the_statements_of_a_file(db, tmp_path):
+    shutil.copy(db.files("hits")[0], tmp_path)
+    assert sstable("schema", tmp_path).stdout.strip() == db.session.execute("DESCRIBE TABLE hits").one().create_statement
+    view, table = objects("schema", db.data, "t", "by_v")
+    assert view["statements"][0].startswith("CREATE MATERIALIZED VIEW k.by_v")
+    assert table["statements"] == [row.create_statement for row in db.session.execute("DESCRIBE TABLE t")]
+
+
+@pytest.mark.parametrize("end", ["", ";", " -- a remark", " LIMIT 5 BYPASS CACHE; /* a remark */", " ALLOW FILTERING"])
+def test_a_query_needs_no_allow_filtering(db, end):
+    assert objects("query", f"SELECT id FROM base WHERE hidden = 1{end}", db.data) == [{"id": 1}]

@@ -12,12 +12,13 @@ package struct SSTableCommand: ParsableCommand {
         abstract: "Inspect, query, verify and salvage SSTables.",
         discussion: """
             Each PATH is an SSTable, or a folder that is searched for *.sst files: a table's folder, a keyspace's, or a \
-            node's data folder. Files are only read, so the node may be running. The exception is 'recover', which \
+            node's data folder, which names of tables may follow. \
+            Files are only read, so the node may be running. The exception is 'recover', which \
             repairs the data folder of a stopped node. 'dump' and 'info' also read the SSTables of Cassandra.
 
             EXAMPLES
               tholos sstable ls ./data
-              tholos sstable dump --key JFK --limit 10 ./data/data/demo
+              tholos sstable dump --key JFK --limit 10 ./data demo.flights
               tholos sstable query "SELECT count(*) FROM demo.flights" ./data
               tholos sstable top ./data
               tholos sstable why-kept ./data/data/demo
@@ -31,7 +32,7 @@ package struct SSTableCommand: ParsableCommand {
             """,
         subcommands: [
             List.self, Info.self, DumpCommand.self, QueryCommand.self, TopCommand.self, WhyKeptCommand.self,
-            DiagramCommand.self, Verify.self, Salvage.self, RecoverCommand.self,
+            DiagramCommand.self, SchemaCommand.self, Verify.self, Salvage.self, RecoverCommand.self,
         ]
     )
 
@@ -39,11 +40,13 @@ package struct SSTableCommand: ParsableCommand {
 
     /// What every subcommand takes.
     struct Common: ParsableArguments {
-        @Argument(help: "SSTables, or folders to search for them.", transform: LocalPath.parse)
+        @Argument(help: "SSTables, or folders to search for them. Names of tables may follow a data folder.", transform: LocalPath.parse)
         var paths: [String]
 
         @Flag(help: "Print one JSON object per line.")
         var json = false
+
+        mutating func validate() throws { paths = try TableArguments.paths(paths, POSIXFileSystem()) }
 
         /// Does `body` with the files that are meant; ends the process when a path means none, or can't be read.
         func run(

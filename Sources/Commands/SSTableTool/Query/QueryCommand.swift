@@ -41,7 +41,7 @@ struct QueryCommand: ParsableCommand {
             var printer: ResultPrinter = ResultPrinter(run.output, isJSON: run.isJSON)
             let database = try FileDatabase(table, searchesVectors: select.orderBy.contains { $0.nearest != nil })
             do throws(CQLError) {
-                try database.select(statement) { printer.add($0) }
+                try database.select(select.allowsFiltering ? statement : statementWithFiltering) { printer.add($0) }
             } catch {
                 if case .invalid = error.kind { throw SSTableLocator.Failure(description: error.message) }
                 let damaged: OpenFile? = table.files.first { error.message.contains(FilePath.name(of: $0.path)) }
@@ -50,6 +50,16 @@ struct QueryCommand: ParsableCommand {
             }
             printer.finish()
         }
+    }
+
+    /// `ALLOW FILTERING` protects a server, and there is none here. Other clauses, a semicolon or a comment may follow its place.
+    private var statementWithFiltering: String {
+        let ends = statement.indices.filter { statement[$0].isWhitespace || ";-/".contains(statement[$0]) } + [statement.endIndex]
+        let candidates = ends.reversed().lazy.map { "\(statement[..<$0]) ALLOW FILTERING \(statement[$0...])" }
+        let found = candidates.first { text in
+            if case .select(let select)? = try? CQLParser.parse(text).statement { select.allowsFiltering } else { false }
+        }
+        return found ?? statement
     }
 
     private func parsedSelect() throws(SSTableLocator.Failure) -> SelectStatement {
