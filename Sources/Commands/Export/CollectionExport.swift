@@ -24,11 +24,15 @@ struct CollectionExport: Sendable {
     func run(write: RowExport.Write) async throws(ExportError) {
         let listed = try await command(["listCollections": 1, "filter": ["name": .string(collection)], "nameOnly": true])
         guard !DocumentCursor(listed).batch.isEmpty else { throw .usage("collection \(database).\(collection) does not exist") }
-        let csv = CSVWriter(style)
-        var columns = fields
+        var csv = DocumentCSV(style, columns: fields)
         if style.format == .csv {
-            if columns.isEmpty { columns = try await findColumns(write) }
-            if !columns.isEmpty { try write(ExportChunk(bytes: csv.header(columns))) }
+            if fields.isEmpty {
+                try await survey(write) { document in
+                    csv.addColumns(of: document)
+                    return csv.columns.count
+                }
+            }
+            if !csv.columns.isEmpty { try write(ExportChunk(bytes: csv.header)) }
         }
         let parquet = style.format == .parquet ? try await findParquetColumns(write) : nil
         if parquet != nil { try write(ExportChunk(bytes: [], parquetColumns: parquet)) }
@@ -36,7 +40,7 @@ struct CollectionExport: Sendable {
         var count = 0
         try await forEachBatch { batch throws(ExportError) in
             count += batch.count
-            let bytes = style.format == .csv ? Self.records(batch, columns, csv) : try lines(batch, parquet)
+            let bytes = style.format == .csv ? csv.records(batch) : try lines(batch, parquet)
             try write(ExportChunk(bytes: bytes, rowCount: batch.count, share: total.map { Double(count) / Double(max($0, 1)) }))
         }
     }
@@ -120,73 +124,6 @@ struct CollectionExport: Sendable {
             }
             // Lets the writer notice Ctrl-C.
             try write(ExportChunk(bytes: []))
-        }
-    }
-
-    private func findColumns(_ write: RowExport.Write) async throws(ExportError) -> [String] {
-        var (columns, seen) = ([String](), Set<String>())
-        func visit(_ document: Document, prefix: String) {
-            for field in document {
-                let path = prefix + field.name
-                if case .document(let inner) = field.value, !inner.isEmpty {
-                    visit(inner, prefix: path + ".")
-                } else if seen.insert(path).inserted {
-                    columns.append(path)
-                }
-            }
-        }
-        try await survey(write) { document in
-            visit(document, prefix: "")
-            return columns.count
-        }
-        return columns
-    }
-
-    // MARK: CSV
-
-    private static func records(_ batch: ArraySlice<Document>, _ columns: [String], _ csv: CSVWriter) -> [UInt8] {
-        var out = ByteWriter()
-        for document in batch {
-            for (index, column) in columns.enumerated() {
-                if index > 0 { out.append(csv.style.delimiter) }
-                guard case (var text, let content)? = value(at: column[...], in: .document(document)).flatMap(cell) else {
-                    csv.appendNull(to: &out)
-                    continue
-                }
-                text.withUTF8 { csv.append(ByteView(UnsafeRawBufferPointer($0)), content, to: &out) }
-            }
-            out.append(0x0A)
-        }
-        return out.array
-    }
-
-    /// Follows a dotted path.
-    ///
-    /// A field's own name may contain dots.
-    private static func value(at path: Substring, in parent: Value) -> Value? {
-        func child(_ name: Substring) -> Value? {
-            guard case .array(let values) = parent else { return parent.asDocument?[String(name)] }
-            return Int(name).flatMap { values.indices.contains($0) ? values[$0] : nil }
-        }
-        if let found = child(path) { return found }
-        for dot in path.utf8.indices where path.utf8[dot] == UInt8(ascii: ".") {
-            let rest = path[path.utf8.index(after: dot)...]
-            if let inner = child(path[..<dot]), let found = value(at: rest, in: inner) { return found }
-        }
-        return nil
-    }
-
-    /// A value as mongoexport writes it in CSV, and what it is to a spreadsheet; nil for null.
-    private static func cell(_ value: Value) -> (String, CSVWriter.Content)? {
-        switch value {
-        case .null: nil
-        case .string(let text): (text, .text)
-        case .int32, .int64: (ExtendedJSON.text(value), .number)
-        case .double(let number): (number.description, .number)
-        case .decimal(let number): (number.description, .number)
-        case .objectID(let id): ("ObjectId(\(id))", .other)
-        case .date(let milliseconds): (TimestampText.iso(milliseconds: milliseconds), .other)
-        default: (ExtendedJSON.text(value), .other)
         }
     }
 }

@@ -36,6 +36,7 @@ package struct CopyCommand: Equatable, Sendable {
             } while take(sign)
             return names
         }
+        if take("(") { throw InputError("COPY takes a table; to save a query, run: tholos export --query \"SELECT …\" FILE") }
         let table = try names(separatedBy: ".").map { $0.kind == .bare ? $0.text : CQLIdentifier.quoted($0.text) }
         let columns = take("(") ? try names(separatedBy: ",").map(\.name) : []
         guard columns.isEmpty || take(")") else { throw expected(form) }

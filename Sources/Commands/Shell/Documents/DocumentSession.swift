@@ -54,6 +54,7 @@ final class DocumentSession {
         let statement: String = input.text
         let words = Self.words(of: statement)
         let topic = words.count == 2 && words[0].lowercased() == "show" ? words[1].lowercased() : ""
+        if await isAnsweredByCQL(topic) { return await shell.send("DESCRIBE \(topic)", place: place) }
         let isListing = ["dbs", "databases", "collections", "tables", "users", "roles"].contains(topic)
         guard isListing || (input.isJavaScript && Self.usedName(in: statement) == nil) else { return nil }
         let first: String = InputLanguage.word(statement.utf8)
@@ -62,9 +63,6 @@ final class DocumentSession {
         var place: ScriptPlace? = place
         defer { (passwords, passwordsUsed) = ([], 0) }
         do throws(ShellError) {
-            guard shell.settings.format != .csv || first == "quit" || first == "exit" else {
-                throw .usage("documents have no CSV form; choose the format table or json")
-            }
             if topic == "users" || topic == "roles" {
                 try await perform(topic == "users" ? "db.getUsers().users" : "db.getRoles({showBuiltinRoles: true}).roles")
             } else if isListing {
@@ -84,6 +82,13 @@ final class DocumentSession {
         }
         shell.showTime(since: started)
         return true
+    }
+
+    /// `SHOW TABLES` is also a command of mongosh. It keeps that meaning unless it would fail, or list nothing for lack of a database.
+    private func isAnsweredByCQL(_ topic: String) async -> Bool {
+        guard topic == "tables", !shell.backend.defersCQL, shell.settings.format == .table else { return topic == "keyspaces" }
+        guard let found = try? await collections() else { return true }
+        return found.isEmpty && shell.settings.keyspace == nil && database == OperationRunner.defaultDatabase
     }
 
     /// Runs a call with literal arguments directly, and all else in the engine. After an error, `place` is where it arose.
@@ -261,6 +266,10 @@ final class DocumentSession {
         note(values.compactMap(\.asDocument))
         shell.beginResult()
         defer { shell.endResult() }
+        if shell.settings.format == .csv {
+            var printer = DocumentCSVPrinter(shell)
+            return printer.show(values)
+        }
         if isJSON { return shell.writeResult(values.map { ExtendedJSON.text($0) + "\n" }.joined()) }
         shell.writeResult((value.asString.map { ValueText.escaped($0) } ?? text.render(value)) + "\n")
     }
@@ -270,6 +279,10 @@ final class DocumentSession {
         var cursor = start
         if open?.id != cursor.id { await runner.discard(open) }
         open = nil
+        if shell.settings.format == .csv, !(pauses && shell.pausesBetweenPages) {
+            var printer = DocumentCSVPrinter(shell)
+            return try await printer.show(&cursor, from: runner)
+        }
         let chosen = shell.settings.pageSize
         let size = chosen == ShellSettings.pageSizeOnScreen ? Self.pageSize : chosen
         var page: [Document] = []
@@ -307,7 +320,7 @@ final class DocumentSession {
 
     private func showDatabases() async throws(ShellError) {
         let databases = try await send(["listDatabases": 1], to: "admin")["databases"]?.asArray ?? []
-        if isJSON { return show(.array(databases)) }
+        if shell.settings.format != .table { return show(.array(databases)) }
         let rows = databases.compactMap(\.asDocument).map { [$0["name"]?.asString ?? "", Self.size($0["sizeOnDisk"])] }
         for line in Text.table(rows, right: [1]) { shell.writeResult(line + "\n") }
     }
@@ -322,6 +335,15 @@ final class DocumentSession {
     func collections() async throws(ShellError) -> [Document] {
         let plain: OperationRunner = OperationRunner(send: send)
         return try await plain.collect(try await send(["listCollections": 1, "nameOnly": true], to: database))
+    }
+
+    /// Whether `db.NAME` reads this table. A name that the document port does not know would read as empty.
+    func isListed(_ table: String, in keyspace: String) async -> Bool {
+        let command: Document = [
+            "listCollections": 1, "filter": ["name": .string(table)], "nameOnly": true, "authorizedCollections": true,
+        ]
+        guard let reply = try? await exchange(command, with: keyspace, retries: false) else { return false }
+        return !DocumentCursor(reply).batch.isEmpty
     }
 
     /// Adds the fields of a few documents of each collection to what Tab offers. Each collection is read once it has some.
@@ -361,11 +383,9 @@ final class DocumentSession {
     }
 
     private func showCollections() async throws(ShellError) {
-        let found: [Document] = try await collections()
-        for collection in found.sorted(by: { ($0["name"] ?? .null).compare($1["name"] ?? .null) < 0 }) {
-            let name = ValueText.escaped(collection["name"]?.asString ?? "")
-            shell.writeResult((isJSON ? ExtendedJSON.text(.document(collection)) : name) + "\n")
-        }
+        let found = try await collections().sorted { ($0["name"] ?? .null).compare($1["name"] ?? .null) < 0 }
+        if shell.settings.format != .table { return show(.array(found.map(Value.document))) }
+        for collection in found { shell.writeResult(ValueText.escaped(collection["name"]?.asString ?? "") + "\n") }
     }
 }
 

@@ -165,6 +165,7 @@ enum ShellTopics {
                 SHOW VERSION       the versions of the shell, the database and the protocol
                 SHOW HOST          the cluster's name and address
                 SHOW SESSION id    the trace of a statement; see TRACING
+                SHOW KEYSPACES     the keyspaces; SHOW TABLES lists the tables
                 SHOW DBS           the document databases; see also SHOW COLLECTIONS and DOCUMENTS
                 """
         ),

@@ -240,7 +240,7 @@ extension Directive {
         case "VERSION" where rest.count == 1: .show(.version)
         case "HOST" where rest.count == 1: .show(.host)
         case "SESSION" where rest.count == 2: .show(.session(rest[1].text))
-        default: .malformed("expected SHOW VERSION, SHOW HOST, SHOW SESSION id, SHOW DBS or SHOW COLLECTIONS")
+        default: .malformed("expected SHOW VERSION, SHOW HOST, SHOW SESSION id, or SHOW KEYSPACES, TABLES, DBS or COLLECTIONS")
         }
     }
 

@@ -33,10 +33,12 @@ enum InputLanguage {
         } else if word.isEmpty {
             self = bytes.first ?? 0 <= 0x20 || bytes.starts(withAny: [";", "?", "--", "//", "/*"]) ? .cql : .javaScript
         } else if Self.cqlWords.contains(word.uppercased()) {
+            let copiesQuery =
+                word.uppercased() == "COPY" && Self.word(Self.skippingBlanks(rest.dropFirst())).uppercased() == "SELECT"
             // A script may have variables and functions such as `list` and `update`.
             let isName: Bool =
                 behind.starts(withAny: [".", "++"]) || rest.starts(withAny: ["=", "+=", "-="])
-                || (word.uppercased() != "SELECT" && rest.starts(withAny: ["(", "["]))
+                || (word.uppercased() != "SELECT" && (!copiesQuery || names.contains(word)) && rest.starts(withAny: ["(", "["]))
             self = isName || (word == "delete" && Self.isProperty(rest, names: names)) ? .javaScript : .cql
         } else if StatementScanner.keywords.contains(word) || ["in", "instanceof"].contains(Self.word(rest)) {
             self = .javaScript

@@ -41,7 +41,11 @@ extension ShellSession {
             // As in mongosh, `use` takes a database that doesn't exist yet.
             guard let database, error.name == "InvalidRequest" || error.name == "SyntaxException" else {
                 _ = report(error, of: statement, place: place)
-                if let hint = await suggestion(for: error.message, in: statement) { note(hint) }
+                if let call = await translation(of: statement, refusedWith: error) {
+                    note(call)
+                } else if let hint = await suggestion(for: error.message, in: statement) {
+                    note(hint)
+                }
                 return false
             }
             return use(database)

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Export
+internal import MongoProtocol
+import ShellLanguage
+
+/// Prints documents as CSV, with the columns and values of `tholos export`.
+struct DocumentCSVPrinter {
+    /// The header needs the fields of all documents, but a cursor can be read only once. So this many bytes are read ahead.
+    private static let readAheadMax: Int = 64 << 20
+
+    private let shell: ShellSession
+    private var csv: DocumentCSV = DocumentCSV(ExportStyle())
+
+    init(_ shell: ShellSession) { self.shell = shell }
+
+    /// Prints a header and the records. Values that are not all documents go into the column `value`.
+    mutating func show(_ values: [Value]) {
+        var documents = values.compactMap(\.asDocument)
+        if documents.count < values.count { documents = values.map { ["value": $0] } }
+        for document in documents { csv.addColumns(of: document) }
+        if !documents.isEmpty { write(csv.header + csv.records(documents[...])) }
+    }
+
+    mutating func show(_ cursor: inout DocumentCursor, from runner: OperationRunner) async throws(ShellError) {
+        var first: [Value] = []
+        var size = 0
+        while size < Self.readAheadMax, let batch = try await next(&cursor, runner) {
+            first += batch.map(Value.document)
+            size += batch.reduce(0) { $0 + $1.size }
+        }
+        show(first)
+        let width = csv.columns.count
+        while let batch = try await next(&cursor, runner) {
+            for document in batch { csv.addColumns(of: document) }
+            guard csv.columns.count == width else {
+                await runner.discard(cursor)
+                throw .usage(
+                    "the CSV is incomplete: the field \(csv.columns[width]) first appears after \(Self.readAheadMax >> 20) MiB "
+                        + "of documents, so the header lacks it; use `tholos export` or the format json"
+                )
+            }
+            write(csv.records(batch))
+        }
+    }
+
+    private func next(_ cursor: inout DocumentCursor, _ runner: OperationRunner) async throws(ShellError) -> ArraySlice<Document>? {
+        if shell.takeInterrupt() {
+            await runner.discard(cursor)
+            throw ShellError(interrupted: "Ctrl-C stopped the output; the result has more documents")
+        }
+        return try await runner.refill(&cursor) ? cursor.take(.max) : nil
+    }
+
+    private func write(_ bytes: [UInt8]) { shell.writeData(String(decoding: bytes, as: UTF8.self)) }
+}
