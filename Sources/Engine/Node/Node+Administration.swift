@@ -34,6 +34,26 @@ extension Node {
         )
     }
 
+    /// Like `compact`, but first renews the commit logs if they keep tombstones from being purged, which flushes all tables.
+    package func compactFully(_ tables: [UUID], done: @escaping @Sendable (StorageError?) -> Void) {
+        let isHeld = Collected(false)
+        onEachTable(
+            tables,
+            { store, table, finish in
+                store.flush(table) { error in
+                    if store.logHoldsTombstones(of: table) { isHeld.change { $0 = true } }
+                    finish(error)
+                }
+            },
+            done: { [self] error in
+                if let error { return done(error) }
+                guard isHeld.value else { return compact(tables, done: done) }
+                // On a full disk the logs stay, and the compaction is all the more needed.
+                renewLogs(after: nil) { [self] _ in compact(tables, done: done) }
+            }
+        )
+    }
+
     /// Switches off the compactions of tables that nobody asks for, or on again, until the next start.
     package func setCompaction(
         of tables: [UUID],

@@ -29,7 +29,7 @@ extension NodeCommand {
                 .init("wait", .flag, "Wait for the compaction to finish. Default: true."),
             ]
         ) { (arguments, context) throws(AdminFailure) in
-            try await work(arguments, context) { $0.compact($1, done: $2) }
+            try await work(arguments, context) { $0.compactFully($1, done: $2) }
         },
         NodeCommand(
             "cleanup",

@@ -46,6 +46,12 @@ extension ShardStore {
         return waitsForLog
     }
 
+    /// Whether a compaction would keep tombstones that are past their grace period, because the commit log has older writes.
+    package func logHoldsTombstones(of table: TableStore) -> Bool {
+        let horizon = table.schema.purging.graceHorizon(now: environment.clock.secondsSinceEpoch())
+        return table.sstables.contains { $0.reader.statistics.minLocalTime < horizon && mayHideLoggedWrites($0, of: table) }
+    }
+
     private func mayHideLoggedWrites(_ file: LiveSSTable, of table: TableStore) -> Bool {
         table.minTimestamps(oldestSegment: oldestLogSegment).write <= file.reader.statistics.maxTimestamp
     }
