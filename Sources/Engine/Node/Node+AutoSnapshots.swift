@@ -2,7 +2,7 @@
 
 internal import Environment
 package import Model
-internal import Storage
+package import Storage
 
 /// How tables leave their rows behind when they are dropped or truncated.
 package struct AutoSnapshotOptions: Sendable {
@@ -22,6 +22,7 @@ package struct AutoSnapshotOptions: Sendable {
 extension Node {
     /// Between two looks for snapshots that are old enough to go, in nanoseconds.
     private static let expiryPace: UInt64 = 3_600_000_000_000
+    private static let roundsPerDay: Int = 24
 
     /// The tables whose rows edits of `schema` take away, and that leave a snapshot behind. Views don't: they are made of
     /// other tables.
@@ -75,18 +76,55 @@ extension Node {
         _ = try? snapshots.clear { folders.contains($0.folder) }
     }
 
+    /// When a snapshot is deleted by itself, in microseconds since 1970; nil if never.
+    package func expiry(of snapshot: SnapshotFacts) -> Int64? {
+        guard snapshot.isAutomatic || snapshot.holdsLastCopies, let lifetime = options.autoSnapshots?.lifetime else { return nil }
+        return snapshot.createdAt.map { $0 + lifetime * 1_000_000 }
+    }
+
     /// Takes those snapshots away, now and then, that tables have left behind long enough ago.
-    func clearExpiredSnapshots() {
-        guard let lifetime = options.autoSnapshots?.lifetime else { return }
+    ///
+    /// - Parameter announced: the snapshots of last copies that the log has named. Only they expire, a day later at the earliest.
+    func clearExpiredSnapshots(round: Int = 0, announced: Set<String> = []) {
+        guard options.autoSnapshots?.lifetime != nil else { return }
         environment.reading.execute { [self] in
             guard !isClosed else { return }
-            let limit = environment.expiryClock.microseconds(.long) - lifetime * 1_000_000
+            let now = environment.expiryClock.microseconds(.long)
+            let isNewDay = round.isMultiple(of: Self.roundsPerDay)
+            var announced = announced
             do throws(SnapshotError) {
-                _ = try snapshots.clear { $0.isAutomatic && $0.createdAt ?? .max < limit }
+                let gone = try snapshots.clear {
+                    expiry(of: $0) ?? .max < now && ($0.isAutomatic || isNewDay && announced.contains($0.folder))
+                }
+                for snapshot in gone where snapshot.holdsLastCopies { tasks.tell("Deleted the expired snapshot \(snapshot.folder)") }
+                if isNewDay { announced = try announceLastCopies(now: now) }
             } catch {
                 tasks.tell("Cannot delete an expired snapshot; will retry every hour: \(error)")
             }
-            environment.background.schedule(after: Self.expiryPace) { [self] in clearExpiredSnapshots() }
+            environment.background.schedule(after: Self.expiryPace) { [self, announced] in
+                clearExpiredSnapshots(round: round + 1, announced: announced)
+            }
         }
+    }
+
+    /// Returns the folders of the snapshots that it has warned about.
+    private func announceLastCopies(now: Int64) throws(SnapshotError) -> Set<String> {
+        let all = try snapshots.list().filter(\.holdsLastCopies)
+        for snapshot in all {
+            guard let expiry = expiry(of: snapshot) else { continue }
+            let hours = max((expiry - now) / 3_600_000_000, 24)
+            let text = "The snapshot \(snapshot.folder) may have the last copy of rows, and expires in \(hours) hours"
+            LogLevel.warning.write("\(text); see 'tholos admin doctor'", to: tasks.tell)
+        }
+        return Set(all.map(\.folder))
+    }
+}
+
+extension SnapshotFacts {
+    /// Whether the node made it for rows that the other replicas may lack.
+    package var holdsLastCopies: Bool {
+        let prefix = ClusterMember.lastCopiesPrefix
+        // The milliseconds tell it from a name that an operator has chosen.
+        return name.hasPrefix(prefix) && name.count >= prefix.count + 13 && name.dropFirst(prefix.count).allSatisfy(\.isNumber)
     }
 }

@@ -204,10 +204,7 @@ extension NodeCommand {
     }
 
     private static func entry(_ facts: SnapshotFacts, _ context: AdminContext) -> SnapshotList.Snapshot {
-        var expiry: Int64?
-        if facts.isAutomatic, let created = facts.createdAt, let lifetime = context.node.options.autoSnapshots?.lifetime {
-            expiry = created + lifetime * 1_000_000
-        }
+        let expiry = context.node.expiry(of: facts)
         return SnapshotList.Snapshot(
             name: facts.name,
             keyspace: facts.keyspace,

@@ -34,8 +34,7 @@ extension Doctor {
             "expiry_lag",
             .warning,
             "Expired data is deleted \(hours) hours late, because the clock has jumped ahead or the machine was off.",
-            "Check the clock. Within a day, the node begins to catch up by \(ExpiryClock.catchUpRate) hours each hour. If the clock is right"
-                + " and you cannot wait, stop the node, delete the file expiry-clock in its data folder, and start it."
+            "Check the clock. Within a day, the node begins to catch up by \(ExpiryClock.catchUpRate) hours each hour."
         )
     }
 

@@ -24,7 +24,7 @@ extension Doctor {
             .warning,
             "About \(Self.size(state.heldTombstoneBytes)) of tombstones in \(tables) are kept past gc_grace_seconds,"
                 + " because a replica that was down may lack them.",
-            "Start or remove the nodes that are down. The next repair, or 'tholos admin repair', lets compaction purge them."
+            "Start the nodes that are down. They are then repaired automatically, which lets compaction purge the tombstones."
         )
     }
 
@@ -54,13 +54,15 @@ extension Doctor {
         let snapshots: [SnapshotFacts] = await withCheckedContinuation { continuation in
             node.environment.reading.execute { continuation.resume(returning: (try? node.snapshots.list()) ?? []) }
         }
-        for name in Set(snapshots.map(\.name)).sorted() where name.hasPrefix(ClusterMember.lastCopiesPrefix) {
+        let byName = Dictionary(grouping: snapshots.filter(\.holdsLastCopies), by: \.name)
+        for (name, parts) in byName.sorted(by: { $0.key < $1.key }) {
+            let expiry = parts.compactMap(node.expiry).min().map { " It expires at \(TimestampText.iso(milliseconds: $0 / 1000))." }
             add(
                 "last_copy_snapshot",
                 .warning,
-                "The snapshot \(name) has rows of ranges that this node has given up, which their new owners may not have received.",
-                "If no rows are missing, run 'tholos admin clearsnapshot -t \(name)'. Otherwise first run"
-                    + " 'tholos admin restoresnapshot -t \(name) --merge', which can also bring deleted rows back."
+                "The snapshot \(name) has rows that the other replicas may never have received.\(expiry ?? "")",
+                "If you miss rows, read its folders with 'tholos sstable dump', and write those rows again. Copy the folders to keep them."
+                    + " Avoid 'restoresnapshot -t \(name)', which also brings deleted rows back."
             )
         }
     }
@@ -74,8 +76,8 @@ extension Doctor {
                 "last_copy",
                 .critical,
                 "\(subject) that it does not own, and that their replicas lack, so no read finds them.",
-                "On that node, run 'tholos admin cleanup --last-copies restore', which can also bring deleted rows back."
-                    + " If the rows were deleted on purpose, use '--last-copies discard'."
+                "That node keeps them. Read its SSTables with 'tholos sstable dump', and write the rows that you miss again;"
+                    + " others may have been deleted since. See 'Rows of former owners' in docs/cluster.md."
             )
         case .unowned:
             add(

@@ -97,7 +97,7 @@ struct Doctor {
     }
 
     private mutating func checkDisk(_ state: NodeCondition) {
-        let advice: String = "Enlarge the disk, or free space: 'tholos admin listsnapshots' shows what clearsnapshot can delete."
+        let advice: String = "Enlarge the disk, or move snapshots to another one: 'tholos admin listsnapshots' shows their sizes."
         if state.admissions.contains(where: \.isDiskFull) {
             add("disk_full", .critical, "The disk is full, so this node refuses all writes but deletions.", advice)
         } else if let disk = state.disk, Double(disk.free) < Double(disk.size) * Self.diskFreeMin {
@@ -157,7 +157,8 @@ struct Doctor {
                 "damage",
                 .critical,
                 "Table \(schema.qualifiedName) has \(Self.count(files, "damaged SSTable")); some reads may fail.",
-                "Check the disk and run 'tholos admin scrub \(Self.arguments(schema))'. In a cluster, repair the table afterwards."
+                "Check the disk. If the table has other replicas, run 'tholos admin scrub \(Self.arguments(schema))' and then repair --full."
+                    + " Otherwise add --dry-run, which changes nothing and lists the keys to take from a backup."
             )
         }
     }
