@@ -74,7 +74,7 @@
 # Values: a text, or none.
 # replace_address_first_boot: none
 
-# Whether the node starts even if that brings deleted rows back.
+# Whether the node keeps rows whose tombstones an earlier release purged while it was away.
 # Values: true or false.
 # accept_missed_deletions: false
 
@@ -83,7 +83,7 @@
 # Values: a whole number from 3 to 6, or auto.
 # feature_level: auto
 
-# Whether the node repairs its primary ranges automatically, within each table's gc_grace_seconds.
+# Whether the node repairs its primary ranges on a schedule, within each table's gc_grace_seconds.
 # Values: one of enabled, disabled.
 # auto_repair: enabled
 

@@ -149,24 +149,6 @@ import struct Foundation.URL
         #expect([tracker.purges.own, tracker.purges.accepted] == [20, 10])
     }
 
-    @Test(arguments: [2, 3]) func oneSideOfAPartitionStopsIfBothHavePurged(count: Int) throws {
-        let cluster = try TestCluster(count: count)
-        cluster.run(seconds: 5)
-        let lone = cluster.members[count - 1]
-        cluster.network.lost = [lone.address]
-        cluster.run(seconds: 40)
-        let time = cluster.clock.microsecondsSinceEpoch()
-        for other in cluster.members.dropLast() {
-            other.member.absences.purges.byPeer[lone.member.id] = time
-            lone.member.absences.purges.byPeer[other.member.id] = time
-        }
-        cluster.run(seconds: 2)
-        cluster.network.lost = []
-        cluster.run(seconds: 10)
-        let stopped = cluster.members.map(\.member).filter(\.absences.purges.isStale).map(\.id)
-        #expect(stopped == [count == 2 ? max(lone.member.id, cluster.members[0].member.id) : lone.member.id])
-    }
-
     @Test func aSnapshotOmitsThem() throws {
         let cluster = try grownCluster()
         let first = cluster.members[0]

@@ -116,7 +116,7 @@ extension Setting {
                 .flag(
                     "accept_missed_deletions",
                     \.acceptsMissedDeletions,
-                    "Whether the node starts even if that brings deleted rows back."
+                    "Whether the node keeps rows whose tombstones an earlier release purged while it was away."
                 ),
                 .number(
                     "feature_level",
@@ -129,7 +129,7 @@ extension Setting {
                 .choice(
                     "auto_repair",
                     \.autoRepair,
-                    "Whether the node repairs its primary ranges automatically, within each table's gc_grace_seconds."
+                    "Whether the node repairs its primary ranges on a schedule, within each table's gc_grace_seconds."
                 ),
                 .flag(
                     "hinted_handoff_enabled",

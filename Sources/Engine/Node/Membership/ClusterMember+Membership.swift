@@ -38,7 +38,6 @@ extension ClusterMember {
             }
         }
         guard discovery.supersession == nil else { return spreadSupersession() }
-        guard !isStale() else { return }
         leftovers.tick(self)
         checkReach()
         startClearing()
@@ -102,7 +101,7 @@ extension ClusterMember {
     private func becomeReady() {
         guard !membership.isReady, gossip.hasSettled(self) else { return }
         whenAdopted { [self] in
-            guard !membership.isReady, discovery.supersession == nil, !absences.purges.isStale else { return }
+            guard !membership.isReady, discovery.supersession == nil else { return }
             membership.isReady = true
             checkReach()
             for body in membership.onReady { body() }

@@ -27,6 +27,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     /// A peer whose heartbeat is younger counts as present now.
     private static let heartbeatAgeMax: Int64 = 3 * second
     private static let saveInterval: Int64 = 600 * second
+    private static let repairRetryDelay: Int64 = 60 * second
 
     private let file: CheckedFile
     /// Set while a loss from before the start is unrepaired.
@@ -45,6 +46,9 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     private var tablesWithAllPresent: Set<UUID>?
     private var savedAt: Int64 = 0
     private var droppedHints: DroppedHints = DroppedHints()
+    let staleRanges: StaleRanges = StaleRanges()
+    /// In the member's monotonic time; `Int64.max` while such a repair runs.
+    private var nextHoldRepair: Int64 = 0
 
     init(_ node: Node, notice: (String) -> Void) {
         file = CheckedFile("\(node.options.dataDirectory)/cluster/absences", node.environment.fileSystem)
@@ -131,6 +135,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             member.gossip.say(.lostRowsAt, "")
             try? lostRows.take()?.noteRepaired()
         }
+        if isCurrent, !member.settings.repairsBySchedule { repairHolds(member) }
+        staleRanges.tick(member)
         droppedHints.tick(member, hasAbsences: !absences.gaps.isEmpty)
         member.gossip.say(.unrepairedSince, absences.gaps.values.map(\.start).min().map { String($0) } ?? "")
         if gaps != absences.gaps || abs(now - savedAt) > Self.saveInterval { save(member) }
@@ -167,6 +173,47 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         return urgent?.map(\.part.range) ?? []
     }
 
+    /// Without scheduled repairs a hold would never end, so a table is repaired once it keeps tombstones past their grace period.
+    private func repairHolds(_ member: ClusterMember) {
+        guard !absences.gaps.isEmpty, member.now >= nextHoldRepair else { return }
+        let now = member.wallTime / Self.second
+        let overdue = member.node.schema.tables.filter { table in
+            table.purging.heedsAbsences && !overdueRanges(of: table, now: now).isEmpty
+        }
+        guard !overdue.isEmpty else { return }
+        nextHoldRepair = .max
+        Task(executorPreference: member.control) { [self] in
+            var delay: Int64 = 0
+            for table in await member.node.tablesWithHeldTombstones(among: overdue, now: now) {
+                // Each replica begins with its primary ranges, and skips those that another has repaired meanwhile.
+                for range in overdueRanges(of: table, now: now, preferring: member.id) where !member.isStopped {
+                    guard overdueRanges(of: table, now: now).contains(range) else { continue }
+                    let options = RepairRun.Options(isGentle: true)
+                    await completion { done in
+                        member.repair(
+                            "scheduled repair",
+                            keyspace: table.keyspace,
+                            tables: [table.name],
+                            options,
+                            { _ in [range] },
+                            { _, _ in done(()) }
+                        )
+                    }
+                }
+                if !overdueRanges(of: table, now: now).isEmpty { delay = Self.repairRetryDelay }
+            }
+            nextHoldRepair = member.now + delay
+        }
+    }
+
+    /// The repairable ranges whose hold is older than the grace period. `now` is in seconds.
+    private func overdueRanges(of table: TableSchema, now: Int64, preferring primary: NodeID? = nil) -> [TokenRange] {
+        let horizon = table.purging.graceHorizon(now: now)
+        var parts = holds[table.id]?.repairable.filter { $0.start / Self.second < horizon }.map(\.part) ?? []
+        _ = parts.partition { $0.replicas.natural.first != primary }
+        return parts.filter(\.replicas.pending.isEmpty).map(\.range)
+    }
+
     private func tellShards(of tables: [TableSchema]? = nil, _ member: ClusterMember) {
         let view = member.coordinator.view
         let now = member.wallTime
@@ -175,7 +222,6 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         let limit = heard.map { (now - $0 < Self.heartbeatAgeMax ? now + Self.heartbeatAgeMax : $0) / Self.second } ?? .max
         let isPlanted = member.node.environment.planted.contains(.purgeDespiteAbsence)
         var horizons: [UUID: PurgeHorizon] = [:]
-        var outnumbered: Set<UUID> = []
         var shared: [ReplicationStrategy: Hold] = [:]
         for table in tables ?? member.node.schema.tables {
             guard let map = view.placement(of: table.keyspace)?.map, !isPlanted else {
@@ -184,30 +230,13 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             }
             let hold = holds[table.id] ?? makeHold(of: table, map, local: view.local, shared: &shared)
             holds[table.id] = hold
-            if table.purging.isExplicit, isOutnumbered(grace: table.purging.grace, member) { outnumbered.insert(table.storageID) }
             // Reads are faster with one time for all tokens, which will do while the grace period lasts.
             let isInGrace = hold.earliest >= table.purging.graceHorizon(now: now / Self.second)
             horizons[table.storageID] = (isInGrace ? PurgeHorizon(hold.earliest) : hold.horizon).limited(to: limit)
         }
         for shard in member.node.shards {
-            shard.run { [horizons, outnumbered] in $0.store.note(absenceHorizons: horizons, outnumbered: outnumbered) }
+            shard.run { [horizons] in $0.store.note(absenceHorizons: horizons) }
         }
-    }
-
-    /// Whether this node is on the smaller side of a long partition, or was and has not been repaired since.
-    ///
-    /// It must not purge by timeout then, because the other side cannot be replaced. The lowest host id decides between equal sides.
-    private func isOutnumbered(grace: Int64, _ member: ClusterMember) -> Bool {
-        let now = member.wallTime
-        let long = grace * Self.second / 2
-        let peers = member.coordinator.view.replicaPeers
-        let far = peers.filter { peer in
-            if let gap = absences.gaps[peer], gap.missedSince < min(gap.end, now) - long { return true }
-            return now - (absences.lastHeard[peer] ?? now) > max(long, Self.heartbeatAgeMax)
-        }
-        let all = peers + [member.id]
-        guard 2 * far.count == all.count else { return 2 * far.count > all.count }
-        return far.min() == all.min() && far.contains { member.gossip.gossiper.state(of: $0)?.isShutdown != true }
     }
 
     /// - Parameter shared: the holds of tables without repairs, of which there may be thousands.
@@ -233,6 +262,21 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         }
         if isShared { shared[map.strategy] = hold }
         return hold
+    }
+}
+
+extension Node {
+    fileprivate func tablesWithHeldTombstones(among tables: [TableSchema], now: Int64) async -> [TableSchema] {
+        var found: Set<UUID> = []
+        for shard in shards {
+            let own: [UUID] = await completion { done in
+                shard.run { shard in
+                    done(tables.map(\.storageID).filter { shard.store.table(storageID: $0)?.heldTombstoneBytes(now: now) ?? 0 > 0 })
+                }
+            }
+            found.formUnion(own)
+        }
+        return tables.filter { found.contains($0.storageID) }
     }
 }
 

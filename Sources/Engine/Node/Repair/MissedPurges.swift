@@ -6,15 +6,15 @@ internal import Environment
 internal import Model
 internal import Storage
 
-/// Tombstones that were purged although a replica had missed them: by an explicit timeout, or by release 0.3.0 or earlier.
+/// Tombstones that an earlier release has purged although a replica had missed them: 0.4.0 by an explicit timeout, others always.
 ///
 /// Each time is that of the latest such tombstone, in microseconds since 1970.
 struct MissedPurges {
-    /// What this node has purged, by the peer that missed it.
+    /// What this node has purged, by the peer that missed it. A stale node lists itself, with the start of its absence.
     var byPeer: [NodeID: Int64] = [:]
     /// What this node has missed.
     var own: Int64 = 0
-    /// Up to this time, the node serves in spite of that.
+    /// Up to this time, the node has made up for that, or serves in spite of it.
     var accepted: Int64 = 0
     /// Whether the node answers no requests until it has heard from a peer. It is not stored.
     var awaitsPeers: Bool = false
@@ -37,12 +37,12 @@ extension MissedPurges {
     }
 }
 
-/// Keeps a node out of service whose peers have purged tombstones that it missed.
+/// Tells a node that its peers have purged tombstones that it missed. `StaleRanges` acts on that.
 extension ClusterMember {
     private static let day: Int64 = 86_400
     /// So many peers fit into a gossip value beside the others.
     private static let stalePeersMax: Int = 24
-    /// A peer that has served for so many ticks has heard of its missed purges, and accepts them.
+    /// A peer that has served for so many ticks has heard of its missed purges.
     private static let acceptanceTicks: Int = 10
     /// How far apart two nodes may date the start of one partition, in microseconds.
     private static let partitionSkew: Int64 = 5_000_000
@@ -54,24 +54,8 @@ extension ClusterMember {
         let timeouts = node.schema.tables.map(\.purging).filter { $0.isExplicit && $0.heedsAbsences }.map(\.grace)
         let downtime = (absences.startedAt - (absences.absences.lastHeard.values.max() ?? 0)) / 1_000_000
         absences.purges.awaitsPeers = !coordinator.view.isAlone && downtime >= timeouts.reduce(Self.day, min)
-        if absences.purges.awaitsPeers || absences.purges.isStale { coordinator.refuseAllRequests() }
-        for shard in node.shards {
-            shard.run { [self] shard in
-                shard.store.onTimeoutPurge = { [weak self] table, time in
-                    guard let self else { return }
-                    control.execute { self.notePurge(of: table, upTo: time) }
-                }
-            }
-        }
-    }
-
-    private func notePurge(of storageID: UUID, upTo time: Int64) {
-        guard !isStopped, let table = node.schema.table(storageID: storageID) else { return }
-        absences.observe(self)
-        let replicas = coordinator.view.placement(of: table.keyspace)?.groups.filter { $0.contains(id) } ?? []
-        for peer in Set(replicas.joined()).sorted() {
-            if let gap = absences.absences.gaps[peer], gap.isOpen, gap.missedSince < time { note(peer, hasMissed: time, of: table) }
-        }
+        if absences.purges.awaitsPeers { coordinator.refuseAllRequests() }
+        if absences.purges.isStale { absences.staleRanges.withhold(self) }
     }
 
     private func note(_ peer: NodeID, hasMissed time: Int64, of table: TableSchema) {
@@ -79,7 +63,7 @@ extension ClusterMember {
         guard !isStopped, time > known ?? 0 else { return }
         if known == nil {
             notice(
-                "Node \(peer) has missed deletions in \(table.qualifiedName) whose tombstones are purged, so it must be replaced"
+                "Node \(peer) has missed deletions in \(table.qualifiedName) whose tombstones are purged"
             )
         }
         absences.purges.byPeer[peer] = time
@@ -89,20 +73,47 @@ extension ClusterMember {
 
     /// Call it once a second.
     func announcePurges() {
-        for peer in absences.purges.byPeer.keys {
+        // A node that release 0.4.0 has found stale has no entry yet.
+        absences.purges.byPeer[id] = absences.purges.isStale ? absenceStart(from: coordinator.view.replicaPeers) : nil
+        for peer in absences.purges.byPeer.keys where peer != id {
             let ticks = gossip.isServing(peer) ? absences.purges.servingTicks[peer, default: 0] + 1 : 0
             absences.purges.servingTicks[peer] = ticks
             if ticks > Self.acceptanceTicks || !coordinator.view.replicaPeers.contains(peer) { absences.purges.byPeer[peer] = nil }
         }
-        let entries = absences.purges.byPeer.map { "\($0.key)=\($0.value)" }.sorted().prefix(Self.stalePeersMax)
+        let listed = Set(absences.purges.byPeer.keys.sorted().prefix(Self.stalePeersMax) + [id])
+        let entries = absences.purges.byPeer.filter { listed.contains($0.key) }.map { "\($0.key)=\($0.value)" }.sorted()
         gossip.say(.missedPurges, entries.joined(separator: ","))
+    }
+
+    /// The time that `speaker` announces for a node that has missed purged tombstones.
+    private func missedPurge(of node: NodeID, accordingTo speaker: NodeID) -> Int64? {
+        let entry = gossip.gossiper.state(of: speaker)?[.missedPurges]?.split(separator: ",").first { $0.hasPrefix("\(node)=") }
+        return entry.flatMap { Int64($0.drop { $0 != "=" }.dropFirst()) }
+    }
+
+    /// Whether a peer may have deleted rows too. One that is up says so itself.
+    func isStale(_ peer: NodeID) -> Bool {
+        let speakers = coordinator.isReachable(peer) ? [peer] : coordinator.view.replicaPeers
+        return speakers.contains { missedPurge(of: peer, accordingTo: $0) != nil }
+    }
+
+    /// From which timestamp on this stale node may have writes that some peers never got.
+    private func absenceStart(from peers: [NodeID]) -> Int64 {
+        if let known = absences.purges.byPeer[id] { return known }
+        var start = absences.purges.own
+        for peer in peers {
+            var since = max(absences.absences.lastHeard[peer] ?? 0, absences.startedAt)
+            if let gap = absences.absences.gaps[peer], gap.end > absences.purges.own { since = min(since, gap.missedSince) }
+            if let hint = hints.oldestHints(for: peer).first { since = min(since, hint.since * 1_000_000) }
+            start = min(start, since - Self.partitionSkew)
+        }
+        return start
     }
 
     /// Reads what the peers say about this node. Call it after each exchange of gossip.
     func checkMissedPurges() {
-        let states = coordinator.view.replicaPeers.compactMap { gossip.gossiper.state(of: $0) }
-        let entries = states.flatMap { $0[.missedPurges]?.split(separator: ",") ?? [] }.filter { $0.hasPrefix("\(id)=") }
-        if let time = entries.compactMap({ Int64($0.drop { $0 != "=" }.dropFirst()) }).max(), time > absences.purges.own {
+        let peers = coordinator.view.replicaPeers.filter { gossip.gossiper.state(of: $0) != nil }
+        if let time = peers.compactMap({ missedPurge(of: id, accordingTo: $0) }).max(), time > absences.purges.own {
             if time >= absences.startedAt, membership.isReady, !absences.purges.isStale,
                 settings.acceptsMissedDeletions || prevails(inPartitionAt: time)
             {
@@ -113,15 +124,18 @@ extension ClusterMember {
                 )
             }
             absences.purges.own = time
+            if absences.purges.isStale {
+                absences.purges.byPeer[id] = absenceStart(from: peers.filter { missedPurge(of: id, accordingTo: $0) != nil })
+                absences.staleRanges.withhold(self)
+            }
             absences.save(self)
         }
-        if absences.purges.isStale { return coordinator.refuseAllRequests() }
-        guard absences.purges.awaitsPeers, !states.isEmpty || gossip.hasSettled(self), discovery.supersession == nil else { return }
+        guard absences.purges.awaitsPeers, !peers.isEmpty || gossip.hasSettled(self), discovery.supersession == nil else { return }
         absences.purges.awaitsPeers = false
         coordinator.acceptRequests()
     }
 
-    /// Whether this node serves on after a partition. Both sides may have missed tombstones, and one node must not stop a cluster.
+    /// Whether this node keeps its rows after a partition. Both sides may have missed tombstones, and one must be the reference.
     ///
     /// The larger side prevails. Of equal sides that have both purged, that with the lowest host id does.
     private func prevails(inPartitionAt time: Int64) -> Bool {
@@ -134,18 +148,6 @@ extension ClusterMember {
         guard let lowest = far.min() else { return false }
         guard near.count == far.count else { return near.count > far.count }
         return near.contains { $0 < lowest } && near.contains { gossip.gossiper.state(of: $0)?[.missedPurges]?.isEmpty == false }
-    }
-
-    /// Whether this node must stop because it would bring deleted rows back, which is reported once.
-    func isStale() -> Bool {
-        guard absences.purges.isStale else { return false }
-        gossip.stop(self)
-        membership.whenTooOld.take()?(
-            "This node was away for longer than gc_grace_seconds, and its peers have purged tombstones that it missed. It serves nothing,"
-                + " because deleted rows would return (accept_missed_deletions: true allows that). To replace it, start it with an empty"
-                + " data folder and replace_address_first_boot: \(settings.address), or run 'tholos admin removenode \(id)' on another node"
-        )
-        return true
     }
 
     // MARK: Earlier releases

@@ -155,7 +155,7 @@ extension ClusterMember {
     }
 
     /// - Parameter ranges: by storage id.
-    private func setAside(_ ranges: [UUID: [TokenRange]]) async -> AdministrationError? {
+    func setAside(_ ranges: [UUID: [TokenRange]]) async -> AdministrationError? {
         var parts: [Snapshots.Table] = []
         for table in node.schema.tables where table.keepsLastCopies {
             guard let taken = ranges[table.storageID], await hasRows(of: table, in: taken) else { continue }
@@ -169,7 +169,7 @@ extension ClusterMember {
         let name = "\(Self.lastCopiesPrefix)\(wallTime / 1000)"
         let error: AdministrationError? = await completion { node.takeSnapshot(name, of: parts, omitsLeftovers: false, done: $0) }
         if let error { return error }
-        notice("Rows of ranges that this node has given up may be the last copy, so they are kept in the snapshot \(name)")
+        notice("Rows that this node is about to delete may be the last copy, so they are kept in the snapshot \(name)")
         for part in parts { leftovers.settle(part.ranges, of: part.schema.storageID) }
         return nil
     }

@@ -13,7 +13,7 @@ func completion<Value: Sendable>(of start: (@escaping @Sendable (Value) -> Void)
 
 /// Reads and sends the rows on this node's disk, whoever owns them.
 extension ClusterMember {
-    private func request(_ bounds: KeyBounds, of table: TableSchema, rowsMax: Int, now: Int64? = nil) -> ReadRequest {
+    func request(_ bounds: KeyBounds, of table: TableSchema, rowsMax: Int, now: Int64? = nil) -> ReadRequest {
         ReadRequest(
             storageID: table.storageID,
             bounds: bounds,
@@ -79,7 +79,7 @@ extension ClusterMember {
         }
     }
 
-    private func throttle(_ byteCount: Int) async {
+    func throttle(_ byteCount: Int) async {
         let rate = coordinator.options.streamThroughput
         let pause = rate > 0 ? UInt64(byteCount * 1_000_000_000 / rate) : 0
         await completion { done in control.schedule(after: pause) { done(()) } }

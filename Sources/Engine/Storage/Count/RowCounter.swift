@@ -68,6 +68,11 @@ private final class RowCounter: @unchecked Sendable {  // Owner: the shard's exe
     }
 
     func start() {
+        do throws(StorageError) {
+            for range in request.ranges { try table.checkServed(range) }
+        } catch {
+            return done(.failure(error))
+        }
         let options: RowCountRequest.Options = request.options
         guard share.requested > 0 else { return done(.success(ranges.map { _ in RowTally() })) }
         let isKnown: Bool = hasTotals && totals.isDisjoint && ranges.count == 1 && !options.contains(.digest)

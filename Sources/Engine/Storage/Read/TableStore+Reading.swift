@@ -100,7 +100,7 @@ extension TableStore {
             shadow = Deletion.stronger(shadow, other)
             if let value = memtable.row(key) { result = try merge(result, value) }
         }
-        if !unreadable.isEmpty {
+        if !unreadable.isEmpty || !withheld.isEmpty {
             let token = Key.token(of: key)
             try checkReadable(TokenRange(token, token))
         }
@@ -370,7 +370,7 @@ extension TableStore {
         let first = Token(biased: TableStore.leadingWord(lower))
         let last = upper.isEmpty ? Token.max : Token(biased: TableStore.leadingWord(upper))
         let range = TokenRange(first, last)
-        if !unreadable.isEmpty { try checkReadable(range) }
+        if !unreadable.isEmpty || !withheld.isEmpty { try checkReadable(range) }
         let hash = partitionLength.map { length in
             lower.withView { PartitionFilter.hash(partition: $0.prefix(length)) }
         }
@@ -425,8 +425,9 @@ extension TableStore {
         return merge
     }
 
-    /// Throws if something of `range` may be in a file that can't be opened.
+    /// Throws if something of `range` may be in a file that can't be opened, or is withheld.
     private func checkReadable(_ range: TokenRange) throws(StorageError) {
+        try checkServed(range)
         for file in unreadable {
             if let failure = file.failure(of: range) { throw failure }
         }

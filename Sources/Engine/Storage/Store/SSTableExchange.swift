@@ -288,6 +288,11 @@ extension ShardStore {
     ) {
         flush(table) { [self] error in
             if let error { return done(.failure(error)) }
+            do throws(StorageError) {
+                for range in wanted { try table.checkServed(range) }
+            } catch {
+                return done(.failure(error))
+            }
             let readable = table.sstables.compactMap { sstable -> SharedSSTable? in
                 guard let tokens = sstable.tokens else { return nil }
                 return SharedSSTable(

@@ -1,49 +1,61 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Environment
 package import Model
 
 extension TableStore {
-    fileprivate var purgesByTimeout: Bool {
-        schema.purging.isExplicit && schema.purging.heedsAbsences && absenceHorizon != nil && !isOutnumbered
+    /// An explicit timeout lets expired values go while a replica is down, but no tombstone that the replica may lack.
+    ///
+    /// Without the tombstone, nobody could tell a deleted row from one that only that replica has.
+    private func purgesByTimeout(now: Int64) -> Bool {
+        guard schema.purging.isExplicit, schema.purging.heedsAbsences, schema.view == nil, let absenceHorizon else { return false }
+        let graceHorizon = schema.purging.graceHorizon(now: now)
+        return !sstables.contains { $0.reader.statistics.tombstoneCount > 0 && $0.hasTimes(from: absenceHorizon, to: graceHorizon) }
     }
 
-    /// Like `purgeHorizon`, which reads go by, but an explicit timeout waits for no replica.
+    /// Like `purgeHorizon`, which reads go by, but with `purgesByTimeout`.
     func compactionHorizon(now: Int64) -> PurgeHorizon {
-        purgesByTimeout ? PurgeHorizon(schema.purging.graceHorizon(now: now)) : purgeHorizon(now: now)
+        purgesByTimeout(now: now) ? PurgeHorizon(schema.purging.graceHorizon(now: now)) : purgeHorizon(now: now)
     }
 
     /// Estimates the bytes of tombstones and expired values that are kept only for a replica that was down.
-    func heldTombstoneBytes(now: Int64) -> Int {
-        guard schema.purging.heedsAbsences, !purgesByTimeout, let absenceHorizon else { return 0 }
+    package func heldTombstoneBytes(now: Int64) -> Int {
+        guard schema.purging.heedsAbsences, !purgesByTimeout(now: now), let absenceHorizon else { return 0 }
         let graceHorizon = schema.purging.graceHorizon(now: now)
         return sstables.reduce(0) { sum, sstable in
             let statistics = sstable.reader.statistics
-            let first = max(statistics.minLocalTime, absenceHorizon.earliest(in: sstable.tokens ?? .all))
-            guard first < graceHorizon, first <= statistics.maxLocalTime else { return sum }
+            guard sstable.hasTimes(from: absenceHorizon, to: graceHorizon) else { return sum }
             let dead = Double(statistics.tombstoneCount + statistics.expiringCellCount + statistics.expiringRowCount)
             return sum + Int(Double(sstable.reader.count) * dead / max(dead + Double(statistics.permanentCount), 1))
         }
+    }
+
+    /// Throws if a range overlaps `withheld`.
+    package func checkServed(_ range: TokenRange) throws(StorageError) {
+        guard withheld.contains(where: { $0.intersection(range) != nil }) else { return }
+        let text = "this replica has missed deletions, and is still comparing its rows with the others; try again"
+        throw .file(FileError(operation: .read, path: "\(schema.keyspace).\(schema.name)", reason: .system(code: 11, text: text)))
+    }
+
+    /// Lets `body` read the `withheld` ranges too.
+    package func readingWithheld<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
+        let ranges = exchange(&withheld, with: [])
+        defer { withheld = ranges }
+        return try body()
+    }
+}
+
+extension LiveSSTable {
+    /// Whether a deletion or an expiry in it may be at or after `start`, and before `end`.
+    fileprivate func hasTimes(from start: PurgeHorizon, to end: Int64) -> Bool {
+        let first = max(reader.statistics.minLocalTime, start.earliest(in: tokens ?? .all))
+        return first < end && first <= reader.statistics.maxLocalTime
     }
 }
 
 extension ShardStore {
     /// Sets the times before which no replica has missed a tombstone by being down, by storage id.
-    package func note(absenceHorizons: [UUID: PurgeHorizon], outnumbered: Set<UUID>) {
-        for (storageID, horizon) in absenceHorizons {
-            table(storageID: storageID)?.absenceHorizon = horizon
-            table(storageID: storageID)?.isOutnumbered = outnumbered.contains(storageID)
-        }
-    }
-
-    func reportTimeoutPurge(by plan: CompactionPlan, of table: TableStore) {
-        guard table.purgesByTimeout else { return }
-        let horizon = plan.graceHorizon.earliest(in: .all)
-        let times = plan.inputs.map(\.reader.statistics).filter { $0.tombstoneCount > 0 && $0.minLocalTime < horizon }.map { file in
-            let second = max(min(horizon - 1, file.maxLocalTime), 0)
-            let latest = second * 1_000_000 + 999_999
-            // Local times are whole seconds, and include the ends of TTLs.
-            return file.maxTTL > 0 || file.maxTimestamp / 1_000_000 == second ? min(latest, file.maxTimestamp) : latest
-        }
-        if let latest = times.max() { onTimeoutPurge?(table.schema.storageID, latest) }
+    package func note(absenceHorizons: [UUID: PurgeHorizon]) {
+        for (storageID, horizon) in absenceHorizons { table(storageID: storageID)?.absenceHorizon = horizon }
     }
 }

@@ -314,7 +314,6 @@ extension ShardStore {
         let facts = facts(table).filter { numbers.contains($0.number) }
         let size = facts.reduce(0) { $0 + $1.size }
         let plan = plan(choice, of: table, facts)
-        reportTimeoutPurge(by: plan, of: table)
         table.busy.formUnion(numbers)
         compactionTurn += 1
         table.compactionTurn = compactionTurn

@@ -79,8 +79,6 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     /// Before which moments deletions may be purged that wait for repairs, by storage id: never in tables that it
     /// doesn't name. Nil as long as the node has never been in a cluster.
     var repairHorizons: [UUID: PurgeHorizon]?
-    /// Gets a table's storage id and the time of the latest tombstone, in microseconds, before a compaction purges by an explicit timeout.
-    package var onTimeoutPurge: (@Sendable (UUID, Int64) -> Void)?
     /// How many transfers will bring SSTables of tables that the shard has yet to hear of, by storage id.
     var awaitedTables: [UUID: Int] = [:]
     /// Compactions that were asked for and haven't begun, in their order; no table is twice to be merged.

@@ -146,8 +146,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     var repairHorizon: PurgeHorizon?
     /// No replica has missed an earlier tombstone by being down; nil until the cluster member has said so.
     var absenceHorizon: PurgeHorizon?
-    /// Whether most nodes may lack its tombstones, so that an explicit timeout waits for `absenceHorizon` too.
-    var isOutnumbered: Bool = false
+    /// The ranges whose reads fail, because they may have rows whose tombstones the other replicas have purged.
+    package var withheld: [TokenRange] = []
 
     var isFlushRunning = false
     /// The numbers of the SSTables that compactions are reading.

@@ -275,7 +275,9 @@ struct ViewDerivation: ~Copyable {
             let key = rows[index].key
             var shadow: Deletion?
             let length = Key.partitionLength(of: key)
-            let old = try writes.table.get(key, partitionLength: length, shadow: &shadow) ?? RowMerge.empty
+            let old = try writes.table.readingWithheld { () throws(StorageError) in
+                try writes.table.get(key, partitionLength: length, shadow: &shadow) ?? RowMerge.empty
+            }
             let covering = runs.strongest(at: key)
             var fragment = rows[index].value
             index += 1

@@ -162,6 +162,7 @@ struct LocalIndexScan: Sendable {
         store.read { () throws(ProxyError) -> OrderedScanResult? in
             guard let table = store.table(storageID: storageID) else { throw .tableDropped }
             do throws(StorageError) {
+                try table.checkServed(.all)
                 let result = try cursor.read(table)
                 let hasTime = extensionEnd.map { store.monotonicNanoseconds < $0 } ?? true
                 return hasTime && cursor.extendPage(in: table) ? nil : result

@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Storage
+
+/// Deletes the rows whose tombstones this node has missed and an earlier release has purged (`MissedPurges`).
+///
+/// Reads of an affected range fail here until it has been compared with all other replicas that are not stale. Writes go on.
+/// Each step can be repeated, so a restart simply begins again.
+final class StaleRanges: @unchecked Sendable {  // Owner: the member's control executor.
+    /// Before each attempt, in microseconds. Other stale replicas announce themselves meanwhile.
+    private static let pause: Int64 = 5_000_000
+
+    /// By storage id.
+    private var withheld: [UUID: [TokenRange]] = [:]
+    /// The tables whose withheld rows are in a snapshot.
+    private var saved: Set<UUID> = []
+    private var nextAttempt: Int64 = 0
+    private var isRunning: Bool = false
+    private var lastFailure: String?
+
+    /// Stops the reads of all replicated ranges of the tables whose grace period is short enough for the missed purge.
+    func withhold(_ member: ClusterMember) {
+        let age = (member.wallTime - member.absences.purges.own + Self.pause) / 1_000_000
+        for table in member.node.schema.tables where table.purging.heedsAbsences && table.purging.grace <= age {
+            let parts = member.coordinator.view.placement(of: table.keyspace)?.map.ranges ?? []
+            let shared = parts.filter { $0.replicas.natural.count > 1 && $0.replicas.natural.contains(member.id) }
+            set(shared.map(\.range).reduce([], TokenRange.union), of: table.storageID, member)
+        }
+        saved = []
+        nextAttempt = member.now + Self.pause
+        LogLevel.warning.write(
+            "Other nodes have purged tombstones that this node missed. It answers no reads of the affected ranges until it has compared them",
+            to: member.notice
+        )
+    }
+
+    private func set(_ ranges: [TokenRange], of storageID: UUID, _ member: ClusterMember) {
+        withheld[storageID] = ranges.isEmpty ? nil : ranges
+        for shard in member.node.shards { shard.run { $0.store.table(storageID: storageID)?.withheld = ranges } }
+    }
+
+    /// Call it once a second.
+    func tick(_ member: ClusterMember) {
+        guard let start = member.absences.purges.byPeer[member.id], !isRunning, member.now >= nextAttempt else { return }
+        isRunning = true
+        Task(executorPreference: member.control) { [self] in
+            for storageID in withheld.keys.sorted() { await release(storageID, absentSince: start, member) }
+            // With a periodic commit log, the new tombstones may not be durable yet.
+            let error = withheld.isEmpty ? await completion { member.node.flush(saved.sorted(), done: $0) } : nil
+            isRunning = false
+            nextAttempt = member.now + Self.pause
+            guard withheld.isEmpty, error == nil, !member.isStopped else { return }
+            member.absences.purges.accepted = member.absences.purges.own
+            member.absences.purges.byPeer[member.id] = nil
+            member.absences.save(member)
+            member.notice("This node has made up for the deletions that it missed, and serves all its ranges again")
+        }
+    }
+
+    private func release(_ storageID: UUID, absentSince start: Int64, _ member: ClusterMember) async {
+        let view = member.coordinator.view
+        guard let table = member.node.schema.table(storageID: storageID), let map = view.placement(of: table.keyspace)?.map else {
+            return set([], of: storageID, member)
+        }
+        let lost = view.nodes.filter(\.isLost).map(\.id)
+        var failure: String?
+        for part in withheld[storageID, default: []].flatMap({ map.ranges(in: $0) }) {
+            let others = part.replicas.natural.filter { $0 != member.id && !lost.contains($0) && !member.isStale($0) }
+            do {
+                if !others.isEmpty, part.replicas.natural.contains(member.id) {
+                    try await compare(part.range, of: table, with: others, in: view, absentSince: start, member)
+                }
+                set(TokenRange.subtract(withheld[storageID] ?? [], [part.range]), of: storageID, member)
+            } catch {
+                failure = (error as? RequestFailure)?.text ?? "\(error)"
+            }
+        }
+        guard let failure, exchange(&lastFailure, with: failure) != failure else { return }
+        LogLevel.warning.write(
+            "Cannot compare \(table.qualifiedName) with its other replicas; will retry: \(failure)",
+            to: member.notice
+        )
+    }
+
+    private func compare(
+        _ range: TokenRange,
+        of table: TableSchema,
+        with others: [NodeID],
+        in view: ClusterView,
+        absentSince start: Int64,
+        _ member: ClusterMember
+    ) async throws {
+        let coordinator = member.coordinator
+        var bounds = KeyBounds(range)
+        while !member.isStopped, others.allSatisfy(coordinator.isReachable) {
+            let read = member.request(bounds, of: table, rowsMax: 500)
+            let own = try await Self.readWithheld(read, member.node)
+            let answers: [NodeID: ReadAnswer] = await completion {
+                coordinator.ask(
+                    others,
+                    read,
+                    in: view,
+                    owner: member.node.shards[0],
+                    timeout: coordinator.options.rangeTimeout,
+                    done: $0
+                )
+            }
+            for answer in answers.values { try read.check(answer) }
+            let theirs = others.compactMap { answers[$0]?.data }
+            guard theirs.count == others.count else { break }
+            let last = AnswerMerge.nearest(([own] + theirs).compactMap(\.horizon), isReversed: false)
+            let missed = try MissedDeletions(others: theirs.map(\.mutation), absentSince: start, now: read.now)
+            if let tombstones = try missed.tombstones(for: own.mutation, through: last) {
+                // A write that had reached no other replica before the absence looks like a deleted one.
+                if !saved.contains(table.storageID),
+                    let error = await member.setAside(withheld.filter { $0.key == table.storageID })
+                {
+                    throw error
+                }
+                saved.insert(table.storageID)
+                if let failure = await completion(of: { coordinator.replica.write(parts: tombstones, .own, done: $0) }) {
+                    throw failure
+                }
+            }
+            guard let last, last.withView({ Key.token(of: $0) }) <= range.last else { return }
+            bounds = KeyBounds(lower: last + [0], upper: bounds.upper)
+            await member.throttle(theirs.reduce(0) { $0 + $1.mutation.count })
+        }
+        throw RequestFailure(.unknown, "a replica does not respond")
+    }
+
+    private static func readWithheld(_ request: ReadRequest, _ node: Node) async throws -> ReadAnswer.Data {
+        let token = request.bounds.lower.withView { Key.token(of: $0) }
+        let result: Result<ReadAnswer.Data, StorageError> = await completion { done in
+            node.shard(of: token).run { shard in
+                shard.store.read { () throws(StorageError) -> ReadAnswer.Data in
+                    guard let table = shard.store.table(storageID: request.storageID) else { throw .tableDropped }
+                    var run = ReplicaRead.Run(request).forOneTurn()
+                    let border = ReplicaService.cut(&run, at: token, to: shard)
+                    let page = try table.readingWithheld { () throws(StorageError) in try ReplicaRead.read(run, of: table) }
+                    return ReadAnswer.Data(horizon: page.horizon ?? border, rowCount: page.rowCount, mutation: page.mutation)
+                } done: {
+                    done($0)
+                }
+            }
+        }
+        return try result.get()
+    }
+}
