@@ -5,8 +5,10 @@ internal import Environment
 package import Model
 import Synchronization
 
-/// The `UpsertLocks` that one round of upserts has taken, at the node that keeps those of its collection.
+/// The `UpsertLocks` that one round of upserts has taken, at the nodes that keep those of its collection.
 package struct UpsertLease {
+    /// With two, rivals still meet at one keeper if the other fails, restarts or is displaced by a new node.
+    private static let keeperCount: Int = 2
     /// After so many nanoseconds without an answer, the next node keeps the locks.
     private static let timeout: UInt64 = 2_000_000_000
     /// The nanoseconds that the inserts may take. The lease only matters if their node hangs, or the release is lost.
@@ -33,7 +35,11 @@ package struct UpsertLease {
         let keepers = ((proxy.isEnabled(.upsertLocks) ? proxy.responsivePeers : []) + [local]).sorted { rank($0) < rank($1) }
         // The lookups may have to run again.
         let lease = Self.writeTime + 2 * (clock.monotonicNanoseconds() - start)
-        for keeper in keepers {
+        isStale = keys.map { _ in false }
+        var answerCount = 0
+        // All ask in the same order, so two rivals cannot block each other.
+        for keeper in keepers where answerCount < Self.keeperCount && !isStale.isEmpty {
+            let keys = Array(keys.prefix(isStale.count))
             asked.append(keeper)
             let answer =
                 keeper == local
@@ -42,8 +48,8 @@ package struct UpsertLease {
             guard let freeTimes = answer else { continue }
             // Only durations are compared, with a margin for the rates of the two clocks.
             let elapsed = clock.monotonicNanoseconds() - start
-            isStale = freeTimes.map { $0 <= elapsed + elapsed / 8 }
-            return
+            isStale = zip(isStale, freeTimes).map { $0 || $1 <= elapsed + elapsed / 8 }
+            answerCount += 1
         }
     }
 
