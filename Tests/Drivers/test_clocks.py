@@ -314,6 +314,36 @@ def test_a_write_that_the_highest_timestamp_would_hide_is_refused(lab, kind):
         assert lab.run(form.format(visible.format(table), key, table)) in ([], [(True,)])
 
 
+@pytest.mark.parametrize("kind", ["batch", "transaction", "transactional_table"])
+def test_a_range_is_deleted_whole_or_not_at_all(lab, kind):
+    table = lab.table(f"spared_{kind}")
+    form = {
+        "batch": "BEGIN BATCH {0}; DELETE w FROM {1} WHERE p = {2} AND c = 0 IF w = null APPLY BATCH",
+        "transaction": "BEGIN TRANSACTION {0}; COMMIT TRANSACTION",
+        "transactional_table": "{0}",
+    }[kind]
+
+    def delete(key, scope):
+        lab.run(form.format(f"DELETE FROM {table} WHERE p = {key} {scope}", table, key))
+
+    highest = f"{table} USING TIMESTAMP {2**63 - 1}"
+    future = int(time.time() + DAY) * 1_000_000
+    lab.run(f"UPDATE {table} USING TIMESTAMP {future} SET w = 1 WHERE p IN (0, 1, 2, 3) AND c IN (1, 2, 3)")
+    lab.run(f"UPDATE {highest} SET v = 1 WHERE p IN (0, 1, 2, 3) AND c = 2")
+    # Tombstones are no obstacle, and must not hide the timestamps of their neighbours.
+    lab.run(f"DELETE v FROM {highest} WHERE p = 1 AND c = 2")
+    lab.run(f"DELETE FROM {highest} WHERE p = 2 AND c = 2")
+    lab.run(f"DELETE FROM {highest} WHERE p = 3 AND c < 3")
+    if kind != "batch":
+        lab.run(f"ALTER TABLE {table} WITH transactional_mode = 'full'")
+    for scope in ("", "AND c > 0"):
+        with pytest.raises(InvalidRequest, match="has the largest timestamp"):
+            delete(0, scope)
+    for key, scope in enumerate(["AND c > 2", "", "", "AND c > 0"]):
+        delete(key, scope)
+    assert lab.run(f"SELECT p, c FROM {table}") == [(0, 1), (0, 2)]
+
+
 def test_a_conditional_batch_and_a_transaction_replace_rows_from_the_future(lab):
     table = lab.table("replaced")
     scopes = ["", "AND c >= 0", "", "AND c >= 0", "AND c IN (1, 2)"]

@@ -25,8 +25,10 @@ package struct Overwritten {
     private let timestamps: ClosedRange<Int64>
     /// Whether any has the largest timestamp, which no write can exceed.
     package private(set) var hasLargestTimestamp: Bool = false
-    /// Whether such a cell or tombstone would undo a change to a row that the mutation names.
+    /// Whether such a cell or tombstone would undo a change of the mutation.
     package private(set) var hidesWrite: Bool = false
+    /// The ranges with a value that has the largest timestamp, and so would survive their deletion.
+    private(set) var permanentRanges: [KeyBounds] = []
 
     /// - Parameter ranges: looked at instead of the ranges that the mutation deletes.
     package init(
@@ -64,9 +66,20 @@ package struct Overwritten {
             }
         }
         for bounds in ranges ?? deleted {
+            let hadLargest = exchange(&hasLargestTimestamp, with: false)
             do throws(StorageError) { try addRange(bounds, in: lookup) } catch { failure = failure ?? error }
+            if hasLargestTimestamp, !bounds.isOneRow { permanentRanges.append(bounds) }
+            hasLargestTimestamp = hasLargestTimestamp || hadLargest
         }
+        if Self.overlap(permanentRanges, deleted) { hidesWrite = true }
         if let failure { throw failure }
+    }
+
+    /// Whether two lists of ranges within one partition have a key in common.
+    static func overlap(_ some: [KeyBounds], _ others: [KeyBounds]) -> Bool {
+        some.contains { range in
+            others.contains { $0.lower.lexicographicallyPrecedes(range.upper) && range.lower.lexicographicallyPrecedes($0.upper) }
+        }
     }
 
     /// The ranges and partitions that a mutation deletes.
@@ -127,7 +140,10 @@ package struct Overwritten {
             }
             let sources: [SourceCursor] = [.memtable(MemtableCursor(memtable), memtable)]
             let cursor = MergeCursor(sources: sources, lower: bounds.lower, upper: bounds.upper, emitsDeletions: true)
-            while try cursor.next() { add(try? EntryHeader.latestTimestamp(key: cursor.key, value: cursor.value)) }
+            while try cursor.next() {
+                let latest = try? EntryHeader.latestTimestamp(key: cursor.key, value: cursor.value)
+                add(latest == .max && bounds.isDeletedRange ? EntryHeader.timestampToDelete(cursor.value) : latest)
+            }
         case .overlay: unreadRanges.append(bounds)
         case .fragments: break
         }
@@ -226,6 +242,9 @@ extension KeyBounds {
     package static func oneRow(_ key: [UInt8]) -> KeyBounds { KeyBounds(lower: key, upper: key + [0]) }
 
     fileprivate var isOneRow: Bool { self == Self.oneRow(lower) }
+
+    /// False for a written row, and for a whole partition that stands in for many.
+    fileprivate var isDeletedRange: Bool { !isOneRow && lower.withView { Key.partitionLength(of: $0) } < lower.count }
 }
 
 extension TableStore {
@@ -241,7 +260,13 @@ extension TableStore {
         guard maxTimestamp >= start else { return nil }
         let length = bounds.lower.withView { Key.partitionLength(of: $0) }
         guard bounds.isOneRow, length < bounds.lower.count else {
-            return try forEachEntry(writtenFrom: start, lower: bounds.lower, upper: bounds.upper, workMax: workMax) { body($1) }
+            return try forEachEntry(
+                writtenFrom: start,
+                lower: bounds.lower,
+                upper: bounds.upper,
+                workMax: workMax,
+                skipsFinalTombstones: bounds.isDeletedRange
+            ) { if $1 >= start { body($1) } }
         }
         var shadow: Deletion?
         let own = try bounds.lower.withView { (key) throws(StorageError) -> Int64? in

@@ -25,6 +25,12 @@ package struct VersionedPartition: Sendable {
         /// The rows of `keys`, if they were asked for.
         package var fragments: [[UInt8]: [UInt8]] = [:]
         fileprivate var memory: [MemoryReservation] = []
+        fileprivate var permanentRanges: [KeyBounds] = []
+
+        /// Whether a value with the largest timestamp would survive a mutation's deletion of its range.
+        package func survives(_ mutation: [UInt8], of table: TableSchema) -> Bool {
+            Overwritten.overlap(permanentRanges, Overwritten.ranges(deletedBy: mutation, of: table))
+        }
     }
 
     package enum IntentChange: Sendable { case keep, announce, withdraw }
@@ -177,6 +183,7 @@ extension VersionedPartition.State {
             latestOverwritten = stored.latest
             hasLargestTimestamp = stored.hasLargestTimestamp
             hidesWrite = stored.hidesWrite
+            permanentRanges = stored.permanentRanges
             unreadRanges = stored.unreadRanges
         } catch {
             throw .storage(error)
@@ -300,9 +307,10 @@ extension StorageProxy {
     /// The timestamp for a transaction's cells in a partition, which is above all in its `writtenRanges`.
     ///
     /// A long range takes several rounds. A write in between changes the version, and so fails the commit.
+    /// What those rounds find out about the largest timestamp is added to `first`.
     package func timestamp(
         forWriting partition: VersionedPartition,
-        after first: VersionedPartition.State,
+        after first: inout VersionedPartition.State,
         for seniority: Seniority
     ) async throws(ProxyError) -> Int64 {
         var partition = partition
@@ -318,6 +326,8 @@ extension StorageProxy {
             partition.writtenRanges = state.unreadRanges
             state = try await states(of: [partition], for: seniority, yields: false)[0]
             timestamp = max(timestamp, state.timestamp)
+            first.hasLargestTimestamp = first.hasLargestTimestamp || state.hasLargestTimestamp
+            first.permanentRanges += state.permanentRanges
         }
     }
 

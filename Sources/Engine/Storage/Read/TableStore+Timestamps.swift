@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
-internal import Model
+package import Model
 
 /// Finds the entries whose timestamps are ahead of the clock.
 extension TableStore {
@@ -13,12 +13,14 @@ extension TableStore {
 
     /// Calls `body` with the key and the latest timestamp of each entry, deletions included, that was written at `time` or later.
     ///
+    /// - Parameter skipsFinalTombstones: whether the largest timestamp counts only where it keeps a row alive.
     /// - Returns: the key at which to go on, if it has stopped after `workMax` entries.
     package func forEachEntry(
         writtenFrom time: Int64,
         lower: [UInt8],
         upper: [UInt8],
         workMax: Int,
+        skipsFinalTombstones: Bool = false,
         _ body: (ByteView, Int64) -> Void
     ) throws(StorageError) -> [UInt8]? {
         var sources: [SourceCursor] = memtables.filter { $0.maxTimestamp >= time }.map { .memtable(MemtableCursor($0), $0) }
@@ -30,11 +32,23 @@ extension TableStore {
         var work = 0
         while try cursor.next() {
             if let latest = try? EntryHeader.latestTimestamp(key: cursor.key, value: cursor.value), latest >= time {
-                body(cursor.key, latest)
+                body(cursor.key, latest == .max && skipsFinalTombstones ? EntryHeader.timestampToDelete(cursor.value) : latest)
             }
             work += 1 + cursor.value.count / 1024
             if work >= workMax { return cursor.key.array + [0] }
         }
         return cursor.isPaused ? cursor.resumeKey.map { $0 + [0] } : nil
+    }
+}
+
+extension EntryHeader {
+    /// The least timestamp of a deletion that leaves nothing of an entry to be read.
+    package static func timestampToDelete(_ value: ByteView) -> Int64 {
+        guard value[0] & (marker | partitionDeletion) == 0, var row = try? RowFragment(value) else { return .min }
+        var latest = row.liveness?.timestamp ?? .min
+        while let cell = try? row.nextCell() {
+            if cell.flags.hasValue, !cell.isOriginalKey { latest = max(latest, cell.timestamp) }
+        }
+        return latest
     }
 }

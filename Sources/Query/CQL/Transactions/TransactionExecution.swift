@@ -111,7 +111,8 @@ struct TransactionExecution: Sendable {
                 partitions[index].writtenRanges = []
             }
         }
-        let (targets, states): ([VersionedPartition], [VersionedPartition.State])
+        let targets: [VersionedPartition]
+        var states: [VersionedPartition.State]
         var timestamps: [Int64] = []
         do throws(ProxyError) {
             targets = try self.targets(partitions)
@@ -119,8 +120,8 @@ struct TransactionExecution: Sendable {
             states = try await proxy.states(of: targets, for: seniority, yields: yields, intent: announces ? .announce : .keep) {
                 [memory] in try memory.reserve(rows: $0)
             }
-            for (target, state) in zip(targets, states) {
-                timestamps.append(try await proxy.timestamp(forWriting: target, after: state, for: seniority))
+            for (index, target) in targets.enumerated() {
+                timestamps.append(try await proxy.timestamp(forWriting: target, after: &states[index], for: seniority))
             }
         } catch {
             return try retry(after: error)
@@ -136,7 +137,7 @@ struct TransactionExecution: Sendable {
         defer { withExtendedLifetime(reads) {} }
         let evaluated: TransactionBody.Evaluated
         do throws(CQLError) {
-            evaluated = try await compute { [partitions, timestamps] () throws(CQLError) in
+            evaluated = try await compute { [partitions, states, timestamps] () throws(CQLError) in
                 try body.evaluate(reads, partitions, states, timestamps: timestamps, now: now)
             }
         } catch {
@@ -149,6 +150,8 @@ struct TransactionExecution: Sendable {
         }
         do throws(ProxyError) {
             for index in states.indices where states[index].hasLargestTimestamp {
+                let table = partitions[index].table
+                if states[index].survives(evaluated.mutations[index], of: table) { throw .caller(CQLError.hiddenWrite(to: table)) }
                 try await requireVisible(evaluated.mutations[index], in: partitions[index])
             }
         } catch {
