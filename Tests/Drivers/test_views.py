@@ -144,3 +144,20 @@ def test_views_have_what_was_acknowledged_after_kill(fresh_node):
     fresh_node.start()
     with fresh_node.connect() as cluster, cluster.connect("d") as session:
         wait_for_value(lambda: sorted(rows(session, "SELECT v, p, c FROM again")), wanted)
+
+
+@pytest.mark.parametrize(("room", "key"), [(65_535, "v, p, c"), (65_525, "(v, p), c"), (65_531, "p, v, c")])
+def test_long_keys_are_refused_or_logged(node, session, room, key):
+    session.execute("CREATE TABLE t (p int, c int, v text, x text, PRIMARY KEY (p, c))")
+    text = "INSERT INTO t (p, c, v) VALUES (1, ?, ?)"
+    insert, too_long = session.prepare(text), "a" * (room + 1)
+    session.execute(insert, [1, too_long])
+    session.execute(VIEW.replace("v, p, c", key).replace("c IS NOT NULL", "c > 0"))
+    wait_for_value(lambda: f"in the view {session.keyspace}.by_v" in node.read_log(), True)
+    for write in (insert, text.replace("?", "%s"), session.prepare(text + " IF NOT EXISTS")):
+        with pytest.raises(InvalidRequest, match="Key length of 65536 is longer than maximum of 65535"):
+            session.execute(write, [2, too_long])
+    session.execute(insert, [0, too_long])
+    session.execute("UPDATE t SET v = %s, x = %s WHERE p = 1 AND c = 3", [too_long[1:], too_long])
+    wait_for_value(lambda: rows(session, "SELECT c FROM by_v"), [(3,)])
+    assert rows(session, "SELECT c FROM t") == [(0,), (1,), (3,)]

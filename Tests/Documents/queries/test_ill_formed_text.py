@@ -4,6 +4,7 @@
 import bson
 import pytest
 from bson.raw_bson import RawBSONDocument
+from cassandra import InvalidRequest
 from cassandra.cluster import Cluster
 from nodes import BINARY
 from pymongo.errors import OperationFailure
@@ -100,3 +101,24 @@ def test_a_table_keeps_encoded_surrogates(node, client, remote_tools):
         shown = remote_tools.shell("-e", "SELECT v, m FROM odd.t WHERE k = 0").stdout
         assert "blobAsText(0x4869eda0bd) | {blobAsText(0x4869eda0bd): 1}" in shown
         assert "copy to a file instead" in remote_tools.shell("-e", "COPY odd.t TO STDOUT", code=1).stderr
+
+
+def test_a_table_takes_encoded_surrogates_once_the_level_is_raised(new_node):
+    node = new_node(feature_level=5).start()
+    with Cluster(["127.0.0.1"], port=node.cql_port) as cluster:
+        run = cluster.connect().execute
+        run("CREATE KEYSPACE odd WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+        run(
+            "CREATE TABLE odd.t (p text, c text, v text, s set<text>, m map<int, frozen<tuple<text, list<text>>>>, b blob,"
+            " PRIMARY KEY (p, c)) WITH CLUSTERING ORDER BY (c DESC)"
+        )
+        insert = "INSERT INTO odd.t (p, c, v, s, m, b) VALUES (?, ?, ?, {?}, {1: (null, [?])}, 0xeda0bd)"
+        insert = insert.replace("?", "blobAsText(%s)")
+        valid = "한".encode()
+        run(insert, [valid] * 5)
+        for text in (b"\xed\xa0\xbd", b"\xc0\x80", b"\xf5\x80\x80\x80"):
+            for column in "pcvsm":
+                with pytest.raises(InvalidRequest, match=f"Column {column}: feature level 6"):
+                    run(insert, [text if name == column else valid for name in "pcvsm"])
+        node.admin("raisefeaturelevel")
+        run(insert, [text] * 5)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 
 /// What makes a table a materialized view: whose rows it shows, and which of them.
 package struct ViewDefinition: Hashable, Sendable {
@@ -44,7 +44,7 @@ package struct ViewCondition: Hashable, Sendable {
     }
 
     /// Whether a value of the column, which isn't null, meets it.
-    func isMet(by value: ByteView, of type: CQLType) -> Bool {
+    package func isMet(by value: ByteView, of type: CQLType) -> Bool {
         if test == .isNotNull { return true }
         return values.contains { bound in
             let order = bound.withView { type.compare(value, $0) }

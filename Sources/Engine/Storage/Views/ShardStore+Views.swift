@@ -259,7 +259,10 @@ extension ShardStore {
             table,
             rowsMax: rowsMax,
             bytesMax: recordSizeMax / 16
-        )
+        ) { key, reason in
+            let row = KeyText(table: table.schema).describe(key).prefix(200)
+            LogLevel.error.write("A view lacks the row \(row): \(reason)", to: files.tasks.tell)
+        }
         for row in found.update.removeRows(largerThan: recordSizeMax) {
             let key = KeyText(table: projection.view).describe(row.key)
             LogLevel.error.write(

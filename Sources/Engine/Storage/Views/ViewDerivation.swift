@@ -358,7 +358,8 @@ struct ViewDerivation: ~Copyable {
         to upper: [UInt8],
         _ table: TableStore,
         rowsMax: Int,
-        bytesMax: Int
+        bytesMax: Int,
+        omitted: (_ key: [UInt8], _ reason: String) -> Void
     ) throws(StorageError) -> (update: ViewUpdate, rowCount: Int, last: [UInt8]?) {
         let cursor = try table.cursor(lower: lower, upper: upper)
         cursor.workMax = Self.workMax
@@ -366,6 +367,9 @@ struct ViewDerivation: ~Copyable {
         while try cursor.next() {
             if !cursor.isStaticRow {
                 try add(rowOf: cursor, to: view)
+                if let reason = ViewKeyLimit.problem(key: cursor.key, row: cursor.value, of: table.schema, in: view.view) {
+                    omitted(cursor.key.array, reason)
+                }
                 rows += 1
                 bytes += cursor.key.count + cursor.value.count
             }

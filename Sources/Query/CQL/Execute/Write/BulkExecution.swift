@@ -49,6 +49,7 @@ struct BulkExecution {
         try processor.check(writeSize: mutation.count)
         try charge(mutation.count / 4)
         let validator = EntryValidator(table)
+        var check = RowCheck(processor.node)
         var groups: [WriteTarget: Group] = [:]
         var problem: String?
         do throws(MalformedBytes) {
@@ -56,6 +57,7 @@ struct BulkExecution {
                 guard problem == nil, Work.charge(32 + key.count) else { return }
                 problem =
                     storageID == table.storageID ? validator.problem(key: key, value: value) : "the table was truncated or dropped"
+                problem = problem ?? check.problem(key: key, value: value, of: table)
                 let target = processor.proxy.target(of: Key.token(of: key), keyspace: table.keyspace)
                 let group = groups[target] ?? Group(storageID)
                 group.writer.add(key: key, value: value)

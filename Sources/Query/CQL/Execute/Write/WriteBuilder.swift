@@ -38,8 +38,10 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
     /// The bytes that the primary keys take in the request's index entries, and the most that they may.
     private var indexedKeySize = 0
     private let indexedKeySizeMax: Int
+    private var rowCheck: RowCheck
 
     init(_ node: Node) {
+        rowCheck = RowCheck(node)
         random = node.environment.random
         sequence = UInt32(truncatingIfNeeded: node.environment.random.next())
         mutationSizeMax = node.options.store.mutationSizeMax
@@ -211,6 +213,7 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
         try encode(changes, liveness: plan.writesLiveness ? time.liveness : nil, bindings, time)
         if !plan.table.indexes.isEmpty { try checkIndexed(plan.table) }
         if value.count > 0 {
+            try checkRow(of: plan.table)
             mutation.begin(table: plan.storageID)
             mutation.add(key: key.view, value: value.view)
         }
@@ -267,8 +270,9 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
             try charge(bindings.work(on: changes))
             try encode(changes, liveness: liveness, bindings, time)
             if !plan.table.indexes.isEmpty { try checkIndexed(plan.table) }
-            if value.count > 0 { mutation.add(key: key.view, value: value.view) }
-            return
+            guard value.count > 0 else { return }
+            try checkRow(of: plan.table)
+            return mutation.add(key: key.view, value: value.view)
         }
         let clustering = try WrittenClustering(plan, bindings)
         for ending in try endings(plan, bindings) {
@@ -305,8 +309,14 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
         try charge(32 + (key.count + value.count) / 32)
         if !table.indexes.isEmpty { try checkIndexed(table) }
         guard value.count > 0 else { return }
+        try checkRow(of: table)
         clustering?.add(to: &value, key: key.view, timestamp: time.timestamp)
         mutation.add(key: key.view, value: value.view)
+    }
+
+    @inline(__always)
+    private func checkRow(of table: @autoclosure () -> TableSchema) throws(CQLError) {
+        if let problem = rowCheck.problem(key: key.view, value: value.view, of: table()) { throw .invalid(problem) }
     }
 
     /// Refuses a value of an indexed column that is too large or too costly to be a term, and a vector that has no distance.
