@@ -101,6 +101,16 @@ def test_a_table_keeps_encoded_surrogates(node, client, remote_tools):
         shown = remote_tools.shell("-e", "SELECT v, m FROM odd.t WHERE k = 0").stdout
         assert "blobAsText(0x4869eda0bd) | {blobAsText(0x4869eda0bd): 1}" in shown
         assert "copy to a file instead" in remote_tools.shell("-e", "COPY odd.t TO STDOUT", code=1).stderr
+        everything = "SELECT k, textAsBlob(v) AS v, textAsBlob(toJson(m)) AS m FROM odd.t"
+        before = run(everything).all()
+        remote_tools.shell("-e", "COPY odd.t TO 'all.csv'; TRUNCATE odd.t; COPY odd.t FROM 'all.csv'")
+        assert run(everything).all() == before
+        place = ["--host", "127.0.0.1", "--port", str(node.cql_port)]
+        for name in ("t.csv", "t.ndjson"):
+            remote_tools.run([BINARY, "export", *place, "odd.t", name])
+            run("TRUNCATE odd.t")
+            loaded = remote_tools.run([BINARY, "import", *place, "odd.t", name])
+            assert (run(everything).all(), "UTF-8" in loaded.stdout + loaded.stderr) == (before, False)
 
 
 def test_a_table_takes_encoded_surrogates_once_the_level_is_raised(new_node):

@@ -77,7 +77,7 @@ final class ValueConverter: Sendable {
             if let result = floatingPoint(field, into: &data) { return result }
         case .text, .ascii:
             if kind == .composite, let wrapped = ExtendedValue(field), wrapped.type != .blob { return convert(wrapped, into: &data) }
-            guard path == .text ? FieldParser.isUTF8(field) : FieldParser.isASCII(field) else { return .invalid(.form) }
+            guard path == .text ? type.validate(field) == nil : FieldParser.isASCII(field) else { return .invalid(.form) }
             data.append(field)
             return .exact
         case .uuid:

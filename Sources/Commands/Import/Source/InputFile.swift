@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Environment
+internal import Model
 internal import Parquet
 
 /// One file of an import: its format, dialect and header, and how to read its records.
@@ -188,10 +189,12 @@ struct InputFile {
         if let detected {
             if !detected.hasPrefix(chosen ?? "UTF-8") { notes.append("encoding \(detected), from its first bytes") }
         } else if let invalid, chosen == nil {
+            // A table also takes encoded surrogates.
+            let wholeCount = max(head.lastIndex { $0 < 0x80 } ?? 0, invalid + 1)
             if job.options.values.dialect == .excel {
                 encoding = "WINDOWS-1252"
                 notes.append("not UTF-8, so read as Windows-1252; --encoding names another")
-            } else {
+            } else if job.options.isDocuments || head.withView({ CQLType.text.validate($0.prefix(wholeCount)) }) != nil {
                 undecodedLine = head[..<invalid].count { $0 == 0x0A } + 1
             }
         } else if invalid == nil, !encoding.hasPrefix("UTF"), head.contains(where: { $0 >= 0x80 }) {
