@@ -82,6 +82,9 @@ def test_a_validator_with_encryption_waits_for_its_feature_level(new_node):
         client.app.create_collection("c", validator={"$jsonSchema": {"properties": {"encrypt": {"enum": [{"encrypt": 1}]}}}})
         nested = {"$or": [{"$jsonSchema": {"allOf": [{"properties": ENCRYPTED["properties"]}]}}]}
         assert "feature level" in refusal(client.app.command, "collMod", "c", validator=nested)["errmsg"]
+        stages = [{"$facet": {"all": [{"$match": nested}]}}]
+        assert "feature level" in refusal(client.app.command, "create", "v", viewOn="c", pipeline=stages)["errmsg"]
+        client.app.command("create", "v", viewOn="c", pipeline=[{"$set": {"a": {"$literal": nested}}}])
 
 
 def test_queryable_encryption_is_refused_by_name(db):

@@ -51,6 +51,14 @@ package enum EncryptionKeywords {
         }
     }
 
+    /// The same for the filters of a valid pipeline, at any depth.
+    package static func occur(inStages stages: Document) -> Bool {
+        stages.contains { field in
+            guard field.name != "$literal", let inner = field.container else { return false }
+            return field.name == "$jsonSchema" ? occur(inSchemas: field) : occur(inStages: inner)
+        }
+    }
+
     /// The same for a schema, or an array of schemas.
     private static func occur(inSchemas field: Field) -> Bool {
         (field.container ?? Document()).contains { keyword in

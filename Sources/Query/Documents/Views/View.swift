@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Cluster
 internal import DocumentQuery
 internal import Model
+internal import Node
 
 /// A named pipeline over a collection, a CQL table or another view of the same database.
 final class View: Sendable {
@@ -37,7 +39,7 @@ final class View: Sendable {
     /// The view's `options`, from the arguments of `create` or `collMod`.
     ///
     /// - Parameter old: the options that the arguments change.
-    static func options(_ arguments: Arguments, changing old: Document, context: QueryContext) throws(DocumentError) -> Document {
+    static func options(_ arguments: Arguments, changing old: Document, _ operation: Operation) throws(DocumentError) -> Document {
         let source: String = try arguments.string("viewOn") ?? old["viewOn"]?.asString ?? ""
         guard !source.isEmpty else { throw DocumentError(.badValue, "viewOn must not be empty") }
         guard !source.utf8.contains(UInt8(ascii: "$")) else {
@@ -45,9 +47,13 @@ final class View: Sendable {
         }
         let stages: [Value] = (try arguments.array("pipeline") ?? old["pipeline"]?.asArray ?? []).filter { !$0.isNullish }
         let collation: Collation? = try (arguments.document("collation") ?? old["collation"]?.asDocument).flatMap(Collation.parse)
-        var context: QueryContext = context
+        var context: QueryContext = operation.context
         context.collator = collation
         try check(stages, context: context)
+        // Earlier releases could not read the view.
+        if !operation.proxy.isEnabled(.encryptedSchemas), EncryptionKeywords.occur(inStages: ["pipeline": .array(stages)]) {
+            throw DocumentError(.failedToParse, ClusterFeature.encryptedSchemas.refusal(at: operation.service.node.featureLevel))
+        }
         var options: DocumentBuilder = DocumentBuilder()
         options.append("viewOn", .string(source))
         options.append("pipeline", .array(stages))

@@ -73,7 +73,7 @@ struct CollectionChange: Sendable {
     private func changing(view table: TableSchema, in schema: Schema) throws(DocumentError) -> [SchemaEdit] {
         try CollectionOptions.refuseOnView(invocation.arguments)
         let old: Document = CollectionTables.options(of: table)
-        let options: Document = try View.options(invocation.arguments, changing: old, context: invocation.operation.context)
+        let options: Document = try View.options(invocation.arguments, changing: old, invocation.operation)
         try ViewGraph.check(defining: View(namespace, options: options), in: schema)
         return options.array == old.array
             ? [] : [.putTable(table.changing(collection: CollectionTables.definition(viewOptions: options)))]

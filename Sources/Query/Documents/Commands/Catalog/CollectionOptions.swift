@@ -28,7 +28,7 @@ enum CollectionOptions {
             throw DocumentError(.invalidNamespace, "invalid view name '\(namespace)': names that start with 'system.' are reserved")
         }
         try refuseOnView(arguments, except: ["collation"])
-        return try View.options(arguments, changing: Document(), context: invocation.operation.context)
+        return try View.options(arguments, changing: Document(), invocation.operation)
     }
 
     /// Refuses the options that only a collection can have.
