@@ -159,6 +159,29 @@ def test_a_first_stream_starts_at_an_earlier_time_only_if_nothing_has_changed_si
             assert keys(take(stream, 1)) == [1]
 
 
+@pytest.mark.parametrize("case", ["idle", "written", "enabled"])
+def test_sparks_second_batch_has_every_event_or_names_the_cure(new_node, case):
+    """It starts at the whole second in which the first batch was planned."""
+    node = new_node().start()
+    with node.connect() as client:
+        events = client.shop.events
+        events.insert_one({"_id": 0})
+        if case == "enabled":
+            node.admin("enablehistory", "shop")
+        planned = Timestamp(int(time.time() + 1.1), 0)
+        wait_for(lambda: time.time() > planned.time, "the next second")
+        expected = [2] if case == "idle" else [events.insert_one({"_id": 1}).inserted_id, 2]
+        events.watch([{"$match": {"clusterTime": {"$lt": planned}}}]).close()
+        events.insert_one({"_id": 2})
+        if case == "written":
+            with pytest.raises(OperationFailure, match="tholos admin enablehistory") as failure:
+                events.watch(start_at_operation_time=planned)
+            assert failure.value.code == 286
+            return
+        with events.watch(start_at_operation_time=planned) as second:
+            assert keys(take(second, len(expected))) == expected
+
+
 def test_images_need_the_collection_option(db):
     db.c.insert_one({"_id": 1, "a": 0})
     options = {"full_document": "whenAvailable", "full_document_before_change": "whenAvailable"}
