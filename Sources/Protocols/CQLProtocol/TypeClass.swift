@@ -22,8 +22,9 @@ extension CQLType {
         scalarsByClass[name.hasPrefix(classPrefix) ? String(name.dropFirst(classPrefix.count)) : name]
     }
 
-    /// The name of Cassandra's class, with those of the types inside. What is frozen isn't said: in a vector all is.
+    /// The name of Cassandra's class, with those of the types inside.
     ///
+    /// It leaves out `FrozenType`: in a vector all is frozen, and older versions of the Rust driver fail on that name.
     /// The blanks are Cassandra's, since the Node.js driver takes any other for a part of a name.
     var className: String {
         switch self {

@@ -22,6 +22,18 @@ def refusal(action, *arguments, **options):
     return failure.value.details
 
 
+def remove_two_fields(collection):
+    with collection.watch() as stream:
+        collection.update_one({"_id": 0}, {"$unset": {"a": 1, "b": 1}})
+        stream.next()
+
+
+def rewrite_in_a_transaction(collection):
+    with collection.database.client.start_session() as session, session.start_transaction():
+        for letter in "abcd":
+            collection.update_one({"_id": 0}, {"$set": {"text": letter * (1 << 20)}}, session=session)
+
+
 def test_a_difference_is_logged_once_when_it_is_met(new_node):
     node = new_node().start()
     with node.connect() as client:
@@ -30,6 +42,13 @@ def test_a_difference_is_logged_once_when_it_is_met(new_node):
         db.create_collection("log", capped=True, size=4096)
         assert db.log.find_one(sort=[("$natural", -1)]) is None
         assert db.c.find_one(sort=[("a", 1)]) == db.c.find_one({"_id": 1}, {"_id": 1})
+        db.d.insert_many({"_id": n, "a": n, "b": {"$gt": 1}} for n in range(5))
+        db.d.update_many({}, [{"$set": {"n": 1}}])
+        assert len(list(db.d.find(sort=[("_id", 1)], batch_size=2))) == 5
+        window = {"sortBy": {"a": 1}, "output": {"sum": {"$sum": "$a", "window": {"documents": [-1, 0]}}}}
+        join = {"from": "d", "localField": "b", "foreignField": "a", "as": "found"}
+        merge = {"into": "d", "whenMatched": [{"$set": {"a": {"$toInt": "$b"}}}]}
+        marks = {"$set": {"less": {"$lt": ["a" + "\u0301" * 1100, {"$toString": "$a"}]}}}
         steps = {
             "180th meridian": lambda: db.c.create_index([("at", "2d")]),
             "only touch": lambda: db.c.create_index([("area", "2dsphere")]),
@@ -38,6 +57,16 @@ def test_a_difference_is_logged_once_when_it_is_met(new_node):
             "distinct gives": lambda: db.c.distinct("a", hint=db.c.create_index("a")),
             "equal index keys": lambda: (db.log.create_index("a"), db.log.find_one({"a": 1})),
             "'s collation": lambda: db.create_collection("names", collation={"locale": "en", "strength": 2}),
+            "later batches": lambda: list(db.d.aggregate([{"$set": {"a": [1, 2]}}, {"$unwind": "$a"}], batchSize=1)),
+            "sliding window": lambda: db.d.aggregate([{"$setWindowFields": window}]),
+            "like an operator": lambda: db.d.aggregate([{"$lookup": join}]),
+            "failed update": lambda: refusal(db.d.aggregate, [{"$merge": merge}]),
+            "combining marks": lambda: db.d.aggregate([marks], collation={"locale": "fr"}),
+            "as a set": lambda: remove_two_fields(db.d),
+            "updateMany": lambda: db.d.update_many({}, {"$inc": {"n": 1}}),
+            "pipeline update": lambda: db.d.update_one({"_id": 1}, [{"$set": {"n": 0}}]),
+            "net effect": lambda: rewrite_in_a_transaction(db.d),
+            "without collections": lambda: (client.empty.watch().close(), client.drop_database("empty")),
             "earlier writes": lambda: db.command("collMod", "c", changeStreamPreAndPostImages={"enabled": True}),
             "event modify": lambda: db.watch(show_expanded_events=True).close(),
             "capped copy": lambda: db.command("convertToCapped", "c", size=4096),

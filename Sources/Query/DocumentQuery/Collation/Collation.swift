@@ -3,6 +3,7 @@
 package import BSON
 package import Bytes
 internal import CICU
+internal import Synchronization
 
 /// A language's rules for comparing strings, by ICU.
 package final class Collation: Collator, @unchecked Sendable {  // After `init`, ICU only reads `collator`.
@@ -13,6 +14,10 @@ package final class Collation: Collator, @unchecked Sendable {  // After `init`,
     private static let markCountMax: Int = 64
     /// Up to this many pairs of marks, as in one run of 1,000, a text keeps the sort key that indexes may have stored for it.
     private static let markPairsMax: Int = 500_000
+    private static let brokenMarks: Atomic<Bool> = Atomic(false)
+
+    /// Whether any text in this process was above that limit. Indexes collate outside of requests, where there is no log.
+    package static var hasBrokenMarks: Bool { brokenMarks.load(ordering: .relaxed) }
 
     /// An option, with each of its values as MongoDB and as ICU have it.
     private struct Option {
@@ -184,7 +189,9 @@ package final class Collation: Collator, @unchecked Sendable {  // After `init`,
             broken += String(scalars[copied..<position]) + "\u{34F}"
             (result, copied, run) = (broken, position, 1)
         }
-        return pairCount > markPairsMax ? result.map { $0 + String(scalars[copied...]) } : nil
+        guard pairCount > markPairsMax else { return nil }
+        brokenMarks.store(true, ordering: .relaxed)
+        return result.map { $0 + String(scalars[copied...]) }
     }
 
     package func sortKey(_ text: ByteView) -> [UInt8] {

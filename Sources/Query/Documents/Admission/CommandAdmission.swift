@@ -3,6 +3,7 @@
 internal import Access
 internal import Admission
 internal import BSON
+internal import DocumentQuery
 internal import Environment
 internal import Model
 internal import Node
@@ -80,6 +81,7 @@ final class CommandAdmission: Sendable {
         )
         defer {
             control.running.remove(ticket)
+            if Collation.hasBrokenMarks { invocation.service.note(.combiningMarks) }
             if invocation.command.isWrite { invocation.service.slowQueries.note(write: invocation, start: now) }
         }
         do throws(DocumentError) {

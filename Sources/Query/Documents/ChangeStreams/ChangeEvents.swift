@@ -54,9 +54,10 @@ struct ChangeEvents {
             event.append("ns", ["db": .string(entry.database), "coll": .string(record.collection)])
             event.append("documentKey", ["_id": record.documentID ?? .null])
             if let difference = record.difference {
-                event.append("updateDescription", .document(try UpdateDescription.of(difference, isExpanded: request.isExpanded)))
+                let description = try UpdateDescription.of(difference, isExpanded: request.isExpanded, operation.service)
+                event.append("updateDescription", .document(description))
             } else if record.kind == .update, let before = record.before, let after = record.after {
-                let description: Document = try UpdateDescription.between(before, after, isExpanded: request.isExpanded)
+                let description = try UpdateDescription.between(before, after, isExpanded: request.isExpanded, operation.service)
                 event.append("updateDescription", .document(description))
             }
             if let preImage { event.append("fullDocumentBeforeChange", preImage) }

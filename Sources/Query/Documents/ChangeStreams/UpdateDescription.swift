@@ -24,26 +24,33 @@ struct UpdateDescription {
     }
 
     /// The description of an `UpdateDifference`. Run it under `compute`.
-    static func of(_ difference: Document, isExpanded: Bool) throws(DocumentError) -> Document {
+    static func of(_ difference: Document, isExpanded: Bool, _ service: DocumentService) throws(DocumentError) -> Document {
         var description = UpdateDescription(room: .max)
         try description.add(difference, in: Parent())
-        return description.finish(isExpanded: isExpanded)
+        return description.finish(isExpanded: isExpanded, service)
     }
 
     /// The description of a record that has only two versions of its document. Run it under `compute`.
     ///
     /// An array that has shrunk is given whole, since many consumers ignore `truncatedArrays`.
-    static func between(_ old: Document, _ new: Document, isExpanded: Bool) throws(DocumentError) -> Document {
+    static func between(
+        _ old: Document,
+        _ new: Document,
+        isExpanded: Bool,
+        _ service: DocumentService
+    ) throws(DocumentError) -> Document {
         var description: UpdateDescription = UpdateDescription(room: min(4096 + 2 * (old.size + new.size), 1 << 20))
         try description.compare(old, new, in: Parent())
         if description.room < 0 {
             description = UpdateDescription(room: -1)
             try description.compare(old, new, in: Parent())
         }
-        return description.finish(isExpanded: isExpanded)
+        return description.finish(isExpanded: isExpanded, service)
     }
 
-    private consuming func finish(isExpanded: Bool) -> Document {
+    private consuming func finish(isExpanded: Bool, _ service: DocumentService) -> Document {
+        if room < 0 { service.note(.wholeFields) }
+        if removed.count > 1 { service.note(.removedFields) }
         let fields: [(String, Value)] = [
             ("updatedFields", .document(updated.finish())), ("removedFields", .array(removed)),
             ("truncatedArrays", .array(truncated)), ("disambiguatedPaths", .document(ambiguous.finish())),

@@ -38,6 +38,9 @@ struct RevisionLog {
         }
     }
 
+    /// Whether a document gets one record for several writes.
+    func isMerged(_ id: [UInt8]) -> Bool { documents[id]?.revisions.isEmpty == true }
+
     /// The records of a document, whose state is `before` outside the transaction and `after` in it. It charges `Work`.
     func revisions(
         of id: [UInt8],

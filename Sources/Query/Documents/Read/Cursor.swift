@@ -71,7 +71,11 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     /// Drops the documents that were returned, and tells about how many bytes it holds beside its stages and plans.
     func park() -> Int {
         // The client may replace the documents that did not fit, before it asks for them.
-        if stream?.rewind(by: buffer.count) == true { buffer = [] }
+        if stream?.rewind(by: buffer.count) == true {
+            buffer = []
+        } else if changes == nil, tail == nil, operation.snapshot == nil {
+            operation.service.note(.staleBatches, if: stream is QueryStream ? !buffer.isEmpty : !(stream is ArrayStream))
+        }
         if buffer.isEmpty, let known = (stream as? ArrayStream)?.next(wanted: .max) { (buffer, bufferSize) = (known[...], nil) }
         // A slice keeps its whole array. Copying only when half is gone keeps many small batches linear.
         if bufferSize == nil || buffer.startIndex >= buffer.count {

@@ -81,6 +81,7 @@ struct TransactionCommit {
         let after: Document? = buffer.view.writes.entries[id]?.document
         guard let row = buffer.stored[id] else { return nil }
         let revisions = try buffer.log.revisions(of: id, from: row.document, to: after, in: collection)
+        if buffer.log.isMerged(id), collection.history?.keepsDeltas == true { operation.service.note(.mergedEvents) }
         guard !revisions.isEmpty else { return nil }
         var mutation = RowMutation(timestamp: now, capacity: revisions.reduce(after?.size ?? 0) { $0 + $1.revision.size })
         if let after {

@@ -71,6 +71,13 @@ extension CollectionAccess {
 
     package func warn(_: String) {}
 
+    /// Logs once that a result can differ from MongoDB's.
+    func note(difference: String) { warn("Unlike in MongoDB, \(difference)") }
+
+    func noteOperatorLikeKey() {
+        note(difference: "$lookup, $graphLookup and $merge compare a stored value that looks like an operator as a plain value")
+    }
+
     package func indexDefinitions(of _: String) throws(DocumentError) -> [IndexDefinition] { [] }
 
     /// Its entry in `listCollections`; nil if the collection does not exist.

@@ -84,7 +84,7 @@ struct GraphLookupStage: Stage {
             var (levelStart, depth) = (0, Int64(0))
             while levelStart < asked.values.count, depth <= stage.depthMax {
                 let filter = try await context.compute {
-                    let condition = JoinTable.condition(stage.target, in: Array(asked.values[levelStart...]))
+                    let condition = JoinTable.condition(stage.target, in: Array(asked.values[levelStart...]), access)
                     return try Filter(["$and": [.document(condition), .document(stage.restriction)]], context: context)
                 }
                 levelStart = asked.values.count

@@ -14,12 +14,14 @@ struct JoinTable {
     private var size: Int
     private let lease: MemoryLease
 
+    static func isPlain(_ value: Value) -> Bool { value.type != .regex && value.asDocument?.first?.name.startsWithDollar != true }
+
     /// Matches the documents whose field equals one of the values.
-    static func condition(_ path: ExpressionPath, in values: [Value]) -> Document {
+    static func condition(_ path: ExpressionPath, in values: [Value], _ access: any CollectionAccess) -> Document {
         // `$in` would take regular expressions as patterns, and refuses documents that look like operators.
-        func isPlain(_ value: Value) -> Bool { value.type != .regex && value.asDocument?.first?.name.startsWithDollar != true }
         let plain: Document = [path.text: ["$in": .array(values.filter(isPlain))]]
         let others = values.filter { !isPlain($0) }.map { value -> Value in [path.text: ["$eq": value]] }
+        if !others.isEmpty { access.noteOperatorLikeKey() }
         return others.isEmpty ? plain : ["$or": .array([.document(plain)] + others)]
     }
 
@@ -43,8 +45,8 @@ struct JoinTable {
         let nullIndex = self.keys.index(of: .null)
         let (filter, null) = try await context.compute {
             try (
-                Filter(Self.condition(path, in: keys.values), context: context),
-                nullIndex.map { ($0, try Filter(Self.condition(path, in: [.null]), context: context)) }
+                Filter(Self.condition(path, in: keys.values, access), context: context),
+                nullIndex.map { ($0, try Filter(Self.condition(path, in: [.null], access), context: context)) }
             )
         }
         let stream = try await access.find(in: collection, filter: filter)

@@ -117,7 +117,7 @@ final class Lookup {
             try (stage.pipeline(with: question.variables), table?.documents(for: keys))
         }
         func filter() async throws -> Filter {
-            try await context.compute { try Filter(JoinTable.condition(join.foreign, in: keys), context: context) }
+            try await context.compute { try Filter(JoinTable.condition(join.foreign, in: keys, access), context: context) }
         }
         var isDirect: Bool = try pipeline.ownInput(of: stage.collection, access: access) != nil
         if !isDirect, found == nil, try hasIndex(forFirstOf: pipeline.leading, join) {

@@ -124,7 +124,7 @@ struct MergeStage: Stage {
     }
 
     /// Nil if the key includes `_id` and the document has none, so that it matches nothing.
-    private func filter(for document: Document, allowsNull: Bool) throws -> Document? {
+    private func filter(for document: Document, allowsNull: Bool, _ access: any CollectionAccess) throws -> Document? {
         if document.field("_id") == nil, keyPaths.contains(where: { $0.parts == ["_id"] }) { return nil }
         return Document(
             try keyPaths.map { path -> (String, Value) in
@@ -137,6 +137,7 @@ struct MergeStage: Stage {
                         got: value
                     )
                 }
+                if let value, !JoinTable.isPlain(value) { access.noteOperatorLikeKey() }
                 return (path.text, ["$eq": value ?? .null])
             }
         )
@@ -146,7 +147,7 @@ struct MergeStage: Stage {
     private func write(_ batch: [Document], _ matching: Matching, in database: String, _ access: any CollectionAccess) async throws
     {
         var rest = try await context.compactMap(batch) { document -> (document: Document, filter: Document?)? in
-            let filter = try filter(for: document, allowsNull: matching.allowsNull)
+            let filter = try filter(for: document, allowsNull: matching.allowsNull, access)
             return (document, update == nil ? nil : filter)
         }[...]
         // A key that matches only by the index's collation must not be dropped in silence. The other modes fail on it anyway.
@@ -194,7 +195,10 @@ struct MergeStage: Stage {
     /// Returns how many documents a write command has matched or inserted.
     private func run(_ command: Document, _ database: String, _ access: any CollectionAccess) async throws -> Int {
         let reply = try await access.run(command, in: database)
-        if let first = OutputCollection.errors(in: reply).first { throw first.error }
+        if let first = OutputCollection.errors(in: reply).first {
+            if command.first?.name == "update" { access.note(difference: "$merge stops at a failed update, not after its batch") }
+            throw first.error
+        }
         return reply["n"].asExactInt32 ?? 0
     }
 

@@ -10,6 +10,8 @@ struct WindowFunction: Sendable {
     typealias Evaluator = (Int) throws -> Value?
 
     let start: @Sendable (WindowPartition) -> Evaluator
+    /// Whether it sums up a window that values leave again, where rounding depends on the method.
+    var slidesSum: Bool = false
 
     /// What was given for a function.
     struct Specification {
@@ -163,6 +165,9 @@ extension WindowFunction {
             self = try Self.accumulating(definition, given)
         } else {
             throw DocumentError(.failedToParse, "unknown window function \(name.excerpt)")
+        }
+        if ["$sum", "$avg", "$stdDevPop", "$stdDevSamp", "$covariancePop", "$covarianceSamp", "$integral"].contains(name) {
+            slidesSum = try given.bounds().slides
         }
     }
 }

@@ -96,7 +96,10 @@ struct WindowStage: Stage {
     func addFieldsRead(to use: inout FieldUse) { use.add(expressionsIn: operand) }
 
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
-        BlockingStream(input, context, Windows(self))
+        if outputs.contains(where: \.function.slidesSum) {
+            access.note(difference: "floating-point results of a sliding window can have other last digits; round them to compare")
+        }
+        return BlockingStream(input, context, Windows(self))
     }
 
     private func partition(of document: Document) throws -> [UInt8] {

@@ -164,6 +164,9 @@ enum CatalogCommands {
                 let advice = "drop its collections one by one, or use DROP KEYSPACE"
                 throw DocumentError(.commandNotSupportedOnView, "database '\(name)' has CQL tables or types; \(advice)")
             }
+            if keyspace.tables.values.allSatisfy(CollectionTables.isHidden) {
+                invocation.service.note(.emptyDatabase, if: invocation.service.catalog.mayBeFollowed(name))
+            }
             return invocation.service.catalog.dropping(database: keyspace, in: schema)
         }
         return Document()

@@ -61,6 +61,7 @@ struct StatementParser {
             }
             guard !isMulti || !update.isReplacement else { throw DocumentError(.failedToParse, "multi needs update operators") }
             guard !isMulti || sort == nil else { throw Self.multiWithSort }
+            if isMulti { invocation.service.note(.multiUpdateEvents, if: mayHaveEvents) }
             return WriteStatement(query: query, action: .update(update, isUpsert: isUpsert), isMulti: isMulti)
         }
         if case .failure(let error) = parsed, invocation.arguments.owner == "update", Self.stageShapeErrors.contains(error.code) {
@@ -85,7 +86,13 @@ struct StatementParser {
         }
         var update = try Update(specification, arrayFilters: arrayFilters ?? [], context: query.context)
         update.keepsEmptyTimestamps = keepsEmptyTimestamps
+        if specification.type == .array { invocation.service.note(.movedFields, if: mayHaveEvents) }
         return update
+    }
+
+    /// A `bulkWrite` runs in `admin`, and may write to any database.
+    private var mayHaveEvents: Bool {
+        invocation.database == "admin" || invocation.service.catalog.mayBeFollowed(invocation.database)
     }
 
     func checkOptions(_ arguments: Arguments, isMulti: Bool) throws(DocumentError) {
