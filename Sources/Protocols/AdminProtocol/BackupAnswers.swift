@@ -97,6 +97,10 @@ package struct RestoreStep: Codable, Sendable, Equatable {
     package var clusterIds: [String]?
 
     package init(warnings: [String] = []) { self.warnings = warnings }
+
+    package var buildWarnings: [String] {
+        (unbuilt ?? []).map { "the materialized view \($0) is still being built; see viewbuildstatus" }
+    }
 }
 
 /// The answer to `backuptime`.

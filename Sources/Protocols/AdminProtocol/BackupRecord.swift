@@ -66,19 +66,14 @@ package struct BackupRecord: Sendable, Equatable {
     }
 
     package static func decoded(_ bytes: [UInt8]) throws(MalformedBytes) -> [BackupRecord] {
-        try bytes.withView { (view) throws(MalformedBytes) in
-            var reader = ByteReader(view)
-            var records: [BackupRecord] = []
-            while !reader.isAtEnd {
-                guard let kind = Kind(rawValue: try reader.readByte()) else {
-                    throw MalformedBytes(offset: reader.offset, expected: "a kind of record that this version knows")
-                }
-                let time: Int64 = try reader.readLittleEndian()
-                let table = try reader.readUUID()
-                let key = try reader.readLengthPrefixed().array
-                records.append(BackupRecord(kind, time: time, table: table, key: key, value: try reader.readLengthPrefixed().array))
+        try bytes.decodeAll { (reader) throws(MalformedBytes) in
+            guard let kind = Kind(rawValue: try reader.readByte()) else {
+                throw MalformedBytes(offset: reader.offset, expected: "a kind of record that this version knows")
             }
-            return records
+            let time: Int64 = try reader.readLittleEndian()
+            let table = try reader.readUUID()
+            let key = try reader.readLengthPrefixed().array
+            return BackupRecord(kind, time: time, table: table, key: key, value: try reader.readLengthPrefixed().array)
         }
     }
 }

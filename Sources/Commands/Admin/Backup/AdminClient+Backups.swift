@@ -16,12 +16,9 @@ extension AdminClient {
         return (answer, try Schema(Self.bytes(answer.schema) + Self.bytes(answer.roles ?? "")))
     }
 
-    /// The same if named keyspaces may be missing, with the schema's CQL statements.
-    func existingSchema(of keyspaces: [String], hidden: Bool = false) async throws -> (statements: String, schema: Schema) {
-        guard !keyspaces.isEmpty else {
-            let whole = try await schema(of: [], hidden: hidden)
-            return (whole.answer.statements, whole.schema)
-        }
+    /// The same if named keyspaces may be missing. The answer then has only their CQL statements.
+    func existingSchema(of keyspaces: [String], hidden: Bool = false) async throws -> (answer: BackupSchema, schema: Schema) {
+        guard !keyspaces.isEmpty else { return try await schema(of: [], hidden: hidden) }
         var statements = ""
         var edits: [SchemaEdit] = []
         for name in Set(keyspaces).sorted() {
@@ -33,7 +30,7 @@ extension AdminClient {
                 continue
             }
         }
-        return (statements, Schema(edits))
+        return (BackupSchema(schema: "", statements: statements), Schema(edits))
     }
 
     /// A time after all acknowledged writes, up to which the histories of some keyspaces, or of all, can be read.
@@ -49,7 +46,7 @@ extension AdminClient {
     func readRecords(
         of database: String,
         _ times: (after: Int64, until: Int64),
-        image: String,
+        image: String = "after",
         tables: [Model.UUID]?,
         noteTime: (ChangeTime) -> Void = { _ in },
         _ body: ([BackupRecord]) throws -> Void
@@ -70,7 +67,7 @@ extension AdminClient {
 
     /// The present rows of a table, from a majority of the replicas. `afterPage` runs before a page's blocks are returned.
     func rows(of table: TableSchema, afterPage: @escaping () async throws -> Void = {}) -> Blocks {
-        var arguments: [String: AdminRequest.Value]? = ["table": .encoded(table.encode), "consistency": .text("quorum")]
+        var arguments: [String: AdminRequest.Value]? = ["table": .base64(.encoded(table.encode)), "consistency": .text("quorum")]
         var blocks: ArraySlice<String> = []
         return {
             while blocks.isEmpty, let next = arguments {

@@ -45,7 +45,7 @@ final class Backup: RestoreSource {
     func uncovered(by seal: HistoryLog.Seal?) -> [String] {
         let saved = Set(schema.tables.map(\.title))
         let ended = Set((seal?.tables ?? [:]).values.map(\.title))
-        return (seal?.unfollowed ?? schema.unfollowed).map { title in
+        return (seal?.unfollowed ?? schema.unfollowed.map(\.title)).map { title in
             let time = ended.contains(title) ? "the time when it had cdc" : saved.contains(title) ? manifest.created : nil
             return "\(title) is not followed, since it lacks cdc = true; "
                 + (time.map { "it can return only to \($0)" } ?? "it is newer than the backup, and cannot be restored")

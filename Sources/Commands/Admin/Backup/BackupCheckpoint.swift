@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
-internal import Bytes
 import Foundation
-import Model
 
 /// How far a backup has come, so that another run can resume it.
 struct BackupCheckpoint: Codable, Equatable {
@@ -15,19 +13,6 @@ struct BackupCheckpoint: Codable, Equatable {
         let data: BlockFile.Summary
         /// Where the scan continues; nil if the file is finished.
         let next: String?
-
-        static func encoded(_ table: TableSchema) -> Data {
-            var writer: ByteWriter = ByteWriter()
-            table.encode(to: &writer)
-            return Data(writer.array)
-        }
-
-        func decodedTable() throws -> TableSchema {
-            try Array(table).withView { view in
-                var reader: ByteReader = ByteReader(view)
-                return try TableSchema.decode(from: &reader)
-            }
-        }
     }
 
     /// An older backup starts over, in seconds, so that a new run does not yield stale data.

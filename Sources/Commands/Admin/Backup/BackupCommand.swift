@@ -83,11 +83,8 @@ struct BackupCommand: ConnectedCommand {
     }
 
     func run() async throws {
-        let (client, progress): (AdminClient, ProgressText) = (try connect(), ProgressText())
-        let report: BackupReport? = try await showing(progress: { progress.value }) { () async throws(AdminError) in
-            var state: String?
-            do { return try await write(client, progress, state: &state) } catch { throw AdminError(error, state: state) }
-        }
+        let client = try connect()
+        let report = try await running { try await write(client, $0, state: &$1) }
         try report?.print("Backed up", "to", asJSON: isJSON)
         guard follow else { return }
         do {
@@ -101,7 +98,6 @@ struct BackupCommand: ConnectedCommand {
     /// Sets `state` to what a failure would leave. Returns nil if there is a backup to follow already.
     private func write(_ client: AdminClient, _ progress: ProgressText, state: inout String?) async throws -> BackupReport? {
         let (clock, random): (SystemClock, SystemRandom) = (SystemClock(), SystemRandom())
-        let start: UInt64 = clock.monotonicNanoseconds()
         let output: BackupFolder = BackupFolder(store: try BackupLocation.open(folder))
         let selection = Set(keyspaces).sorted()
         if follow, try await prepareToFollow(output, selection, client) { return nil }
@@ -139,7 +135,7 @@ struct BackupCommand: ConnectedCommand {
             }
             report.deleted = deleted
         }
-        report.milliseconds = Int((clock.monotonicNanoseconds() - start) / 1_000_000)
+        report.milliseconds = progress.milliseconds
         return report
     }
 

@@ -15,6 +15,20 @@ enum BackupError: Error {
     case takenOver(String)
     /// The backup at this path was taken of another cluster than the node's.
     case otherCluster(String)
+
+    var failure: AdminFailure {
+        switch self {
+        case .damaged(let path, let text): AdminFailure(.failed, "\(path) is damaged: \(text); copy the backup again")
+        case .wrongFolder(let text): AdminFailure(.badRequest, text)
+        case .takenOver(let path): AdminFailure(.failed, "another run has taken over the backup in \(path), or it was deleted")
+        case .otherCluster(let path):
+            AdminFailure(
+                .failed,
+                "the backup in \(path) is of another cluster or data folder, or has writes that this one lacks; "
+                    + "check --host, or name a new folder"
+            )
+        }
+    }
 }
 
 /// `manifest.json`.
@@ -179,9 +193,7 @@ struct BackupFolder {
         for name in try store.list() ?? [] where name.hasSuffix(".rows") && manifest.tables[name] == nil {
             _ = try store.removeIfPermitted(name)
         }
-        let encoder: JSONEncoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-        let json: [UInt8] = Array(try encoder.encode(manifest)) + [10]
+        let json = Array(try manifest.prettyJSON()) + [10]
         try write(json, to: Self.manifest)
         try write(Array("\(Self.checksum(of: json))\n".utf8), to: Self.checksum)
         try store.commit()
@@ -253,65 +265,28 @@ struct BackupFolder {
     }
 }
 
-extension Schema {
-    init(_ encoded: [UInt8]) throws(MalformedBytes) {
-        var edits: [SchemaEdit] = []
-        try encoded.withView { (view) throws(MalformedBytes) in
-            var reader: ByteReader = ByteReader(view)
-            while !reader.isAtEnd { edits.append(try SchemaEdit(from: &reader)) }
-        }
-        self.init(edits)
-    }
-
-    init(_ edits: [SchemaEdit]) { self.init(edits: edits, epoch: 0, version: Model.UUID(high: 0, low: 0)) }
-
-    var encoded: [UInt8] {
-        var writer = ByteWriter()
-        for edit in edits { edit.encode(to: &writer) }
-        return writer.array
-    }
-
-    /// The tables and collections, without views, which a restore derives from them.
-    var baseTables: [TableSchema] { tables.filter { $0.view == nil } }
-}
-
 extension TableSchema {
     var title: String { "\(keyspace).\(name)" }
 }
 
-extension AdminRequest.Value {
-    /// What `encode` writes, in base64.
-    static func encoded(_ encode: (inout ByteWriter) -> Void) -> AdminRequest.Value {
-        var writer: ByteWriter = ByteWriter()
-        encode(&writer)
-        return .text(Data(writer.view.buffer).base64EncodedString())
+extension Encodable {
+    func prettyJSON() throws -> Data {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+        return try encoder.encode(self)
     }
+}
+
+extension AdminRequest.Value {
+    static func base64(_ bytes: [UInt8]) -> AdminRequest.Value { .text(Data(bytes).base64EncodedString()) }
 }
 
 extension AdminError {
     /// Any error of a backup or restore, followed by a line that says what state it has left.
     init(_ error: any Error, state: String?) {
-        if case BackupError.takenOver(let path) = error {
-            self = .refused(AdminFailure(.failed, "another run has taken over the backup in \(path), or it was deleted"))
-            return
-        }
-        let cause: AdminError =
-            switch error {
-            case let error as AdminError: error
-            case BackupError.wrongFolder(let text): .refused(AdminFailure(.badRequest, text))
-            case BackupError.damaged(let path, let text):
-                .refused(AdminFailure(.failed, "\(path) is damaged: \(text); copy the backup again"))
-            case BackupError.otherCluster(let path):
-                .refused(
-                    AdminFailure(
-                        .failed,
-                        "the backup in \(path) is of another cluster or data folder, or has writes that this one lacks; "
-                            + "check --host, or name a new folder"
-                    )
-                )
-            case let failure as AdminFailure: .refused(failure)
-            default: .refused(AdminFailure(.failed, "\(error)"))
-            }
-        self = state.map { .interrupted(cause, state: $0) } ?? cause
+        let failure = (error as? BackupError)?.failure ?? error as? AdminFailure ?? AdminFailure(.failed, "\(error)")
+        self = error as? AdminError ?? .refused(failure)
+        if case BackupError.takenOver = error { return }
+        if let state { self = .interrupted(self, state: state) }
     }
 }

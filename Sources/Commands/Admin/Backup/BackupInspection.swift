@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import AdminProtocol
 internal import ArgumentParser
 internal import Bytes
-import Environment
 import Model
 internal import S3
 internal import TextFormat
@@ -105,23 +105,23 @@ struct VerifyBackupCommand: ConnectedCommand {
     @ParentCommand var parent: AdminCommand
 
     func run() async throws {
-        let start: UInt64 = SystemClock().monotonicNanoseconds()
-        var report: BackupReport = try await inspect(folder) { backup, progress in
+        let report: BackupReport = try await inspect(folder) { backup, progress in
             let opened = try Backup(backup)
             try opened.prepare(opened.schema.baseTables)
             try await opened.forEachBlock(of: opened.schema.baseTables, progress: { progress.value = "Verifying \($0)" }) { _, _ in
             }
             var report = BackupReport(opened.manifest, opened.schema, folder: folder)
-            guard let history = try opened.history() else { return report }
-            progress.value = "Verifying the history"
-            try history.read(history.segments) { _ in true }
-            if let hole = history.hole { throw hole }
-            if let seal = try history.lastSeal() { report.warnings += opened.uncovered(by: seal) }
-            report.earliest = history.range.map(ClusterTime.rounded)?.first
-            report.latest = history.range.map(ClusterTime.rounded)?.last
+            if let history = try opened.history() {
+                progress.value = "Verifying the history"
+                try history.read(history.segments) { _ in true }
+                if let hole = history.hole { throw hole }
+                if let seal = try history.lastSeal() { report.warnings += opened.uncovered(by: seal) }
+                report.earliest = history.range.map(ClusterTime.rounded)?.first
+                report.latest = history.range.map(ClusterTime.rounded)?.last
+            }
+            report.milliseconds = progress.milliseconds
             return report
         }
-        report.milliseconds = Int((SystemClock().monotonicNanoseconds() - start) / 1_000_000)
         try report.print("Verified", "at", asJSON: isJSON)
     }
 }
@@ -132,16 +132,11 @@ extension ConnectedCommand {
         _ folder: String,
         _ body: (BackupFolder, ProgressText) async throws -> Result
     ) async throws -> Result {
-        let progress: ProgressText = ProgressText()
-        return try await showing(progress: { progress.value }) { () async throws(AdminError) in
-            do {
-                guard [connection, parent.connection].allSatisfy({ $0.host == nil && $0.port == nil }) else {
-                    throw BackupError.wrongFolder("this command reads \(folder) itself and asks no node; omit --host and --port")
-                }
-                return try await body(BackupFolder(store: BackupLocation.open(folder)), progress)
-            } catch {
-                throw AdminError(error, state: nil)
+        try await running { progress, _ in
+            guard [connection, parent.connection].allSatisfy({ $0.host == nil && $0.port == nil }) else {
+                throw BackupError.wrongFolder("this command reads \(folder) itself and asks no node; omit --host and --port")
             }
+            return try await body(BackupFolder(store: BackupLocation.open(folder)), progress)
         }
     }
 }

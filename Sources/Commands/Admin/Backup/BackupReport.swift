@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import Bytes
+import Environment
 import Foundation
 import Model
 import Synchronization
@@ -99,16 +100,27 @@ extension Terminal {
     }
 
     static func write(json value: some Encodable) throws {
-        let encoder: JSONEncoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-        write(TerminalText.escaped(json: String(decoding: try encoder.encode(value), as: UTF8.self)) + "\n")
+        write(TerminalText.escaped(json: String(decoding: try value.prettyJSON(), as: UTF8.self)) + "\n")
+    }
+}
+
+extension ConnectedCommand {
+    /// Runs `body` under a progress line. Prints its error, if any, with the `state` that it has set, and exits.
+    func running<Result>(_ body: (ProgressText, _ state: inout String?) async throws -> Result) async throws -> Result {
+        let progress = ProgressText()
+        return try await showing(progress: { progress.value }) { () async throws(AdminError) in
+            var state: String?
+            do { return try await body(progress, &state) } catch { throw AdminError(error, state: state) }
+        }
     }
 }
 
 /// The text of a progress line, which another task reads.
 final class ProgressText: Sendable {
     private let text: Mutex<String?> = Mutex(nil)
+    private let start: UInt64 = SystemClock().monotonicNanoseconds()
 
+    var milliseconds: Int { Int((SystemClock().monotonicNanoseconds() - start) / 1_000_000) }
     var value: String? {
         get { text.withLock { $0 } }
         set { text.withLock { $0 = newValue } }

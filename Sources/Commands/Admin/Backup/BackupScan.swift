@@ -73,7 +73,7 @@ struct BackupScan {
         if isLevelAutomatic, earlier?.consistency == "quorum" { own.consistency = "quorum" }
         if let earlier, own.canResume(earlier) {
             for entry in earlier.copies {
-                guard let table = try? entry.decodedTable() else { continue }
+                guard let table = try? Array(entry.table).decodeAll(TableSchema.decode).first else { continue }
                 let copy: Saved = Saved(table: table, rows: entry.rows, data: entry.data, next: entry.next)
                 guard let current = first.table(id: table.id), copy.fits(current), current.name == table.name,
                     try copy.next == nil
@@ -104,7 +104,7 @@ struct BackupScan {
             started: started,
             historyStart: history?.start,
             copies: copies.sorted { $0.table.title < $1.table.title }.map {
-                BackupCheckpoint.Copy(table: BackupCheckpoint.Copy.encoded($0.table), rows: $0.rows, data: $0.data, next: $0.next)
+                BackupCheckpoint.Copy(table: Data([UInt8].encoded($0.table.encode)), rows: $0.rows, data: $0.data, next: $0.next)
             }
         )
     }
@@ -183,7 +183,7 @@ struct BackupScan {
                 schema.apply(.putTable(earlier), version: schema.version)
                 continue
             }
-            for each in (schema.keyspaces[table.keyspace]?.views(of: table) ?? []) + [table] {
+            for each in schema.views(of: table) + [table] {
                 schema.apply(.dropTable(keyspace: each.keyspace, name: each.name), version: schema.version)
             }
             warnings.append("\(table.title) is not in the backup: it was replaced, truncated or altered each time it was read")
@@ -243,48 +243,43 @@ struct BackupScan {
     private mutating func save(_ table: TableSchema, after partial: Saved?, progress: (_ rows: Int) -> Void) async throws -> Saved {
         if partial == nil, let old = base?.schema.table(id: table.id) ?? base?.schema.table(table.keyspace, table.name) {
             do {
-                return try await saveDelta(of: table, from: BackupFolder.fileName(of: old), progress: progress)
+                return try await scan(table, after: nil, baseFile: BackupFolder.fileName(of: old), progress: progress)
             } catch BackupError.damaged(let path, let text) {
                 notes.append("\(table.title) is saved in full, because \(path) is damaged: \(text)")
             }
         }
+        return try await scan(table, after: partial, baseFile: nil, progress: progress)
+    }
+
+    /// With a `baseFile`, it saves only how the table differs from that, and an interruption starts it over.
+    private mutating func scan(
+        _ table: TableSchema,
+        after partial: Saved?,
+        baseFile: String?,
+        progress: (Int) -> Void
+    ) async throws -> Saved {
+        let delta = try baseFile.flatMap { try base?.entries(in: $0) }.map(Delta.Encoder.init)
         let resumed: BlockFile.Writer? = try partial.flatMap { try output.writer(for: table, after: $0.data) }
         var writer: BlockFile.Writer = try resumed ?? output.writer(for: table)
-        var arguments: [String: AdminRequest.Value] = ["table": .encoded(table.encode)]
+        var arguments: [String: AdminRequest.Value] = ["table": .base64(.encoded(table.encode))]
         var rows: Int = 0
         if resumed != nil, let partial { (rows, arguments["from"]) = (partial.rows, partial.next.map { .text($0) }) }
         repeat {
             progress(rows)
             let page: BackupRows = try await readPage(arguments)
-            for block in page.blocks { try writer.append(AdminClient.bytes(block)) }
+            for block in try page.blocks.map(AdminClient.bytes) {
+                if let bytes = delta == nil ? block : try await delta?.add(Entry.all(in: block)) { try writer.append(bytes) }
+            }
             rows += page.rows
             arguments["from"] = page.next.map { .text($0) }
             if let next = page.next {
-                try writer.file.flushIfFull { checkpoint(with: Saved(table: table, rows: rows, data: writer.summary, next: next)) }
+                try writer.file.flushIfFull {
+                    delta == nil ? checkpoint(with: Saved(table: table, rows: rows, data: writer.summary, next: next)) : nil
+                }
             }
         } while arguments["from"] != nil
-        return Saved(table: table, rows: rows, data: try writer.finish())
-    }
-
-    /// Saves how a table differs from a file of the base. An interruption starts it over.
-    private mutating func saveDelta(of table: TableSchema, from name: String, progress: (_ rows: Int) -> Void) async throws -> Saved
-    {
-        let encoder = Delta.Encoder(base: try base?.entries(in: name) ?? { nil })
-        var writer = try output.writer(for: table)
-        var arguments: [String: AdminRequest.Value] = ["table": .encoded(table.encode)]
-        var rows = 0
-        repeat {
-            progress(rows)
-            let page = try await readPage(arguments)
-            for block in page.blocks {
-                if let steps = try await encoder.add(Entry.all(in: AdminClient.bytes(block))) { try writer.append(steps) }
-                try writer.file.flushIfFull { nil }
-            }
-            rows += page.rows
-            arguments["from"] = page.next.map { .text($0) }
-        } while arguments["from"] != nil
-        try writer.append(await encoder.finish())
-        return Saved(table: table, rows: rows, data: try writer.finish(), base: name)
+        if let delta { try writer.append(await delta.finish()) }
+        return Saved(table: table, rows: rows, data: try writer.finish(), base: baseFile)
     }
 
     private mutating func readPage(_ arguments: [String: AdminRequest.Value]) async throws -> BackupRows {
@@ -307,7 +302,7 @@ struct BackupScan {
         guard !keyspaces.isEmpty else { return try await client.schema(of: []) }
         let current = try await client.existingSchema(of: keyspaces)
         var answer: BackupSchema = latest.answer
-        answer.statements = current.statements
+        answer.statements = current.answer.statements
         return (answer, current.schema)
     }
 }

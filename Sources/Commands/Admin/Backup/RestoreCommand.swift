@@ -119,12 +119,8 @@ struct RestoreCommand: ConnectedCommand {
     }
 
     func run() async throws {
-        let (client, progress): (AdminClient, ProgressText) = (try connect(), ProgressText())
-        let (report, isWhole): (BackupReport, Bool) = try await showing(progress: { progress.value }) {
-            () async throws(AdminError) in
-            var state: String?
-            do { return try await restore(client, progress, state: &state) } catch { throw AdminError(error, state: state) }
-        }
+        let client = try connect()
+        let (report, isWhole) = try await running { try await restore(client, $0, state: &$1) }
         let subject: String? = names.isEmpty ? nil : AnswerText.list(Set(names).sorted()) + (newName.map { " as \($0)" } ?? "")
         try report.print(dryRun ? "Checked" : "Restored", "from", asJSON: isJSON, subject: subject, showsPlan: dryRun)
         if !isWhole { throw ExitCode.failure }
@@ -135,8 +131,6 @@ struct RestoreCommand: ConnectedCommand {
     /// Returns false if a unique index had to be dropped.
     private func restore(_ client: AdminClient, _ progress: ProgressText, state: inout String?) async throws -> (BackupReport, Bool)
     {
-        let clock: SystemClock = SystemClock()
-        let start: UInt64 = clock.monotonicNanoseconds()
         let backup = try folder.map { try Backup(BackupFolder(store: BackupLocation.open($0))) }
         progress.value = "Reading the history"
         let time = at == Self.latest ? try Self.end(of: backup) : at
@@ -155,11 +149,11 @@ struct RestoreCommand: ConnectedCommand {
         report.time = time.map(ClusterTime.text)
         var common: [String: AdminRequest.Value] = ["id": .text(mark(of: backup, at: cut))]
         if replace { common["replace"] = .flag(true) }
-        let identity = common.merging(["schema": .encoded { $0.append(selection.restored.encoded) }]) { $1 }
+        let identity = common.merging(["schema": .base64(selection.restored.encoded)]) { $1 }
         func begin(isDryRun: Bool, sendsOriginal: Bool = false) async throws -> RestoreStep {
             var arguments = identity.merging(["merge": .flag(merge), "dry_run": .flag(isDryRun)]) { $1 }
             if newName != nil { arguments["renamed"] = .flag(true) }
-            if sendsOriginal { arguments["original"] = .encoded { $0.append(selection.saved.encoded) } }
+            if sendsOriginal { arguments["original"] = .base64(selection.saved.encoded) }
             return try await client.call("restoreschema", arguments)
         }
         // Conflicts are found in a moment, while checksums can take an hour.
@@ -202,7 +196,7 @@ struct RestoreCommand: ConnectedCommand {
             state = "The restore may be incomplete. \(again) to complete it."
             let finished: RestoreStep = try await client.call("restorefinish", identity)
             violations = finished.warnings
-            warnings += (finished.unbuilt ?? []).map { "the materialized view \($0) is still being built; see viewbuildstatus" }
+            warnings += finished.buildWarnings
             state = nil
         }
         progress.value = "Comparing the rows"
@@ -214,7 +208,7 @@ struct RestoreCommand: ConnectedCommand {
         if merge, !dryRun { warnings += await countHiddenRows(selection, source, client, into: &report) }
         report.roles = roles.roles ?? []
         report.warnings += warnings + violations
-        report.milliseconds = Int((clock.monotonicNanoseconds() - start) / 1_000_000)
+        report.milliseconds = progress.milliseconds
         return (report, violations.isEmpty)
     }
 
@@ -257,8 +251,8 @@ struct RestoreCommand: ConnectedCommand {
             table,
             block in
             var arguments = arguments
-            arguments["table"] = .encoded(selection.source(of: table).encode)
-            arguments["block"] = .encoded { $0.append(block) }
+            arguments["table"] = .base64(.encoded(selection.source(of: table).encode))
+            arguments["block"] = .base64(block)
             let step: RestoreStep = try await client.call("restorerows", arguments)
             loaded.warnings += step.warnings.filter { !loaded.warnings.contains($0) }
             loaded.bytes += block.count
@@ -349,7 +343,7 @@ struct RestoreCommand: ConnectedCommand {
         }
         guard !saved.isEmpty else { return RestoreStep(warnings: doubts) }
         var arguments: [String: AdminRequest.Value] = ["dry_run": .flag(isDryRun)]
-        arguments["schema"] = .encoded { for role in saved { SchemaEdit.putRole(role).encode(to: &$0) } }
+        arguments["schema"] = .base64(Schema(saved.map(SchemaEdit.putRole)).encoded)
         if namesAccounts { arguments.merge(["names": .texts(chosen), "replace": .flag(replace)]) { $1 } }
         var step: RestoreStep = try await client.call("restoreroles", arguments)
         step.warnings += doubts

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import AdminProtocol
 import Model
 
 /// The part of a backup that is restored, under the names that it gets.
@@ -78,76 +79,5 @@ struct RestoreSelection {
     /// It keeps its id, which tells its counter cells from those of the table that they are restored into.
     func source(of table: TableSchema) -> TableSchema {
         newName.map { table.moved(to: $0.keyspace, name: $0.table ?? table.name, id: table.id) } ?? table
-    }
-}
-
-extension TableSchema {
-    fileprivate func moved(to keyspace: String, name newName: String, id: UUID, base: UUID? = nil) -> TableSchema {
-        TableSchema(
-            id: id,
-            storageID: storageID,
-            keyspace: keyspace,
-            name: newName,
-            columns: columns.map {
-                let type: CQLType = $0.type.moved(to: keyspace)
-                return ColumnSchema(
-                    id: $0.id,
-                    name: $0.name,
-                    type: type,
-                    kind: $0.kind,
-                    position: $0.position,
-                    isDescending: $0.isDescending
-                )
-            },
-            nextColumnID: nextColumnID,
-            options: options,
-            droppedColumns: droppedColumns.map {
-                DroppedColumn(
-                    name: $0.name,
-                    type: $0.type.moved(to: keyspace),
-                    kind: $0.kind,
-                    droppedTime: $0.droppedTime,
-                    id: $0.id
-                )
-            },
-            indexes: indexes.map {
-                guard collection == nil, newName != name else { return $0 }
-                // The name of a CQL index is unique in its keyspace.
-                let name: String = "\(newName)_\($0.name)"
-                return IndexSchema(
-                    id: $0.id,
-                    name: name,
-                    column: $0.column,
-                    part: $0.part,
-                    implementation: $0.implementation,
-                    options: $0.options
-                )
-            },
-            nextIndexID: nextIndexID,
-            view: view.map { ViewDefinition(base: base ?? $0.base, hasAllColumns: $0.hasAllColumns, conditions: $0.conditions) },
-            isCompact: isCompact,
-            collection: collection,
-            masks: masks
-        )
-    }
-}
-
-extension UserType {
-    fileprivate func moved(to keyspace: String) -> UserType {
-        UserType(keyspace: keyspace, name: name, fields: fields.map { Field($0.name, $0.type.moved(to: keyspace)) })
-    }
-}
-
-extension CQLType {
-    fileprivate func moved(to keyspace: String) -> CQLType {
-        switch self {
-        case .userDefined(let type, let frozen): .userDefined(type.moved(to: keyspace), frozen: frozen)
-        case .list(let element, let frozen): .list(element.moved(to: keyspace), frozen: frozen)
-        case .set(let element, let frozen): .set(element.moved(to: keyspace), frozen: frozen)
-        case .map(let key, let value, let frozen): .map(key.moved(to: keyspace), value.moved(to: keyspace), frozen: frozen)
-        case .tuple(let types): .tuple(types.map { $0.moved(to: keyspace) })
-        case .vector(let element, let dimension): .vector(element.moved(to: keyspace), dimension: dimension)
-        default: self
-        }
     }
 }

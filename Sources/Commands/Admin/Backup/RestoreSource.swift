@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import AdminProtocol
 import Model
 
 /// Where a restore gets its tables from: a backup, a backup with its history, or the history in the cluster.
@@ -67,13 +68,6 @@ extension Schema {
         }
         return Schema(keyspaceNames.flatMap { keyspaces[$0]?.edits ?? [] })
     }
-
-    /// The titles of the tables whose writes a follower cannot save.
-    var unfollowed: [String] {
-        baseTables.filter { $0.collection == nil && !$0.hasHistory }.map(\.title).filter(TableSchema.isFinished)
-    }
-
-    func views(of table: TableSchema) -> [TableSchema] { keyspaces[table.keyspace]?.views(of: table) ?? [] }
 }
 
 extension TableSchema {

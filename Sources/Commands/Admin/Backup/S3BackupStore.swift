@@ -175,19 +175,15 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
 
     func remove(_ name: String) throws {
         try inTurn {
-            try requireOwnership()
-            try connection.delete(prefix + name)
+            if progressTime > 0 { try requireOwnership() }
             written[name] = nil
+            try connection.delete(prefix + name)
         }
     }
 
     func removeIfPermitted(_ name: String) throws -> Bool {
         do {
-            try inTurn {
-                if progressTime > 0 { try requireOwnership() }
-                written[name] = nil
-                try connection.delete(prefix + name)
-            }
+            try remove(name)
             return true
         } catch let error as S3Error where error.code == "AccessDenied" {
             return false

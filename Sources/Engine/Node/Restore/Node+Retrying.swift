@@ -14,17 +14,13 @@ extension Node {
     ) async throws(ProxyError) -> Value {
         var attempt = 0
         while true {
-            let result: Result<Value, ProxyError> = await withCheckedContinuation { continuation in
-                request { continuation.resume(returning: $0) }
-            }
+            let result: Result<Value, ProxyError> = await completion(of: request)
             let delay: UInt64 = 100_000_000 << attempt
             attempt += 1
             guard case .failure(let error) = result, [.overloaded, .timeout].contains(error.kind), attempt < attempts else {
                 return try result.get()
             }
-            await withCheckedContinuation { continuation in
-                environment.background.schedule(after: delay) { continuation.resume() }
-            }
+            await completion { done in environment.background.schedule(after: delay) { done(()) } }
         }
     }
 

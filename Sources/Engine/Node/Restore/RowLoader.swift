@@ -69,8 +69,8 @@ package struct RowLoader: Sendable {
     private func inBackground<Value: Sendable>(
         _ body: @escaping @Sendable () throws(StorageError) -> Value
     ) async throws(RestoreError) -> Value {
-        let result: Result<Value, StorageError> = await withCheckedContinuation { continuation in
-            node.environment.background.execute { continuation.resume(returning: Result(catching: body)) }
+        let result: Result<Value, StorageError> = await completion { done in
+            node.environment.background.execute { done(Result(catching: body)) }
         }
         return try result.mapError(RestoreError.storage).get()
     }

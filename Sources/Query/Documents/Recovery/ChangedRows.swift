@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import AdminProtocol
 internal import Bytes
 internal import Node
 
@@ -18,15 +19,10 @@ struct ChangedRows: ~Copyable {
 
     /// Nil if the bytes are malformed.
     static func decoded(_ bytes: [UInt8]) -> [Row]? {
-        try? bytes.withView { (view) throws(MalformedBytes) in
-            var reader = ByteReader(view)
-            var rows: [Row] = []
-            while !reader.isAtEnd {
-                let key = try reader.readLengthPrefixed().array
-                let before = try reader.readLengthPrefixed().array
-                rows.append((key, before, try reader.readLengthPrefixed().array))
-            }
-            return rows
+        try? bytes.decodeAll { (reader) throws(MalformedBytes) -> Row in
+            let key = try reader.readLengthPrefixed().array
+            let before = try reader.readLengthPrefixed().array
+            return (key, before, try reader.readLengthPrefixed().array)
         }
     }
 }

@@ -66,9 +66,5 @@ enum FormerDefinitions {
         ]
     }
 
-    private static func encoded(_ edit: SchemaEdit) -> [UInt8] {
-        var writer = ByteWriter()
-        edit.encode(to: &writer)
-        return writer.array
-    }
+    private static func encoded(_ edit: SchemaEdit) -> [UInt8] { .encoded(edit.encode) }
 }

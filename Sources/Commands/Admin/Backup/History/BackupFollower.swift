@@ -91,7 +91,6 @@ final class BackupFollower {
         let isCovered = try await client.readRecords(
             of: table.keyspace,
             times,
-            image: "after",
             tables: [],
             noteTime: { _ in isFound = true },
             { _ in }
@@ -138,7 +137,7 @@ final class BackupFollower {
             return
         }
         guard closed.time > reached else { return }
-        let (schema, hasRoles) = try await readSchema()
+        let (answer, schema) = try await client.existingSchema(of: keyspaces, hidden: true)
         let schemaTime = schema.encoded == savedSchema ? closed.time : try await client.closedTime(of: keyspaces).time
         let segment = HistoryLog.Segment(start: reached, end: closed.time)
         var writer = BlockFile.Writer(try log.store.createAtomically(segment.name))
@@ -170,13 +169,8 @@ final class BackupFollower {
         }
         var newest = schema.tables.contains { $0.storageID.description == lastWrite?.storageID } ? lastWrite : nil
         for database in continued.sorted() {
-            let isWhole = try await client.readRecords(
-                of: database,
-                (reached, closed.time),
-                image: "after",
-                tables: nil,
-                noteTime: note
-            ) { records in
+            let isWhole = try await client.readRecords(of: database, (reached, closed.time), tables: nil, noteTime: note) {
+                records in
                 try save(records)
                 Self.advance(&newest, by: records, schema)
             }
@@ -206,8 +200,9 @@ final class BackupFollower {
         seal.wallTime = closed.wallTime
         if !postdated.isEmpty { seal.postdated = postdated }
         seal.lastWrite = newest
-        if hasRoles { seal.rolesTime = schemaTime }
-        seal.unfollowed = schema.unfollowed
+        // The node gives the roles only to a superuser who names no keyspaces.
+        if answer.roles != nil { seal.rolesTime = schemaTime }
+        seal.unfollowed = schema.unfollowed.map(\.title)
         try append(.seal(seal))
         recent.append((segment, try writer.finish().bytes))
         reached = segment.end
@@ -237,7 +232,7 @@ final class BackupFollower {
             // The periods double, so that little of a long history is read.
             while let horizon = closed.horizon(of: database), end > max(horizon, newest?.time ?? .min) {
                 let start = max(horizon, end - max(reached - end, 1_000_000))
-                _ = try await client.readRecords(of: database, (start, end), image: "after", tables: nil) {
+                _ = try await client.readRecords(of: database, (start, end), tables: nil) {
                     Self.advance(&newest, by: $0, schema)
                 }
                 end = start
@@ -246,18 +241,11 @@ final class BackupFollower {
         return newest
     }
 
-    /// The node gives the roles only to a superuser who names no keyspaces.
-    private func readSchema() async throws -> (schema: Schema, hasRoles: Bool) {
-        guard keyspaces.isEmpty else { return (try await client.existingSchema(of: keyspaces, hidden: true).schema, false) }
-        let whole = try await client.schema(of: [], hidden: true)
-        return (whole.schema, whole.answer.roles != nil)
-    }
-
     /// The schema is read after a round's end, so it may show these changes already.
     private func laterDefinitions(of databases: Set<String>, after time: Int64, until end: Int64) async throws -> [BackupRecord] {
         var found: [BackupRecord] = []
         for database in databases.sorted() where end > time {
-            _ = try await client.readRecords(of: database, (time, end), image: "after", tables: []) {
+            _ = try await client.readRecords(of: database, (time, end), tables: []) {
                 found += $0.filter(\.isDefinition)
             }
         }

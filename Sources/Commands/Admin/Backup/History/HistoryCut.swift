@@ -31,10 +31,7 @@ struct HistoryCut {
         for database in closed.databases {
             let start = max(wanted - Self.countMax, closed.horizon(of: database) ?? .max)
             guard start < closed.time else { continue }
-            _ = try await client.readRecords(of: database, (start, closed.time), image: "before", tables: [], noteTime: { add($0) })
-            {
-                _ in
-            }
+            _ = try await client.readRecords(of: database, (start, closed.time), tables: [], noteTime: { add($0) }, { _ in })
         }
     }
 

@@ -57,9 +57,7 @@ struct ListChangesCommand: ConnectedCommand {
 
     func run() async throws {
         let client = try connect()
-        let (lines, range) = try await showing(progress: { nil }) { () async throws(AdminError) in
-            do { return try await count(client) } catch { throw AdminError(error, state: nil) }
-        }
+        let (lines, range) = try await running { _, _ in try await count(client) }
         guard !isJSON else { return try Terminal.write(json: ["changes": lines]) }
         var table = TextTable(["Time", "Inserts", "Updates", "Deletes", "Events"])
         for line in lines {

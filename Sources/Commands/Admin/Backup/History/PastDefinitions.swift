@@ -22,12 +22,7 @@ struct PastDefinitions {
         for edit in later.edits {
             if let key = edit.definitionKey { edits[key] = edit }
         }
-        for record in recorded.reversed() {
-            edits[record.name] = try record.value.withView { (view) throws(MalformedBytes) -> SchemaEdit? in
-                var reader = ByteReader(view)
-                return reader.isAtEnd ? nil : try SchemaEdit(from: &reader)
-            }
-        }
+        for record in recorded.reversed() { edits[record.name] = try record.value.decodeAll(SchemaEdit.init(from:)).first }
     }
 
     func table(id: UUID) -> TableSchema? {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import AdminProtocol
 internal import Bytes
 
 /// The file of a table in an incremental backup: the steps that turn the entries of its base into its own.
@@ -76,7 +77,9 @@ enum Delta {
                     while try await base.peek() != nil { base.advance() }
                     return nil
                 }
-                steps = try decoded(block)[...]
+                steps = try block.decodeAll { (reader) throws(MalformedBytes) in
+                    Step(keep: try reader.readCount(), skip: try reader.readCount(), added: try Entry(from: &reader))
+                }[...]
             }
             var batch: [Entry] = []
             var size = 0
@@ -93,17 +96,6 @@ enum Delta {
                 size += entry.size
             }
             return batch
-        }
-    }
-
-    private static func decoded(_ block: [UInt8]) throws(MalformedBytes) -> [Step] {
-        try block.withView { (view) throws(MalformedBytes) in
-            var reader = ByteReader(view)
-            var steps: [Step] = []
-            while !reader.isAtEnd {
-                steps.append(Step(keep: try reader.readCount(), skip: try reader.readCount(), added: try Entry(from: &reader)))
-            }
-            return steps
         }
     }
 }

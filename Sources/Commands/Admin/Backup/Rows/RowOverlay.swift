@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import AdminProtocol
 internal import Bytes
 import Environment
 import Foundation
@@ -118,9 +119,7 @@ final class RowOverlay {
             var fragment = try RowFragment(view)
             while let cell = try fragment.nextCell() {
                 guard cell.column == table.column("position")?.id else { continue }
-                var writer = ByteWriter()
-                RowEncoder.append(cell, base: .min, to: &writer)
-                return writer.array
+                return [UInt8].encoded { RowEncoder.append(cell, base: .min, to: &$0) }
             }
             return nil
         }
@@ -181,11 +180,7 @@ final class RowOverlay {
                 guard entries.isEmpty, let range = run?.blocks.popFirst(), let file = run?.file else { return !entries.isEmpty }
                 var bytes = [UInt8](repeating: 0, count: range.count)
                 _ = try bytes.withUnsafeMutableBytes { try file.read(at: range.lowerBound, into: $0) }
-                entries = []
-                try bytes.withView { view in
-                    var reader = ByteReader(view)
-                    while !reader.isAtEnd { entries.append(try Entry(from: &reader)) }
-                }
+                entries = try bytes.decodeAll(Entry.init(from:))[...]
                 return true
             }
         }

@@ -144,9 +144,7 @@ enum BackupCommands {
         answer.histories = context.documents.databasesWithHistory(among: names)
         // Whoever has a password's verifier can guess the password offline.
         if names.isEmpty, context.node.privileges(of: arguments.principal).isSuperuser {
-            encoded.removeAll()
-            for role in schema.roles.all { SchemaEdit.putRole(role).encode(to: &encoded) }
-            answer.roles = Data(encoded.array).base64EncodedString()
+            answer.roles = Data(Schema(schema.roles.all.map(SchemaEdit.putRole)).encoded).base64EncodedString()
         }
         let reason: String = names.isEmpty ? "only a superuser's backup does" : "only a backup that names no keyspaces does"
         answer.warnings =
@@ -258,11 +256,8 @@ extension AdminArguments {
 
     /// An argument with encoded schema edits.
     func savedSchema(_ name: String = "schema") throws(AdminFailure) -> Schema {
-        try decoded(name) { (reader: inout ByteReader) throws(MalformedBytes) in
-            var edits: [SchemaEdit] = []
-            while !reader.isAtEnd { edits.append(try SchemaEdit(from: &reader)) }
-            return Schema(edits: edits, epoch: 0, version: Model.UUID(high: 0, low: 0))
-        }
+        let encoded = try bytes(name)
+        do { return try Schema(encoded) } catch { throw AdminFailure(.badRequest, "\(name): \(error)") }
     }
 
     func decoded<Value>(_ name: String, _ decode: (inout ByteReader) throws(MalformedBytes) -> Value) throws(AdminFailure) -> Value

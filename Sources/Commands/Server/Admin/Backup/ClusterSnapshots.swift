@@ -100,14 +100,12 @@ struct ClusterSnapshots: Sendable {
             if !request.automatic.isEmpty { text += " (a node without rows takes no automatic snapshot)" }
             partial.append(text)
         }
-        guard partial.isEmpty || request.allowsInexact else {
-            throw AdminFailure(.conflicts(partial.map { "\($0); pass --allow-inexact to accept that" }))
-        }
+        try request.requireConsent(to: partial)
         var replacement: SnapshotReplacement?
         if let mark = request.stagingMark {
             replacement = try SnapshotReplacement(tables.flatMap(\.value).map(\.definition), mark: mark, context)
         }
-        var notes = try await replacement?.begin(isDryRun: asked.isDryRun) ?? []
+        var notes = try await replacement?.staging.begin(merges: false, isDryRun: asked.isDryRun).warnings ?? []
         request.isDryRun = asked.isDryRun
         // The rows were compared before any node added its own.
         request.merges = true

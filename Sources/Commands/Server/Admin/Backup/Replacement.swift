@@ -12,8 +12,6 @@ struct Replacement: Sendable {
     let saved: Schema
     let target: RestoreTarget
 
-    private var tables: [TableSchema] { saved.tables.filter { $0.view == nil } }
-
     /// The saved schema under the staging names. The rows fill the materialized views too.
     var staged: Schema {
         var schema = saved
@@ -50,12 +48,12 @@ struct Replacement: Sendable {
     /// What would make the swap fail, or lose a materialized view.
     func conflicts(in schema: Schema) -> [String] {
         var conflicts: [String] = []
-        for table in tables {
+        for table in saved.baseTables {
             guard let old = schema.table(table.keyspace, table.name) else { continue }
             if old.view != nil || (old.collection == nil) != (table.collection == nil) {
                 conflicts.append("\(old.qualifiedName) is of another kind than the saved one; drop it")
             }
-            for view in schema.keyspaces[old.keyspace]?.views(of: old) ?? [] where saved.table(view.keyspace, view.name) == nil {
+            for view in schema.views(of: old) where saved.table(view.keyspace, view.name) == nil {
                 conflicts.append("the materialized view \(view.qualifiedName) is not among the restored ones; drop it")
             }
         }
@@ -83,7 +81,7 @@ struct Replacement: Sendable {
         let final = revertingTypes(in: schema)
         let types = saved.keyspaceNames.flatMap { final.keyspaces[$0]?.typesInOrder ?? [] }
         var events: [RestoreEvent?] = []
-        for table in tables {
+        for table in saved.baseTables {
             let filled = try staging(table)
             let indexes = filled.indexes.map { index in
                 index.definition == nil ? index.renamed(table.indexes.first { $0.id == index.id }?.name ?? index.name) : index
@@ -93,7 +91,7 @@ struct Replacement: Sendable {
             let new = filled.changing(name: table.name, options: options, indexes: indexes).replacing(types)
             edits += [.dropTable(keyspace: filled.keyspace, name: filled.name), .putTable(new)]
             events.append(RestoreEvent(new, schema.table(table.keyspace, table.name) == nil ? .created : .replaced))
-            for view in saved.keyspaces[table.keyspace]?.views(of: table) ?? [] {
+            for view in saved.views(of: table) {
                 let name = TableSchema.stagingName(for: view.name)
                 guard let built = schema.table(view.keyspace, name) else { throw .refused("\(view.keyspace).\(name) was dropped") }
                 edits += [
@@ -109,17 +107,10 @@ struct Replacement: Sendable {
 
     /// The edits that drop a table with its materialized views.
     static func dropping(_ table: TableSchema, in schema: Schema) -> [SchemaEdit] {
-        ((schema.keyspaces[table.keyspace]?.views(of: table) ?? []) + [table]).flatMap { CollectionTables.dropping($0, in: schema) }
+        (schema.views(of: table) + [table]).flatMap { CollectionTables.dropping($0, in: schema) }
     }
 
     private func droppingOldTables(in schema: Schema) -> [SchemaEdit] {
-        tables.compactMap { schema.table($0.keyspace, $0.name) }.flatMap { Self.dropping($0, in: schema) }
-    }
-}
-
-extension IndexSchema {
-    /// For an index of CQL, whose name is unique in its keyspace.
-    fileprivate func renamed(_ name: String) -> IndexSchema {
-        IndexSchema(id: id, name: name, column: column, part: part, implementation: implementation, options: options)
+        saved.baseTables.compactMap { schema.table($0.keyspace, $0.name) }.flatMap { Self.dropping($0, in: schema) }
     }
 }

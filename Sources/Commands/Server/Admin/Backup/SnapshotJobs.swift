@@ -100,11 +100,9 @@ final class SnapshotJobs: Sendable {
             outcome.restored = try await restore.run()
             outcome.parts = restore.snapshots.map { saved in
                 let origin = saved.contents.origin ?? context.node.snapshotOrigin(of: saved.table.keyspace)
-                var definition = ByteWriter()
-                if request.stagingMark != nil { saved.table.encode(to: &definition) }
                 return Outcome.Part(
                     table: saved.table.qualifiedName,
-                    definition: definition.array,
+                    definition: request.stagingMark == nil ? [] : .encoded(saved.table.encode),
                     nodeCount: origin.nodeCount,
                     tokens: origin.owned.filter { $0.first <= $0.last }.map { $0.first.value...$0.last.value }
                 )

@@ -7,7 +7,8 @@ internal import Node
 
 /// `restoresnapshot --replace`: the first and last step of `restore --replace`, between which the nodes load their snapshots.
 struct SnapshotReplacement: Sendable {
-    private let staging: BackupRestore
+    /// Its `begin` checks for conflicts, and creates the staging tables.
+    let staging: BackupRestore
     private let finished: BackupRestore
 
     /// - Parameter definitions: the encoded tables of all nodes' snapshots.
@@ -15,11 +16,9 @@ struct SnapshotReplacement: Sendable {
         let present = context.node.schema
         var saved = Schema()
         for definition in definitions {
-            let table = definition.withView { view -> TableSchema? in
-                var reader = ByteReader(view)
-                return try? TableSchema.decode(from: &reader)
+            guard let table = try? definition.decodeAll(TableSchema.decode).first else {
+                throw AdminFailure(.failed, "a node sent an unreadable definition of a table")
             }
-            guard let table else { throw AdminFailure(.failed, "a node sent an unreadable definition of a table") }
             if let known = saved.table(table.keyspace, table.name) {
                 if known.id == table.id, known.columns == table.columns { continue }
                 throw AdminFailure(.conflicts(["the nodes' snapshots have different definitions of \(table.qualifiedName)"]))
@@ -47,28 +46,13 @@ struct SnapshotReplacement: Sendable {
     /// Snapshots hold no materialized views, so the present ones are built again if the columns are still the same.
     private static func views(for table: TableSchema, in keyspace: KeyspaceSchema) -> [TableSchema] {
         guard let old = keyspace.tables[table.name], old.columns == table.columns else { return [] }
-        return keyspace.views(of: old).map { view in
-            TableSchema(
-                id: view.id,
-                keyspace: view.keyspace,
-                name: view.name,
-                columns: view.columns,
-                nextColumnID: view.nextColumnID,
-                options: view.options,
-                view: view.view.map { ViewDefinition(base: table.id, hasAllColumns: $0.hasAllColumns, conditions: $0.conditions) }
-            )
-        }
-    }
-
-    /// Checks for conflicts, creates the staging tables, and returns warnings.
-    func begin(isDryRun: Bool) async throws(AdminFailure) -> [String] {
-        try await staging.begin(merges: false, isDryRun: isDryRun).warnings
+        return keyspace.views(of: old).map { $0.moved(to: $0.keyspace, name: $0.name, id: $0.id, base: table.id) }
     }
 
     /// Swaps the tables, and returns warnings.
     func finish() async throws(AdminFailure) -> [String] {
         let step = try await finished.finish()
         try SnapshotRestore.requireNo(violations: step.warnings)
-        return (step.unbuilt ?? []).map { "the materialized view \($0) is still being built; see viewbuildstatus" }
+        return step.buildWarnings
     }
 }

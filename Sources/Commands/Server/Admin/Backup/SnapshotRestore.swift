@@ -37,6 +37,14 @@ struct SnapshotRestore: Sendable {
             return stagingMark == nil ? facts.keyspace != "system" : !SchemaText.systemKeyspaces.contains(facts.keyspace)
         }
 
+        func refusals(of risks: [String]) -> [String] {
+            allowsInexact ? [] : risks.map { "\($0); pass --allow-inexact to accept that" }
+        }
+
+        func requireConsent(to risks: [String]) throws(AdminFailure) {
+            guard refusals(of: risks).isEmpty else { throw AdminFailure(.conflicts(refusals(of: risks))) }
+        }
+
         /// Refuses a named keyspace that has none of the saved tables, unless it exists and is empty.
         func requireKeyspaces(among tables: [String], in schema: Schema) throws(AdminFailure) {
             for keyspace in keyspaces.sorted() where !tables.contains(where: { $0.hasPrefix(keyspace + ".") }) {
@@ -72,8 +80,7 @@ struct SnapshotRestore: Sendable {
                     + "pass --cluster, or restore the other nodes' snapshots too"
             )
         }
-        let refusals = refusals(of: snapshots.flatMap(\.risks))
-        guard refusals.isEmpty else { throw AdminFailure(.conflicts(refusals)) }
+        try request.requireConsent(to: snapshots.flatMap(\.risks))
         guard let mark = request.stagingMark else {
             try await checkMerge(&restored)
             if !request.isDryRun { try await merge(&restored) }
@@ -162,7 +169,7 @@ struct SnapshotRestore: Sendable {
                     "\(table.qualifiedName) lacks the saved column \(column.name) \(column.type); add it, or drop the table"
                 )
             }
-            conflicts += refusals(of: target.expiryWarnings(translation))
+            conflicts += request.refusals(of: target.expiryWarnings(translation))
             let exists = schema.table(id: table.id) != nil
             restored.plan?.append(line(for: saved, into: plan.schema.table(id: table.id) ?? table, exists ? .merge : .create))
             guard exists, conflicts.isEmpty, !SchemaText.systemKeyspaces.contains(table.keyspace) else { continue }
@@ -180,10 +187,6 @@ struct SnapshotRestore: Sendable {
             text += changes.isEmpty ? "." : ", or --merge to let the later changes win."
         }
         throw AdminFailure(.failed, text)
-    }
-
-    private func refusals(of risks: [String]) -> [String] {
-        request.allowsInexact ? [] : risks.map { "\($0); pass --allow-inexact to accept that" }
     }
 
     private func line(for saved: SavedTable, into table: TableSchema, _ action: PlannedRestore.Action) -> PlannedRestore {
