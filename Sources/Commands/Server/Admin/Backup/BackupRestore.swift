@@ -87,11 +87,11 @@ struct BackupRestore: Sendable {
     func begin(merges: Bool, isDryRun: Bool) async throws(AdminFailure) -> RestoreStep {
         let schema: Schema = node.schema
         let plan: RestorePlan = self.plan(into: schema)
-        let obstacles: [String] = target.obstacles(toWriting: Set(saved.keyspaceNames), in: plan.schema)
-        var conflicts: [String] = (replacement?.conflicts(in: schema) ?? []) + obstacles
-        conflicts = plan.conflicts.filter { !conflicts.contains($0) } + conflicts
-        let existing = plan.translations.compactMap { schema.table(id: $0.target.id) }.filter { !isMarked($0) }
-        for table in existing where !merges && obstacles.isEmpty {
+        let merged = plan.translations.filter { schema.table(id: $0.target.id).map(isMarked) == false }
+        let existing = merged.compactMap { schema.table(id: $0.target.id) }
+        let check = RestoreCheck(plan, written: Set(saved.keyspaceNames), merged: merged, previewsMerge: isDryRun && merges, target)
+        var conflicts = check.conflicts + (replacement?.conflicts(in: schema) ?? [])
+        for table in existing where !merges && target.obstacles(toWriting: [table.keyspace], in: schema).isEmpty {
             do throws(ProxyError) {
                 if try await RowExport(table, at: .all, on: node).isEmpty() { continue }
                 conflicts.append(
@@ -109,15 +109,12 @@ struct BackupRestore: Sendable {
             )
         }
         guard conflicts.isEmpty else { throw AdminFailure(.conflicts(conflicts)) }
-        let merged = plan.translations.filter { each in existing.contains { $0.id == each.target.id } }
-        var step = RestoreStep(warnings: plan.warnings + target.warnings(aboutMerging: merged, isDryRun: isDryRun && merges))
-        step.warnings += plan.typeWarnings
+        var step = RestoreStep(warnings: check.warnings)
         step.clusterIds = await node.clusterIDs().map(\.description)
         step.details = [:]
         for source in saved.tables {
             guard let table = try? filledTable(for: source, in: plan.schema) else { continue }
-            let wasDropped = schema.table(id: source.id)?.isDroppedCollection == true
-            step.details?[source.qualifiedName] = target.details(of: table, wasDropped: wasDropped)
+            step.details?[source.qualifiedName] = target.details(of: table, savedAs: source)
         }
         step.existing = saved.tables.filter { schema.table($0.keyspace, $0.name).map(isMarked) == false }.map(\.qualifiedName)
         step.expiring = saved.tables.filter { !CollectionTables.indexes(of: $0, with: "expireAfterSeconds").isEmpty }.map(
@@ -210,7 +207,7 @@ struct BackupRestore: Sendable {
 
     /// The answer's warnings are unique indexes that had to be dropped.
     func finish() async throws(AdminFailure) -> RestoreStep {
-        let sources = saved.tables.filter { $0.view == nil }
+        let sources = saved.baseTables
         var violations: [String] = []
         for source in sources {
             let table: TableSchema

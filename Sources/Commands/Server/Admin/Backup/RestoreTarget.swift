@@ -22,7 +22,7 @@ struct RestoreTarget: Sendable {
         return ReplicationFit(nodes: Dictionary(dataCenters.map { ($0, 1) }, uniquingKeysWith: +))
     }
 
-    private func newID() -> UUID { UUID(random: node.environment.random.next(), node.environment.random.next()) }
+    func newID() -> UUID { UUID(random: node.environment.random.next(), node.environment.random.next()) }
 
     /// Plans with `add`, and adds the hidden tables that new collections need.
     func plan(into schema: Schema, reusesIDs: Bool = true, _ add: (inout RestorePlan) -> Void) -> RestorePlan {
@@ -33,10 +33,12 @@ struct RestoreTarget: Sendable {
     }
 
     /// What the plan says about access to a restored table.
-    func details(of table: TableSchema, wasDropped: Bool) -> [String] {
+    func details(of table: TableSchema, savedAs saved: TableSchema) -> [String] {
+        let schema = node.schema
         let masked = table.columns.filter { table.masks.byColumn[$0.id] != nil }.map(\.name)
+        let mayLackGrants = schema.table(id: saved.id)?.isDroppedCollection != false && !schema.roles.all.allSatisfy(\.isSuperuser)
         return (masked.isEmpty ? [] : ["masks on \(masked.joined(separator: ", "))"])
-            + (wasDropped && !node.schema.roles.isEmpty ? ["grants that ended with a drop must be given again"] : [])
+            + (mayLackGrants ? ["grants that ended with a drop must be given again, unless this plan lists them"] : [])
     }
 
     /// Why rows cannot be written to a majority of the replicas of these keyspaces.
@@ -119,30 +121,6 @@ struct RestoreTarget: Sendable {
     func noteMerge(into tables: [TableSchema]) async throws(AdminFailure) {
         let events = tables.filter { TrackedKeyspace($0.keyspace, in: node.schema) != nil }.compactMap { RestoreEvent($0, .merged) }
         if !events.isEmpty { try await changeSchema(notingRestores: { _ in ([], events) }) }
-    }
-
-    /// What writing into existing tables costs, beyond their rows.
-    func warnings(aboutMerging translations: [RowTranslation], isDryRun: Bool) -> [String] {
-        var warnings: [String] = []
-        for translation in translations {
-            guard let table = node.schema.table(id: translation.target.id) else { continue }
-            if endsHistory(table) { warnings.append("below feature level 4, this restarts the history of \(table.keyspace)") }
-            warnings += expiryWarnings(translation)
-            for name in CollectionTables.indexes(of: translation.target, with: "unique") where isDryRun {
-                warnings.append(
-                    "the unique index \(name) of \(table.qualifiedName) will be dropped if the merged documents violate it"
-                )
-            }
-        }
-        return Set(warnings).sorted()
-    }
-
-    /// One for each TTL index that the target has, and the saved collection had not.
-    func expiryWarnings(_ translation: RowTranslation) -> [String] {
-        let saved = CollectionTables.indexes(of: translation.source, with: "expireAfterSeconds")
-        return CollectionTables.indexes(of: translation.target, with: "expireAfterSeconds").filter { !saved.contains($0) }.map {
-            "\(translation.target.qualifiedName) keeps its TTL index \($0), which may delete the restored documents"
-        }
     }
 
     /// Whether a restore into this existing table makes its database's history start anew.

@@ -81,12 +81,12 @@ struct SnapshotRestore: Sendable {
             )
         }
         try request.requireConsent(to: snapshots.flatMap(\.risks))
+        restored.plan = []
         guard let mark = request.stagingMark else {
             try await checkMerge(&restored)
             if !request.isDryRun { try await merge(&restored) }
             return restored
         }
-        restored.plan = []
         for saved in snapshots where request.isDryRun { restored.plan?.append(await replacingLine(for: saved)) }
         for saved in snapshots where !request.isDryRun {
             do throws(RestoreError) {
@@ -149,37 +149,20 @@ struct SnapshotRestore: Sendable {
     private func checkMerge(_ restored: inout SnapshotRestored) async throws(AdminFailure) {
         let schema = node.schema
         let plan = plan(into: schema)
-        var conflicts = plan.conflicts
-        var changes: [String] = []
-        var warnings =
-            plan.typeWarnings + target.warnings(aboutMerging: plan.translations, isDryRun: request.isDryRun && request.merges)
-        restored.plan = []
-        for saved in snapshots {
-            guard let translation = plan.translations.first(where: { $0.source === saved.table }) else { continue }
+        let pairs = snapshots.compactMap { saved in plan.translations.first { $0.source === saved.table }.map { (saved, $0) } }
+        let written = Set(pairs.filter { !links($0, $1, plan) }.map(\.1.target.keyspace))
+        let merged = plan.translations.filter { schema.table(id: $0.target.id) != nil }
+        var check = RestoreCheck(plan, written: written, merged: merged, previewsMerge: request.isDryRun && request.merges, target)
+        let conflicts = check.conflicts + request.refusals(of: check.risks)
+        for (saved, translation) in pairs {
             let table = translation.target
-            if let other = plan.translations.first(where: { $0.target.id == table.id }), other.source.id != saved.table.id {
-                conflicts.append(
-                    "the snapshots of \(other.source.qualifiedName) and \(saved.table.qualifiedName) would both go into"
-                        + " \(table.qualifiedName), which was renamed since; rename it back first"
-                )
-            }
-            if !links(saved, translation, plan) { conflicts += target.obstacles(toWriting: [table.keyspace], in: plan.schema) }
-            for column in translation.omittedColumns where !table.droppedColumns.contains(where: { $0.name == column.name }) {
-                conflicts.append(
-                    "\(table.qualifiedName) lacks the saved column \(column.name) \(column.type); add it, or drop the table"
-                )
-            }
-            conflicts += request.refusals(of: target.expiryWarnings(translation))
             let exists = schema.table(id: table.id) != nil
             restored.plan?.append(line(for: saved, into: plan.schema.table(id: table.id) ?? table, exists ? .merge : .create))
-            guard exists, conflicts.isEmpty, !SchemaText.systemKeyspaces.contains(table.keyspace) else { continue }
-            var differences = SnapshotDifferences(translation)
-            if !request.merges { await differences.compareRows(of: saved, isNodeByNode: !request.isClusterWide, on: node) }
-            changes += differences.conflicts
-            warnings += differences.warnings
+            guard exists, conflicts.isEmpty, !request.merges, !SchemaText.systemKeyspaces.contains(table.keyspace) else { continue }
+            await check.compareRows(of: saved, translation, isNodeByNode: !request.isClusterWide, on: node)
         }
-        restored.warnings? += warnings + changes
-        if request.merges { changes = [] }
+        restored.warnings? += check.warnings
+        let changes = request.merges ? [] : check.changes
         if conflicts.isEmpty, changes.isEmpty { return }
         var text = RestoreError.conflicts(conflicts + changes).description
         if snapshots.contains(where: { schema.table($0.table.keyspace, $0.table.name) != nil }) || !changes.isEmpty {
@@ -192,7 +175,7 @@ struct SnapshotRestore: Sendable {
     private func line(for saved: SavedTable, into table: TableSchema, _ action: PlannedRestore.Action) -> PlannedRestore {
         let source = "the snapshot" + (saved.facts.createdAt.map { " as of \(NodeCommand.timeText($0))" } ?? "")
         var line = PlannedRestore(table: table.qualifiedName, action: action, data: source, definition: source)
-        line.details = target.details(of: table, wasDropped: action == .create)
+        line.details = target.details(of: table, savedAs: saved.table)
         return line
     }
 
