@@ -83,7 +83,7 @@ package struct RestoreStep: Codable, Sendable, Equatable {
     package var warnings: [String]
     /// The roles that `restoreroles` creates or replaces.
     package var roles: [String]?
-    /// The restored tables whose names are in use.
+    /// The restored tables whose names are in use, or the roles that only get grants back.
     package var existing: [String]?
     /// The restored collections that come with a TTL index.
     package var expiring: [String]?

@@ -159,7 +159,10 @@ struct RestoreCommand: ConnectedCommand {
         // Conflicts are found in a moment, while checksums can take an hour.
         var step = try await begin(isDryRun: true)
         let origin = "\(backup == nil ? "the history" : "the backup") as of \(report.time ?? report.created)"
-        var roles = try await restoreRoles(of: source, client, isDryRun: true)
+        // Only a followed backup knows the grants of a time. A node without `details` would refuse the argument.
+        let returnsGrants = at != nil && newName == nil && step.details != nil
+        let created = selection.saved.tables.map(\.title).filter { returnsGrants && step.existing?.contains($0) == false }
+        var roles = try await restoreRoles(of: source, created: created, client, isDryRun: true)
         try await source.prepare(tables)
         let replaced = tables.filter { replace && step.existing?.contains(selection.source(of: $0).title) != false }
         if let backup, !allowOlder { warnings += try outline.checkLaterChanges(in: backup, replacing: replaced.map(\.title)) }
@@ -191,7 +194,7 @@ struct RestoreCommand: ConnectedCommand {
             step.warnings += loaded.warnings
             if at != nil { (report.rows, report.bytes) = (loaded.rows, loaded.bytes) }
             // Before the last step, after which a second run would find tables with data.
-            roles = try await restoreRoles(of: source, client, isDryRun: false)
+            roles = try await restoreRoles(of: source, created: created, client, isDryRun: false)
             progress.value = "Building unique indexes"
             state = "The restore may be incomplete. \(again) to complete it."
             let finished: RestoreStep = try await client.call("restorefinish", identity)
@@ -325,9 +328,16 @@ struct RestoreCommand: ConnectedCommand {
         }
     }
 
-    private func restoreRoles(of source: any RestoreSource, _ client: AdminClient, isDryRun: Bool) async throws -> RestoreStep {
+    /// - Parameter created: the tables whose saved grants existing roles get back.
+    private func restoreRoles(
+        of source: any RestoreSource,
+        created: [String],
+        _ client: AdminClient,
+        isDryRun: Bool
+    ) async throws -> RestoreStep {
         let saved = source.schema.roles.all
-        guard names.isEmpty || namesAccounts else {
+        let isGrantsOnly = !names.isEmpty && !namesAccounts
+        if isGrantsOnly, created.isEmpty || saved.isEmpty {
             let text =
                 "the backup's users, roles and grants are not restored, because keyspaces or tables are named; "
                 + "the name \(RestoreSelection.accounts) restores them"
@@ -345,8 +355,12 @@ struct RestoreCommand: ConnectedCommand {
         var arguments: [String: AdminRequest.Value] = ["dry_run": .flag(isDryRun)]
         arguments["schema"] = .base64(Schema(saved.map(SchemaEdit.putRole)).encoded)
         if namesAccounts { arguments.merge(["names": .texts(chosen), "replace": .flag(replace)]) { $1 } }
+        if !created.isEmpty { arguments.merge(["created": .texts(created), "grants_only": .flag(isGrantsOnly)]) { $1 } }
         var step: RestoreStep = try await client.call("restoreroles", arguments)
         step.warnings += doubts
+        if isGrantsOnly {
+            step.warnings.append("missing users and roles are not restored without the name \(RestoreSelection.accounts)")
+        }
         return step
     }
 }

@@ -73,7 +73,7 @@ struct RestoreOutline {
             let title = "\(RestoreSelection.accounts).\(name)"
             var line = PlannedRestore(
                 table: title,
-                action: step.lost?[name] == nil ? .create : .replace,
+                action: step.existing?.contains(name) == true ? .merge : step.lost?[name] == nil ? .create : .replace,
                 data: nil,
                 definition: source
             )

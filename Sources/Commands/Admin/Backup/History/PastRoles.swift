@@ -30,8 +30,10 @@ struct PastRoles {
         if seal.end >= time { last = seal.end }
     }
 
+    /// Empty without a reading after the time, since any role may have been dropped before it.
     var roles: [RoleSchema] {
-        readings[0].all.compactMap { earliest in
+        guard last != nil else { return [] }
+        return readings[0].all.compactMap { earliest in
             var role = earliest
             for reading in readings.dropFirst() {
                 guard let later = reading[role.name], later.id == role.id else { return nil }
@@ -54,7 +56,8 @@ struct PastRoles {
         let start = ClusterTime.text(first)
         guard let last else {
             let text =
-                "users, roles and grants are as of \(start), since the follower did not save them; repeat later drops and revokes"
+                "users, roles and grants are not restored, since the follower did not save them after \(start); for those of the "
+                + "backup, restore \(RestoreSelection.accounts) without --at, and repeat later drops and revokes"
             return readings[0].isEmpty ? [] : [text]
         }
         return Set(readings.flatMap(\.all).map(\.name)).sorted().filter { name in

@@ -100,6 +100,8 @@ enum BackupCommands {
             [
                 schema, Argument("dry_run", .flag, "Only check."), Argument("names", .texts, "Only these roles. Default: all."),
                 Argument("replace", .flag, "Replace existing roles too, except the caller's."),
+                Argument("created", .texts, "The tables that the restore creates. Existing roles get their grants on them back."),
+                Argument("grants_only", .flag, "Create and replace no role."),
             ],
             needs: NodeCommand.restoring
         ) { (arguments, context) throws(AdminFailure) in try await RoleRestore(arguments, context).run() },

@@ -2,18 +2,20 @@
 
 import Access
 import AdminProtocol
-internal import Environment
 import Model
 internal import Node
 import Storage
 
 /// `restoreroles`: creates the users and roles of a backup that the cluster lacks.
 ///
-/// Without `replace`, existing roles stay as they are, so a restore undoes no new password or revoke. The operator's own always stay.
+/// Without `replace`, existing roles only get back their grants on dropped tables. The operator's own are never replaced.
 struct RoleRestore: Sendable {
     private let saved: Roles
     /// Empty for all.
     private let names: Set<String>
+    /// The qualified names of the tables that the restore creates.
+    private let created: Set<String>
+    private let isGrantsOnly: Bool
     private let replaces: Bool
     private let principal: Principal
     private let isDryRun: Bool
@@ -24,6 +26,8 @@ struct RoleRestore: Sendable {
     init(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) {
         saved = try arguments.savedSchema().roles
         names = Set(arguments.texts("names"))
+        created = Set(arguments.texts("created"))
+        isGrantsOnly = arguments.flag("grants_only", default: false)
         replaces = arguments.flag("replace", default: false)
         principal = arguments.principal
         isDryRun = arguments.flag("dry_run", default: false)
@@ -58,7 +62,7 @@ struct RoleRestore: Sendable {
         var step = RestoreStep()
         var restored: [RoleSchema] = []
         var kept: [String] = []
-        for role in saved.all where names.isEmpty || names.contains(role.name) {
+        for role in saved.all where !isGrantsOnly && (names.isEmpty || names.contains(role.name)) {
             let existing = result.roles.conflict(withNew: role.name)
             if let existing, existing == Self.copy(of: role, id: existing.id) { continue }
             if let existing, !replaces || existing.name != role.name || own.contains(role.name) {
@@ -67,7 +71,7 @@ struct RoleRestore: Sendable {
             }
             // A new id keeps out the connections of a dropped role, and those that logged in with another password.
             let id = existing?.verifier == role.verifier ? existing?.id : nil
-            let copy = Self.copy(of: role, id: id ?? UUID(random: node.environment.random.next(), node.environment.random.next()))
+            let copy = Self.copy(of: role, id: id ?? RestoreTarget(context: context).newID())
             restored.append(copy)
             result.apply(.putRole(copy), version: result.version)
         }
@@ -91,6 +95,18 @@ struct RoleRestore: Sendable {
             result.apply(.putRole(role), version: result.version)
         }
         step.warnings += removeWiderMemberships(in: &result, before: schema.roles, restored: Set(restored.map(\.name)))
+        let untouched = result.roles.all.filter { schema.roles[$0.name] == $0 }
+        step.existing = untouched.map(\.name)
+        for role in untouched {
+            guard let granted = returningGrants(to: role, in: schema) else { continue }
+            var trial = result
+            trial.apply(.putRole(granted), version: trial.version)
+            if removeWiderMemberships(in: &trial, before: schema.roles, restored: Set(restored.map(\.name))).isEmpty {
+                result = trial
+            } else {
+                step.warnings.append("the role \(role.name) does not get its grants back, because it has newer members")
+            }
+        }
         let changed = result.roles.all.filter { schema.roles[$0.name] != $0 }
         step.roles = changed.map(\.name)
         step.details = [:]
@@ -108,6 +124,30 @@ struct RoleRestore: Sendable {
         return (changed.map(SchemaEdit.putRole), step)
     }
 
+    /// Tells the saved role from a namesake. An earlier restore has given it a new id, but the saved password with its salt.
+    private func isSaved(_ role: RoleSchema) -> Bool {
+        guard let old = saved[role.name] else { return false }
+        return old.id == role.id || (old.verifier != nil && old.verifier == role.verifier)
+            || Self.copy(of: old, id: role.id) == role
+    }
+
+    /// The role with its saved grants on the created tables, and on keyspaces that have no others; nil if it lacks none.
+    private func returningGrants(to role: RoleSchema, in schema: Schema) -> RoleSchema? {
+        guard isSaved(role), let old = saved[role.name], old.canLogin || !role.canLogin else { return nil }
+        var granted = role
+        for (resource, permissions) in old.grants {
+            guard let keyspace = resource.keyspace, created.contains(where: { $0.hasPrefix(keyspace + ".") }) else { continue }
+            var covered = (schema.keyspaces[keyspace]?.tables ?? [:]).keys.filter {
+                !$0.hasPrefix("$") && !TableSchema.isStaging(name: $0)
+            }
+            if case .table(_, let name) = resource { covered = [name] }
+            if covered.allSatisfy({ created.contains("\(keyspace).\($0)") }) {
+                granted.grants[resource, default: []].formUnion(permissions)
+            }
+        }
+        return granted == role ? nil : granted
+    }
+
     /// A member and its role may be of different times, and together give rights that the member had at neither. Returns warnings.
     private func removeWiderMemberships(in result: inout Schema, before: Roles, restored: Set<String>) -> [String] {
         var warnings: [String] = []
@@ -117,11 +157,7 @@ struct RoleRestore: Sendable {
         }
         for var role in ordered.map(\.role) {
             var had: Set<String> = []
-            // An earlier restore has given the role a new id, but the saved password with its salt.
-            let isSaved = saved[role.name].map {
-                $0.id == role.id || ($0.verifier != nil && $0.verifier == role.verifier) || Self.copy(of: $0, id: role.id) == role
-            }
-            for roles in restored.contains(role.name) || isSaved == true ? [before, saved] : [before] {
+            for roles in restored.contains(role.name) || isSaved(role) ? [before, saved] : [before] {
                 if roles[role.name]?.canLogin == true || !role.canLogin { had.formUnion(roles.rights(of: role.name)) }
             }
             if had.contains(RoleSchema.superuserRight) { continue }
