@@ -62,6 +62,15 @@ package struct BackupSchema: Codable, Sendable, Equatable {
     }
 }
 
+/// The answer to `backupdone`.
+package struct BackupDone: Codable, Sendable {
+    package var recorded: Bool = false
+    /// The latest backups that the node's data folder has served, if the request has an `id`.
+    package var ids: [String]?
+
+    package init() {}
+}
+
 /// The answer to `backuprows`.
 package struct BackupRows: Codable, Sendable, Equatable {
     /// Mutations, in base64.
@@ -117,6 +126,8 @@ package struct BackupTime: Codable, Sendable, Equatable {
     package var hasDefinitions: Bool?
     /// The node's wall clock when it picked `time`; nil before release 0.4.0.
     package var wallTime: Int64?
+    /// The newest version of a follower's rounds that the feature level allows; nil before release 0.5.0.
+    package var roundVersion: Int?
 
     package init(time: Int64, databases: [String]) { (self.time, self.databases) = (time, databases) }
 }

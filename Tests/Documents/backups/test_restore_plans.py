@@ -69,11 +69,22 @@ def test_tables_without_cdc_are_named_and_stay_guarded(node, db, table_tools, tm
         try:
             assert follower.stderr.readline() == f"Warning: {plain}\n"
             doctor = [*command, "--json", "doctor"]
-            wait_for(
-                lambda: f"{db.name}.plain" in subprocess.run(doctor, capture_output=True, text=True, check=False).stdout, "a note"
-            )
+            wait_for(lambda: plain in subprocess.run(doctor, capture_output=True, text=True, check=False).stdout, "a note")
         finally:
             follower.kill()
+
+
+def test_a_backup_and_a_snapshot_pass_the_same_checks(node, db, table_tools, tmp_path):
+    db.a.insert_one({})
+    table_tools.query("CREATE TABLE t (k int PRIMARY KEY)")
+    admin(node, "backup", tmp_path / "b", db.name)
+    admin(node, "snapshot", "-t", "checked", db.name)
+    db.a.create_index("mail", unique=True)
+    db.a.create_index("seen", expireAfterSeconds=5)
+    table_tools.query("ALTER TABLE t ADD v int")
+    backup = admin(node, "restore", tmp_path / "b", "--merge", "--dry-run")["warnings"]
+    assert backup == admin(node, "restoresnapshot", "-t", "checked", "--merge", "--dry-run", "--allow-inexact")["warnings"]
+    assert all(text in str(backup) for text in ("later unique index", "TTL index", "present columns"))
 
 
 def test_a_snapshot_is_not_merged_unasked_into_a_new_capped_collection(node, db):

@@ -6,12 +6,14 @@ import os
 import pathlib
 import shutil
 import socket
+import subprocess
 
 import pytest
 from command_line import Tools
 from nodes import BINARY, wait_for
 from pymongo.errors import OperationFailure
 from recovery import admin, covered_until, follow_until_now, intercepting, kill_after, now
+from shifted_clock import ShiftedClock
 
 
 def test_backups_of_another_cluster_or_behind_a_link_are_left_alone(node, db, new_node, tmp_path):
@@ -262,6 +264,25 @@ def test_keep_spares_the_backup_whose_writes_a_copied_folder_lacks(new_node, tmp
     report = admin(node.start(), "backup", "--incremental", "--keep", 1, series / "4")
     assert report["base"] == "3" and report["deleted"] == []
     assert all(text in str(report["warnings"]) for text in ("an outdated copy", "series/2 is kept"))
+
+
+def test_keep_spares_a_backup_for_a_month_after_a_rollback_that_kept_the_inode(new_node, tmp_path):
+    node, series, clock = new_node(num_shards=1), tmp_path / "series", ShiftedClock(tmp_path)
+    node.start().kill()
+    shutil.copytree(node.data, tmp_path / "outdated")
+    with node.start().connect() as client:
+        client.bank.a.insert_one({})
+    admin(node, "backup", series / "0")
+    node.kill()
+    for file in [path for path in node.data.rglob("*") if path.is_file()]:
+        file.unlink()
+    shutil.rmtree(node.data / "data")
+    shutil.copytree(tmp_path / "outdated", node.data, dirs_exist_ok=True)
+    command = [*clock.prefix, BINARY, "admin", "--port", str(node.start().admin_port), "backup", "--keep", "1"]
+    for day, kept in (1, {0, 1}), (20, {0, 1, 20}), (30, {0, 1, 30}), (32, {32}):
+        clock.shift(day * 86_400)
+        output = subprocess.check_output([*command, series / str(day)], text=True)
+        assert {int(each.name) for each in series.iterdir()} == kept and ("0 is kept until" in output) == (0 in kept)
 
 
 def test_snapshots_of_different_moments_are_restored_node_by_node(cluster, tmp_path):

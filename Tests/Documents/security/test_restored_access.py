@@ -47,10 +47,10 @@ class Shop:
         output = run_tool(self.node, "admin", "--user", user, *self.password, "--json", *arguments, code=code)
         return output if code else json.loads(output)
 
-    def follow(self):
+    def follow(self, user="cassandra"):
         """Lets the follower save one more round, and returns its end."""
         known = set(self.backup.glob("history/*.segment"))
-        command = tool_command(self.node, "admin", "--user", "cassandra", *self.password, "backup", "--follow", self.backup)
+        command = tool_command(self.node, "admin", "--user", user, *self.password, "backup", "--follow", self.backup)
         with subprocess.Popen(command) as follower:
             try:
                 new = wait_for(lambda: set(self.backup.glob("history/*.segment")) - known, "a round")
@@ -188,6 +188,10 @@ def test_random_accounts_read_what_they_read_at_the_time(new_shop, seed):
             for row in site.execute("SELECT * FROM system_auth.roles")
         }
 
+    def rights(account):
+        _, roles, grants = account or (None, None, [])
+        return {f"the role {role}" for role in roles or []} | {f"{row.permission} on {row.resource}" for row in grants}
+
     for _ in range(3):
         for user in draw.choices("ab", k=8):
             values = user, draw.choice("xy"), draw.choice(["SELECT", "UNMASK"]), draw.choice([user, "staff"])
@@ -205,6 +209,13 @@ def test_random_accounts_read_what_they_read_at_the_time(new_shop, seed):
         assert {line["table"]: line["action"] for line in plan} == {
             f"system_auth.{name}": "replace" if name in before else "create" for name in changed
         }
+        for line in plan:
+            name = line["table"].split(".")[1]
+            old, new = rights(before.get(name)), rights(accounts(fresh)[name])
+            said = {text.split()[0]: set(text.split(" ", 1)[1].split(", ")) for text in line["details"]}
+            password = {"its present password"} if name in before and before[name][0] != accounts(fresh)[name][0] else set()
+            assert (said.get("gets", set()) - {"LOGIN"}, said.get("loses", set())) == (new - old, old - new | password)
+            assert line.get("lost", 0) == len(old - new | password)
 
 
 def test_a_user_from_an_earlier_restore_keeps_a_role_that_is_turned_back(new_shop):
@@ -225,3 +236,42 @@ def test_a_restore_makes_no_cycle_of_roles(new_shop):
     for name, members in ("system_auth.b", ["a"]), ("system_auth", ["b"]):
         shop.admin("restore", shop.backup, name, "--replace")
         assert [row.role for row in shop.execute("SELECT * FROM system_auth.roles") if row.member_of] == members
+
+
+def test_an_undone_drop_returns_the_grants_of_its_time_to_the_same_users(new_shop):
+    shop = new_shop()
+    shop.run(CARDS, CARD, *(APP.replace("app", name) for name in ["app", "wide", "late", "namesake"]), "CREATE ROLE staff")
+    shop.run(*(f"GRANT SELECT ON shop.cards TO {name}" for name in ["app", "namesake", "staff"]))
+    shop.run("GRANT SELECT ON KEYSPACE shop TO wide")
+    restore = ["restore", "--cluster-time", "--at", shop.follow(), shop.backup, "shop", "--replace"]
+    shop.run("GRANT SELECT ON shop.cards TO late", "DROP KEYSPACE shop", "GRANT staff TO late")
+    shop.run("DROP ROLE namesake", APP.replace("app", "namesake"))
+    report = shop.admin(*restore)
+    assert {line["table"]: line["details"] for line in report["accounts"] if "cassandra" not in line["table"]} == {
+        "system_auth.app": ["gets SELECT on <table shop.cards>"],
+        "system_auth.wide": ["gets SELECT on <keyspace shop>"],
+    }
+    assert "staff does not get its grants back" in str(report["warnings"])
+    assert [shop.number(name) for name in ["app", "wide", "late", "namesake"]] == ["4111", "4111", None, None]
+    shop.run("REVOKE SELECT ON shop.cards FROM app")
+    assert shop.admin(*restore)["accounts"] == [] and shop.number() is None
+
+
+def test_no_user_returns_from_a_time_at_which_the_follower_saved_none(new_shop):
+    shop = new_shop()
+    shop.run(CARDS, CARD, APP, "GRANT SELECT ON shop.cards TO app")
+    shop.client.admin.command("createUser", "copier", pwd=PASSWORD, roles=["backup"])
+    shop.admin("backup", shop.backup)
+    shop.run("DROP ROLE app")
+    shop.follow("copier")
+    report = shop.admin("restore", "--at", "latest", shop.backup, "--replace", "--allow-older")
+    assert "system_auth without --at" in str(report["warnings"]) and shop.number() is None
+    shop.admin("restore", shop.backup, "system_auth")
+    assert shop.number() == "4111"
+
+
+def test_rounds_of_version_2_stay_readable(new_shop):
+    """After the backup, `leaver` was dropped and `app` created."""
+    shop = new_shop()
+    report = shop.admin("restore", "--at", "latest", ROOT / "Tests/Documents/security/rounds-2")
+    assert "leaver" not in report["roles"] and shop.number() == "4111"

@@ -60,22 +60,6 @@ final class Backup: RestoreSource {
         return Entry.blocks(of: changes.applied(to: try entries(in: name), of: table), table: table)
     }
 
-    /// Whether it has each row and tombstone of an earlier backup, unchanged. A newer row does not show what it has replaced.
-    func contains(_ earlier: Backup) async throws -> Bool {
-        for backup in [self, earlier] { try backup.prepare(backup.schema.baseTables) }
-        for table in earlier.schema.baseTables {
-            guard let same = schema.table(storageID: table.storageID) else { return false }
-            let wanted = EntryReader(Entry.entries(of: try earlier.rows(of: table)))
-            let found = EntryReader(Entry.entries(of: try rows(of: same)))
-            while let entry = try await wanted.peek() {
-                guard let other = try await found.peek(), Entry.order(other.position, entry.position) <= 0 else { return false }
-                if other == entry { wanted.advance() }
-                found.advance()
-            }
-        }
-        return true
-    }
-
     /// Adds the writes that some of its tables got during the backup.
     func addChanges(of tables: [TableSchema], to overlay: RowOverlay) throws {
         let wanted = Dictionary(tables.map { ($0.storageID, $0) }) { $1 }

@@ -122,14 +122,25 @@ struct BackupCommand: ConnectedCommand {
                 "resumed after \(AnswerText.size(scan.resumedBytes)); writes since \(manifest.created) may be missing from the backup"
             )
         }
-        report.warnings += await recordCompletion(client, age: max(clock.secondsSinceEpoch() - scan.started, 0))
+        var served: [String]?
+        do {
+            let age = max(clock.secondsSinceEpoch() - scan.started, 0)
+            var arguments: [String: AdminRequest.Value] = ["keyspaces": .texts(keyspaces), "age": .text(String(age))]
+            // A node that does not name itself is too old to take the id.
+            if manifest.cluster?.hostNames != nil { arguments["id"] = .text(manifest.id) }
+            served = (try await client.call("backupdone", arguments) as BackupDone).ids
+        } catch AdminError.refused(let failure) where failure.kind == .badRequest {
+            // An older node has neither the command nor the metric.
+        } catch {
+            report.warnings.append("the backup is complete, but the node's metrics do not show it: \(error)")
+        }
         if let keep {
             var deleted: [String] = []
             do {
                 let origin = BackupOrigin(manifest.cluster, schema)
                 let complete = try await BackupSeries(beside: output.store, of: selection, in: origin, client)
                 if !incremental { report.warnings += complete.warnings }
-                try await complete.prune(keeping: keep, from: manifest, deleted: &deleted, warnings: &report.warnings)
+                try complete.prune(keeping: keep, from: manifest, served: served, deleted: &deleted, warnings: &report.warnings)
             } catch {
                 report.warnings.append("the backup is complete, but older ones cannot be deleted: \(AdminError(error, state: nil))")
             }
@@ -150,19 +161,5 @@ struct BackupCommand: ConnectedCommand {
         try await client.closedTime(of: keyspaces).requireRecords()
         if !isComplete { _ = try await client.closedTime(of: keyspaces, startingHistories: true) }
         return isComplete
-    }
-
-    /// Tells the node for its metric, and returns a warning if that fails.
-    private func recordCompletion(_ client: AdminClient, age: Int64) async -> [String] {
-        do {
-            _ = try await client.call(
-                AdminRequest(command: "backupdone", arguments: ["keyspaces": .texts(keyspaces), "age": .text(String(age))])
-            )
-            return []
-        } catch {
-            // An older node has neither the command nor the metric.
-            if case .refused(let failure) = error, failure.kind == .badRequest { return [] }
-            return ["the backup is complete, but the node's metrics do not show it: \(error)"]
-        }
     }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import AdminProtocol
 import Environment
+import Foundation
 import Model
 internal import S3
 
@@ -17,6 +19,9 @@ struct BackupSeries {
         /// When it began, in microseconds if that is known.
         var order: (String, Int64, String) { (manifest.created, manifest.times?.start ?? 0, folder.store.name) }
     }
+
+    /// For so many seconds, a backup stays if the data folder may lack its writes.
+    private static let sparingTime: Double = 30 * 86_400
 
     private let origin: BackupOrigin
     /// The newest first.
@@ -92,10 +97,16 @@ struct BackupSeries {
 
     /// Deletes all but the newest `count`, except those that a remaining backup needs or whose history reaches into their time.
     /// The newest one with users and roles stays too. Those that are dated after `made` stay and do not count, since a clock may be wrong.
-    /// The last one before a copy replaced the data folder stays, unless the next one shows that the copy lacks none of its rows.
+    /// One stays for a while if the data folder may be a copy from before it.
     ///
-    /// `deleted` gets the paths, also if a later deletion fails.
-    func prune(keeping count: Int, from made: BackupManifest, deleted: inout [String], warnings: inout [String]) async throws {
+    /// `served` are the ids of the backups that the data folder remembers. `deleted` gets the paths, also if a later deletion fails.
+    func prune(
+        keeping count: Int,
+        from made: BackupManifest,
+        served: [String]?,
+        deleted: inout [String],
+        warnings: inout [String]
+    ) throws {
         let count = min(count, members.count) + (members.firstIndex { $0.manifest.id == made.id } ?? 0)
         guard members.count > count else { return }
         guard problems.isEmpty else { throw BackupError.wrongFolder("one that cannot be read may need them: \(problems[0])") }
@@ -109,13 +120,18 @@ struct BackupSeries {
             let end = try HistoryLog(member.folder, member.manifest)?.segments.last?.end
             if let end, end > max(oldestKept, 0) - followerLag { kept.append(member) }
         }
-        for (next, member) in zip(members, members.dropFirst()).dropFirst(count - 1)
-        where member.origin.relation(to: next.origin) == .copiedInPlace {
-            if (try? await Backup(next.folder).contains(Backup(member.folder))) == true { continue }
-            kept.append(member)
+        for (next, member) in zip(members, members.dropFirst()).dropFirst(count - 1) {
+            // A copy may get the old inode again, and a disk that is rolled back keeps it.
+            let isSameNode = member.origin.cluster?.hostNames?.keys == made.cluster?.hostNames?.keys
+            let isRemembered = isSameNode ? served?.contains(member.manifest.id.replacing("-", with: "")) : nil
+            if isRemembered ?? (member.origin.relation(to: next.origin) != .copiedInPlace) { continue }
+            let end = (try Date(next.manifest.created, strategy: .iso8601) + Self.sparingTime).formatted(.iso8601)
+            guard made.created < end else { continue }
+            // The next one dates the copy for later runs.
+            kept += [member, next]
             warnings.append(
-                "\(member.folder.store.path) is kept: a copy has replaced the data folder since, and may lack some of its writes; "
-                    + "if none is missing, delete it and the older backups once no newer one builds on them"
+                "\(member.folder.store.path) is kept until \(end): a copy has replaced the data folder since, and may lack some of "
+                    + "its writes; restore those before then"
             )
         }
         let byID = Dictionary((members + others).map { ($0.manifest.id, $0) }) { $1 }

@@ -56,7 +56,7 @@ struct Doctor {
         return ProblemList(
             problems: doctor.problems.filter { $0.severity == .critical } + doctor.problems.filter { $0.severity != .critical },
             // A hold is no problem: scripts wait for a clean result between the nodes of a rolling upgrade.
-            notes: (featureLevel.isHeld ? [featureLevel.summary] : []) + context.followerNotes
+            notes: (featureLevel.isHeld ? [featureLevel.summary] : []) + context.followedBackup.uncovered
         )
     }
 

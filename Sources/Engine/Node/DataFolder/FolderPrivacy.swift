@@ -6,7 +6,8 @@ package import Environment
 package enum FolderPrivacy {
     private static let ownNames: Set<String> = [
         "audit", "cluster", "commitlog", "data", "hints", "lock", "manifest", "metadata", "proofs", "repairs", "spill",
-        "stopped", "timestamps", "transfer", "views", "feature-level", "clock", "last-backup", "predecessors", "expiry-clock",
+        "stopped", "timestamps", "transfer", "views", "feature-level", "clock", "last-backup", "backup-ids", "predecessors",
+        "expiry-clock",
     ]
     /// Ends a cycle of symbolic links.
     private static let depthMax: Int = 8

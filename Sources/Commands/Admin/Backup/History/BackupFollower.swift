@@ -37,6 +37,8 @@ final class BackupFollower {
     private var superseded: [HistoryLog.Segment]
     private var mayRemove: Bool = true
     private var warned: Set<String> = []
+    /// The last round's warnings, for `doctor`; nil if the node is too old to take them.
+    private var notes: [String]?
 
     /// Takes the history over, and finds where it ends.
     init(_ backup: Backup, _ client: AdminClient) async throws {
@@ -111,9 +113,10 @@ final class BackupFollower {
                 if lastProblem != nil { report("Following: the history is saved up to \(ClusterTime.text(reached))") }
                 lastProblem = nil
                 let age = max(clock.secondsSinceEpoch() - reached / 1_000_000, 0)
-                let arguments: [String: AdminRequest.Value] = [
+                var arguments: [String: AdminRequest.Value] = [
                     "keyspaces": .texts(keyspaces), "age": .text(String(age)), "follow": .flag(true),
                 ]
+                arguments["notes"] = notes.map { .texts($0) }
                 _ = try await client.call(AdminRequest(command: "backupdone", arguments: arguments))
                 try joinSegments()
             } catch BackupError.takenOver(let path) {
@@ -202,6 +205,7 @@ final class BackupFollower {
         seal.lastWrite = newest
         // The node gives the roles only to a superuser who names no keyspaces.
         if answer.roles != nil { seal.rolesTime = schemaTime }
+        if !schema.roles.isEmpty { seal.version = closed.roundVersion }
         seal.unfollowed = schema.unfollowed.map(\.title)
         try append(.seal(seal))
         recent.append((segment, try writer.finish().bytes))
@@ -210,6 +214,7 @@ final class BackupFollower {
         lastWrite = newest
         savedSchema = schema.encoded
         origin = BackupOrigin(seal.cluster, schema)
+        notes = closed.roundVersion == nil ? nil : backup.uncovered(by: seal)
         for text in backup.uncovered(by: seal) where warned.insert(text).inserted { report("Warning: \(text)") }
     }
 

@@ -53,6 +53,8 @@ struct HistoryLog {
         var rolesTime: Int64?
         /// The tables without a history, in a segment's last round.
         var unfollowed: [String]?
+        /// 2 has its own kind of block, since earlier releases would ignore its roles and let dropped users in.
+        var version: Int?
     }
 
     enum Block {
@@ -65,7 +67,7 @@ struct HistoryLog {
             switch self {
             case .records(let records): [1] + BackupRecord.encoded(records)
             case .schema(let schema): [2] + schema.encoded
-            case .seal(let seal): [3] + (try JSONEncoder().encode(seal))
+            case .seal(let seal): [seal.version == 2 ? 4 : 3] + (try JSONEncoder().encode(seal))
             }
         }
 
@@ -74,7 +76,7 @@ struct HistoryLog {
             switch bytes.first {
             case 1: self = .records(try BackupRecord.decoded(rest))
             case 2: self = .schema(try Schema(rest))
-            case 3: self = .seal(try JSONDecoder().decode(Seal.self, from: Data(rest)))
+            case 3, 4: self = .seal(try JSONDecoder().decode(Seal.self, from: Data(rest)))
             default: throw MalformedBytes(offset: 0, expected: "a kind of block that this version knows")
             }
         }

@@ -54,9 +54,11 @@ enum BackupCommands {
                 Argument("keyspaces", .texts, "The keyspaces. Default: all."),
                 Argument("age", .text, "The seconds since it began."),
                 Argument("follow", .flag, "Record instead how far behind backup --follow is, for any keyspaces."),
+                Argument("notes", .texts, "For doctor: a sentence about each table that is not followed, beginning with its name."),
+                id,
             ],
             needs: NodeCommand.onKeyspaces(.select)
-        ) { (arguments, context) throws(AdminFailure) in ["recorded": try record(arguments, context)] },
+        ) { (arguments, context) throws(AdminFailure) in try record(arguments, context) },
         NodeCommand(
             "restoreschema",
             .change,
@@ -217,21 +219,20 @@ enum BackupCommands {
         }
     }
 
-    private static func record(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) -> Bool {
+    private static func record(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) -> BackupDone {
         guard let age = arguments.text("age").flatMap({ UInt32($0) }) else {
             throw AdminFailure(.badRequest, "age: expected a number of seconds")
         }
-        if arguments.flag("follow", default: false) {
-            try context.followedBackup.record(age: Int64(age))
-            return true
-        }
-        let names: [String] = arguments.texts("keyspaces")
-        guard names.isEmpty || SchemaText.systemKeyspaces.union(names).isSuperset(of: context.node.schema.visibleKeyspaces.keys)
-        else {
-            return false
-        }
-        try context.lastBackup.record(age: Int64(age))
-        return true
+        let names = arguments.texts("keyspaces")
+        let follows = arguments.flag("follow", default: false)
+        var answer = BackupDone()
+        answer.recorded =
+            follows || names.isEmpty
+            || SchemaText.systemKeyspaces.union(names).isSuperset(of: context.node.schema.visibleKeyspaces.keys)
+        if answer.recorded { try (follows ? context.followedBackup : context.lastBackup).record(age: Int64(age)) }
+        if follows { context.followedBackup.keep(arguments.texts("notes"), about: names) }
+        if arguments.text("id") != nil { answer.ids = try context.lastBackup.remember(BackupRestore.mark(arguments)) }
+        return answer
     }
 }
 

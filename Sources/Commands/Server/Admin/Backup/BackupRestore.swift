@@ -56,7 +56,7 @@ struct BackupRestore: Sendable {
         }
     }
 
-    private static func mark(_ arguments: AdminArguments) throws(AdminFailure) -> String {
+    static func mark(_ arguments: AdminArguments) throws(AdminFailure) -> String {
         guard let id = arguments.text("id").flatMap({ UUID($0) }) else { throw AdminFailure(.badRequest, "id: expected a UUID") }
         return id.digits
     }

@@ -4,9 +4,11 @@ import Access
 import AdminProtocol
 internal import BSON
 import Bytes
+internal import Cluster
 internal import Documents
 import Foundation
 import Model
+internal import Node
 import Storage
 
 /// The admin commands that read the histories, for backups and for restores to a time.
@@ -103,6 +105,7 @@ enum HistoryCommands {
             return try await context.documents.closeHistories(among: keyspaces)
         }
         closed.cluster = await context.clusterIdentity()
+        closed.roundVersion = context.node.proxy.isEnabled(.exactAnswers) ? 2 : 1
         return closed
     }
 

@@ -11,9 +11,13 @@ import Synchronization
 ///
 /// A file in the data folder keeps it across restarts.
 final class LastBackup: Sendable {
+    private static let idsMax: Int = 4096
+
     private let node: Node
     private let fileName: String
     private let seconds: Mutex<Int64> = Mutex(0)
+    /// What a follower has said about each table that it does not cover.
+    private let notes: Mutex<[String: String]> = Mutex([:])
 
     private var file: SmallFile {
         SmallFile(path: "\(node.options.dataDirectory)/\(fileName)", fileSystem: node.environment.fileSystem)
@@ -43,20 +47,36 @@ final class LastBackup: Sendable {
             throw AdminFailure(.failed, "\(error)")
         }
     }
-}
 
-extension AdminContext {
-    /// For `doctor`: the tables whose writes the follower does not save, if one has run through this node in the last day.
-    var followerNotes: [String] {
-        let tables = node.schema.tables.filter {
-            $0.collection == nil && $0.view == nil && !$0.options.cdc && !$0.name.hasPrefix("$")
-                && !Resource.systemKeyspaces.contains($0.keyspace)
+    /// Adds a backup to those that the data folder has served, and returns them. A copy of the folder lacks the later ones.
+    func remember(_ id: String) throws(AdminFailure) -> [String] {
+        let list = SmallFile(path: "\(node.options.dataDirectory)/backup-ids", fileSystem: node.environment.fileSystem)
+        do {
+            return try seconds.withLock { _ in
+                let known = String(decoding: (try? list.read(limit: 1 << 20)) ?? [], as: UTF8.self).split(separator: "\n")
+                let ids = known.suffix(Self.idsMax - 1).map(String.init) + [id]
+                try list.write(Array(ids.joined(separator: "\n").utf8))
+                return ids
+            }
+        } catch {
+            throw AdminFailure(.failed, "\(error)")
         }
-        guard followedBackup.age ?? .max < 86_400, !tables.isEmpty else { return [] }
-        let last = lastBackup.time > 0 ? " (the last one is of \(NodeCommand.timeText(lastBackup.time * 1_000_000)))" : ""
-        return [
-            "These tables lack cdc = true, so backup --follow does not save their writes, and they can return only to a backup "
-                + "that holds them\(last): \(tables.map(\.qualifiedName).joined(separator: ", "))"
-        ]
+    }
+
+    /// Keeps a follower's sentences about the tables of its keyspaces, or of all.
+    func keep(_ sentences: [String], about keyspaces: [String]) {
+        let byTable = Dictionary(sentences.map { (String($0.prefix { $0 != " " }), String($0.unicodeScalars.prefix(300))) }) { $1 }
+        for table in node.schema.unfollowed where keyspaces.isEmpty || keyspaces.contains(table.keyspace) {
+            notes.withLock { $0[table.qualifiedName] = byTable[table.qualifiedName] }
+        }
+    }
+
+    /// For `doctor`: the tables whose writes the follower does not save, if one has run through this node in the last day.
+    var uncovered: [String] {
+        guard age ?? .max < 86_400 else { return [] }
+        return node.schema.unfollowed.filter { !Resource.systemKeyspaces.contains($0.keyspace) }.map(\.qualifiedName).map { name in
+            "backup --follow: "
+                + (notes.withLock { $0[name] } ?? "\(name) lacks cdc = true, and can return only to a backup that holds it")
+        }
     }
 }
