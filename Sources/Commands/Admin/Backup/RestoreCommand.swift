@@ -167,7 +167,8 @@ struct RestoreCommand: ConnectedCommand {
         let replaced = tables.filter { replace && step.existing?.contains(selection.source(of: $0).title) != false }
         if let backup, !allowOlder { warnings += try outline.checkLaterChanges(in: backup, replacing: replaced.map(\.title)) }
         let counted = dryRun && (replace || at != nil) ? tables : replaced
-        let changes = try await verify(selection, comparing: counted, source, client, progress)
+        let rows = RestoredRows(selection: selection, source: source, client: client, progress: progress)
+        let changes = try await rows.verify(comparing: counted, isDryRun: dryRun)
         report.plan = outline.lines(for: selection, from: origin, step, changes, replaces: replace)
         report.accounts = outline.lines(forRoles: roles, from: origin)
         if !allowOlder {
@@ -176,9 +177,9 @@ struct RestoreCommand: ConnectedCommand {
             let liveSince = try isOwn || at == nil ? Int64.min : Self.end(of: backup)
             try await outline.requireNoLoss(in: selection, replaces: replace, liveSince: liveSince) { table in
                 // A copy beside the table destroys nothing, so it needs no permission to read the table.
-                guard replace else { return try? await compare([table], as: { $0 }, source, client).first }
+                guard replace else { return try? await rows.compare(table, with: table) }
                 if let known = changes.first(where: { $0.table == selection.source(of: table).title }) { return known }
-                return try await compare([table], as: selection.source, source, client).first
+                return try await rows.compare(table)
             }
         }
         var violations: [String] = []
@@ -190,7 +191,7 @@ struct RestoreCommand: ConnectedCommand {
             // A node from before release 0.4.0 lists no existing tables, and would refuse the argument.
             step = try await begin(isDryRun: false, sendsOriginal: newName != nil && step.existing != nil)
             state = "The restore is incomplete\(replace ? ", and has replaced nothing" : ""). \(again) to complete it."
-            let loaded = try await load(selection, from: source, common, client, progress)
+            let loaded = try await rows.load(common, counts: at != nil)
             step.warnings += loaded.warnings
             if at != nil { (report.rows, report.bytes) = (loaded.rows, loaded.bytes) }
             // Before the last step, after which a second run would find tables with data.
@@ -208,7 +209,7 @@ struct RestoreCommand: ConnectedCommand {
             report.rows = changes.reduce(0) { $0 + $1.savedCount }
         }
         warnings += selection.warnings + step.warnings + roles.warnings
-        if merge, !dryRun { warnings += await countHiddenRows(selection, source, client, into: &report) }
+        if merge, !dryRun { warnings += await rows.countHiddenRows(into: &report) }
         report.roles = roles.roles ?? []
         report.warnings += warnings + violations
         report.milliseconds = progress.milliseconds
@@ -237,95 +238,6 @@ struct RestoreCommand: ConnectedCommand {
         let source: UInt64 = newName == nil ? 0 : Array(names[0].utf8).withView { Checksum.xxh3($0) }
         guard let id = backup.map({ UUID($0.manifest.id) }) ?? UUID(high: 0, low: 0) else { return backup?.manifest.id ?? "" }
         return UUID(high: id.high ^ UInt64(time ?? 0), low: id.low ^ source).description
-    }
-
-    /// Sends all rows. They are counted only with `--at`, for which no manifest has their number.
-    private func load(
-        _ selection: RestoreSelection,
-        from source: any RestoreSource,
-        _ arguments: [String: AdminRequest.Value],
-        _ client: AdminClient,
-        _ progress: ProgressText
-    ) async throws -> (rows: Int, bytes: Int, warnings: [String]) {
-        var loaded: (rows: Int, bytes: Int, warnings: [String]) = (0, 0, [])
-        var lastRow: (table: UUID, key: [UInt8])?
-        let now = SystemClock().secondsSinceEpoch()
-        try await source.forEachBlock(of: selection.saved.baseTables, progress: { progress.value = "Restoring \($0)" }) {
-            table,
-            block in
-            var arguments = arguments
-            arguments["table"] = .base64(.encoded(selection.source(of: table).encode))
-            arguments["block"] = .base64(block)
-            let step: RestoreStep = try await client.call("restorerows", arguments)
-            loaded.warnings += step.warnings.filter { !loaded.warnings.contains($0) }
-            loaded.bytes += block.count
-            for entry in at == nil ? [] : try Entry.all(in: block) where try !entry.isStatic && entry.isLive(at: now) {
-                if lastRow?.key != entry.key || lastRow?.table != table.id { loaded.rows += 1 }
-                lastRow = (table.id, entry.key)
-            }
-        }
-        return loaded
-    }
-
-    /// Reads each table of a backup once, which verifies its checksums, and compares some tables with the present ones on the way.
-    private func verify(
-        _ selection: RestoreSelection,
-        comparing tables: [TableSchema],
-        _ source: any RestoreSource,
-        _ client: AdminClient,
-        _ progress: ProgressText
-    ) async throws -> [RowComparison] {
-        var changes: [RowComparison] = []
-        for table in tables {
-            progress.value = "Comparing the rows of \(table.title)"
-            // A damaged table, or one that the user may not read, can still be replaced. The plan then says that it has no count.
-            do { changes += try await compare([table], as: selection.source, source, client) } catch { if dryRun { throw error } }
-        }
-        let compared = Set(changes.map(\.table))
-        let unread = selection.saved.baseTables.filter { folder != nil && !compared.contains(selection.source(of: $0).title) }
-        try await source.forEachBlock(of: unread, progress: { progress.value = "Verifying \($0)" }) { _, _ in }
-        return changes
-    }
-
-    private func compare(
-        _ tables: [TableSchema],
-        as named: (TableSchema) -> TableSchema,
-        _ source: any RestoreSource,
-        _ client: AdminClient
-    ) async throws -> [RowComparison] {
-        guard !tables.isEmpty else { return [] }
-        let present = try await client.existingSchema(of: tables.map { named($0).keyspace }).schema
-        var comparisons: [RowComparison] = []
-        for table in tables where !table.isDocumentView {
-            let target = named(table)
-            let existing = present.table(target.keyspace, target.name).map { ($0, client.rows(of: $0)) }
-            comparisons.append(try await RowComparison(target.title, saved: (table, source.rows(of: table)), present: existing))
-        }
-        return comparisons
-    }
-
-    /// Returns the warnings about them. Counters hide nothing, since they add up.
-    private func countHiddenRows(
-        _ selection: RestoreSelection,
-        _ source: any RestoreSource,
-        _ client: AdminClient,
-        into report: inout BackupReport
-    ) async -> [String] {
-        do {
-            let comparisons = try await compare(
-                selection.saved.baseTables.filter { !$0.isCounter },
-                as: selection.source,
-                source,
-                client
-            )
-            report.hidden = comparisons.reduce(0) { $0 + $1.hidden }
-            return comparisons.filter { $0.hidden > 0 }.map {
-                "newer writes or deletions hide \(AnswerText.count($0.hidden, "restored row")) of \($0.table); to get them back, "
-                    + "pass --replace or --as instead of --merge"
-            }
-        } catch {
-            return ["cannot count the restored rows that newer writes or deletions hide: \(AdminError(error, state: nil))"]
-        }
     }
 
     /// - Parameter created: the tables whose saved grants existing roles get back.

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+internal import Bytes
+import Environment
+import Model
+
+/// The passes of a restore over the chosen rows.
+struct RestoredRows {
+    let selection: RestoreSelection
+    let source: any RestoreSource
+    let client: AdminClient
+    let progress: ProgressText
+
+    /// Sends all rows. They are counted only with `--at`, for which no manifest has their number.
+    func load(_ arguments: [String: AdminRequest.Value], counts: Bool) async throws -> (rows: Int, bytes: Int, warnings: [String]) {
+        var loaded: (rows: Int, bytes: Int, warnings: [String]) = (0, 0, [])
+        var lastRow: (table: UUID, key: [UInt8])?
+        let now = SystemClock().secondsSinceEpoch()
+        try await source.forEachBlock(of: selection.saved.baseTables, progress: { progress.value = "Restoring \($0)" }) {
+            table,
+            block in
+            var arguments = arguments
+            arguments["table"] = .base64(.encoded(selection.source(of: table).encode))
+            arguments["block"] = .base64(block)
+            let step: RestoreStep = try await client.call("restorerows", arguments)
+            loaded.warnings += step.warnings.filter { !loaded.warnings.contains($0) }
+            loaded.bytes += block.count
+            for entry in try counts ? Entry.all(in: block) : [] where try !entry.isStatic && entry.isLive(at: now) {
+                if lastRow?.key != entry.key || lastRow?.table != table.id { loaded.rows += 1 }
+                lastRow = (table.id, entry.key)
+            }
+        }
+        return loaded
+    }
+
+    /// Reads each table of a backup once, which verifies its checksums, and compares some tables with the present ones on the way.
+    func verify(comparing tables: [TableSchema], isDryRun: Bool) async throws -> [RowComparison] {
+        var changes: [RowComparison] = []
+        for table in tables {
+            progress.value = "Comparing the rows of \(table.title)"
+            // A damaged table, or one that the user may not read, can still be replaced. The plan then says that it has no count.
+            do { if let found = try await compare(table) { changes.append(found) } } catch { if isDryRun { throw error } }
+        }
+        let compared = Set(changes.map(\.table))
+        let unread = selection.saved.baseTables.filter {
+            !(source is PastCluster) && !compared.contains(selection.source(of: $0).title)
+        }
+        try await source.forEachBlock(of: unread, progress: { progress.value = "Verifying \($0)" }) { _, _ in }
+        return changes
+    }
+
+    /// Compares a saved table with the one that it is restored into, or with the namesake of `other`; nil for a view.
+    func compare(_ table: TableSchema, with other: TableSchema? = nil) async throws -> RowComparison? {
+        guard !table.isDocumentView else { return nil }
+        let target = other ?? selection.source(of: table)
+        let present = try await client.existingSchema(of: [target.keyspace]).schema.table(target.keyspace, target.name)
+        return try await RowComparison(
+            target.title,
+            saved: (table, source.rows(of: table)),
+            present: present.map { ($0, client.rows(of: $0)) }
+        )
+    }
+
+    /// Returns the warnings about them. Counters hide nothing, since they add up.
+    func countHiddenRows(into report: inout BackupReport) async -> [String] {
+        do {
+            var comparisons: [RowComparison] = []
+            for table in selection.saved.baseTables where !table.isCounter {
+                if let found = try await compare(table) { comparisons.append(found) }
+            }
+            report.hidden = comparisons.reduce(0) { $0 + $1.hidden }
+            return comparisons.filter { $0.hidden > 0 }.map {
+                "newer writes or deletions hide \(AnswerText.count($0.hidden, "restored row")) of \($0.table); to get them back, "
+                    + "pass --replace or --as instead of --merge"
+            }
+        } catch {
+            return ["cannot count the restored rows that newer writes or deletions hide: \(AdminError(error, state: nil))"]
+        }
+    }
+}
