@@ -264,6 +264,13 @@ def test_the_ages_of_backups_are_shown(page, nodes):
     assert page.shows("#recovery dd", "min behind late")[0].startswith("2 h")
 
 
+def test_the_cluster_page_names_the_tables_that_a_follower_does_not_cover(page, nodes):
+    nodes.admin("backupdone", age="0", follow=True, notes=[f"shop.orders can return only to {MARKUP}"])
+    page.open("cluster")
+    page.shows("#problems li", f"shop.orders can return only to {MARKUP}")
+    page.shows("#problems li", "shop.marked lacks cdc")
+
+
 def test_a_killed_node_turns_down(page, nodes):
     """It is the last test, since the nodes stay down."""
     page.open("cluster")

@@ -276,7 +276,6 @@ def test_keep_spares_a_backup_for_a_month_after_a_rollback_that_kept_the_inode(n
     node.kill()
     for file in [path for path in node.data.rglob("*") if path.is_file()]:
         file.unlink()
-    shutil.rmtree(node.data / "data")
     shutil.copytree(tmp_path / "outdated", node.data, dirs_exist_ok=True)
     command = [*clock.prefix, BINARY, "admin", "--port", str(node.start().admin_port), "backup", "--keep", "1"]
     for day, kept in (1, {0, 1}), (20, {0, 1, 20}), (30, {0, 1, 30}), (32, {32}):

@@ -105,7 +105,7 @@ enum HistoryCommands {
             return try await context.documents.closeHistories(among: keyspaces)
         }
         closed.cluster = await context.clusterIdentity()
-        closed.roundVersion = context.node.proxy.isEnabled(.exactAnswers) ? 2 : 1
+        closed.roundVersion = context.node.featureLevel >= .exactAnswers ? 2 : 1
         return closed
     }
 
