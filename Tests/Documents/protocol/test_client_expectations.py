@@ -140,3 +140,5 @@ def test_a_schema_with_many_names_takes_linear_time(db):
     fields = {f"f{number}": {} for number in range(30_000)}
     db.c.insert_one(dict(fields))
     assert db.c.count_documents({"$jsonSchema": {"required": list(fields), "properties": fields}}, maxTimeMS=30_000) == 1
+    db.nested.insert_one({"a": [{"b": fields}]})
+    assert db.nested.count_documents({"$jsonSchema": {"required": [f"a.b.{name}" for name in fields]}}, maxTimeMS=30_000) == 1

@@ -255,58 +255,8 @@ struct JSONSchema: Sendable {
         }
     }
 
-    /// Finds the values of some properties in a document, without a search for each name if they are many.
-    ///
-    /// As in MongoDB, a dot in a property's name leads into embedded documents, also those in an array.
-    private struct Properties {
-        /// With more names, hashing each field costs less than a search for each name.
-        private static let searchCountMax: Int = 16
-
-        private var paths: [[String]] = []
-        /// The positions in `paths`, by their first part.
-        private var positions: [[UInt8]: [Int]] = [:]
-
-        init(_ names: [String]) throws(DocumentError) {
-            for name in names {
-                let dot = UInt8(ascii: ".")
-                let parts = name.utf8.split(separator: dot, maxSplits: ValueLimits.depthMax, omittingEmptySubsequences: false)
-                try charge(32 + name.utf8.count)
-                try allocate(128 + 16 * parts.count + 2 * name.utf8.count)
-                if names.count > Self.searchCountMax { positions[Array(parts[0]), default: []].append(paths.count) }
-                paths.append(parts.map { String(decoding: $0, as: UTF8.self) })
-            }
-        }
-
-        /// `test` gets the position of each name, and its values.
-        func allSatisfy(in value: Value, _ test: (Int, [Value]) throws(DocumentError) -> Bool) throws(DocumentError) -> Bool {
-            guard let document = value.asDocument else { return true }
-            let hashed = positions.isEmpty ? nil : try firstFields(in: document)
-            for (position, path) in paths.enumerated() {
-                let first = if let hashed { hashed[position] } else { document.field(path[0]) }
-                try charge(32 + ((hashed == nil ? document.size : 0) + path.count * (first?.bytes.count ?? 0)) / 16)
-                let values = path.dropFirst().reduce(first.map { [$0.value] } ?? []) { parents, part in
-                    parents.flatMap { $0.asArray ?? [$0] }.compactMap { $0.asDocument?[part] }
-                }
-                guard try test(position, values) else { return false }
-            }
-            return true
-        }
-
-        /// The field at which each path begins.
-        private func firstFields(in document: Document) throws(DocumentError) -> [Field?] {
-            try charge(paths.count)
-            var fields = [Field?](repeating: nil, count: paths.count)
-            for field in document {
-                try charge(16 + field.nameBytes.count / 4)
-                guard let found = positions[field.nameBytes.array], fields[found[0]] == nil else { continue }
-                for position in found { fields[position] = field }
-            }
-            return fields
-        }
-    }
-
     private static func requiredRule(_ keyword: Field) throws(DocumentError) -> Rule {
-        let required = try Properties(names(keyword))
+        let required = try SchemaProperties(names(keyword))
         return { value throws(DocumentError) in try required.allSatisfy(in: value) { !$1.isEmpty } }
     }
 
@@ -317,7 +267,7 @@ struct JSONSchema: Sendable {
         let schemas = try Array(entries).map { entry throws(DocumentError) in
             try checksParent && entry.type == .array ? JSONSchema(rules: [requiredRule(entry)]) : JSONSchema(entry)
         }
-        let properties = try Properties(entries.map(\.name))
+        let properties = try SchemaProperties(entries.map(\.name))
         return { value throws(DocumentError) in
             try properties.allSatisfy(in: value) { position, children throws(DocumentError) in
                 for child in children where try schemas[position].accepts(checksParent ? value : child) { return true }
