@@ -16,6 +16,10 @@ import Testing
             let decoded = try OrderedReadRequest(decoding: request.bytes)
             #expect(decoded.writeKeys == keys && decoded.series == series)
         }
+        request.snapshot = OrderedReadRequest.Snapshot(id: 7)
+        request.snapshot?.quietTime = 9
+        request.snapshot?.keys = [[1], [2, 3]]
+        #expect(try OrderedReadRequest(decoding: request.bytes).bytes == request.bytes)
         var answer = OrderedReadAnswer(.interruptedPage)
         answer.rows = [1, 2, 3]
         answer.writeTimes = keys.map { ($0, Int64($0) + 1) }

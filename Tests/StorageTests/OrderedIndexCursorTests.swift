@@ -349,33 +349,75 @@ struct OrderedIndexCursorTests {
         #expect(IndexPage(merging: pages, of: scan).rows.map(\.key.array) == expected)
     }
 
-    @Test("a short page has each row once, however writes move it between two turns", arguments: 0..<24)
+    /// Gives some of 200 rows new values, or deletes them.
+    private func move(
+        _ count: Int,
+        in store: TableStore,
+        valuesMax: Int,
+        _ timestamp: inout Int64,
+        _ numbers: inout SeededNumbers
+    ) throws {
+        for _ in 0..<count {
+            timestamp += 1
+            let key = ByteTerms.key("\(Int.random(in: 100..<300, using: &numbers))")
+            let cell = (0..<Int.random(in: 0...valuesMax, using: &numbers)).map { _ in UInt8.random(in: 0..<200, using: &numbers) }
+            let value = TestEntries.value(cell, timestamp: timestamp, isTombstone: cell.isEmpty)
+            _ = store.memtable(forKey: key.count, value: value.count)
+            let isDone = key.withView { key in value.withView { try? store.apply(key, $0, at: nil).isDone } }
+            #expect(isDone == true)
+        }
+    }
+
+    @Test("the pages of a snapshot have the rows of its start, whatever is written and flushed between them", arguments: 0..<8)
     func movingRows(seed: Int) throws {
         var numbers = SeededNumbers(seed: UInt64(seed))
-        let store = makeStore()
-        let keys = ["a", "b", "c"].map(ByteTerms.key)
         var timestamp: Int64 = 0
-        func moveAll() throws {
-            timestamp += 1
-            for key in keys {
-                let cell = (0...seed / 4 % 2).map { _ in UInt8.random(in: 0..<200, using: &numbers) }
-                try store.apply(TestEntry(key: key, value: TestEntries.value(cell, timestamp: timestamp)))
+        let store = makeStore()
+        store.frozenSnapshots = FrozenSnapshots()
+        var first = OrderedScan(index: 2, ranges: [KeyBounds(lower: [0], upper: [199])], isReversed: seed % 2 == 1)
+        var open: [(snapshot: TableSnapshot, scan: OrderedScan, rest: ArraySlice<[UInt8]>)] = []
+        first.keysMax = 12
+        for round in 0... {
+            try move(round == 0 ? 200 : 20, in: store, valuesMax: 1 + seed / 4, &timestamp, &numbers)
+            if round % 7 == 2 { try flush(store) }
+            store.frozenSnapshots?.sweep(sizeMax: .max)
+            if round < 6 {
+                var scan = first
+                scan.isCount = seed / 2 % 2 == 1
+                open.append((store.takeSnapshot(), scan, try keys(first, store, tokens: .all)[...]))
+            }
+            guard !open.isEmpty else { break }
+            for var reader in exchange(&open, with: []) {
+                let view = try #require(reader.snapshot.view(of: store, index: 2))
+                guard case .page(let page) = try read(reader.scan, view) else { throw StorageError.wouldBlock }
+                try #require(reader.rest.starts(with: page.rows.map(\.key.array)))
+                try #require(page.tally.count <= reader.rest.count)
+                reader.rest.removeFirst(page.rows.count + page.tally.count)
+                reader.scan.after = page.next
+                #expect(page.next != nil || reader.rest.isEmpty)
+                if page.next == nil { reader.snapshot.release() } else { open.append(reader) }
             }
         }
-        for _ in 0..<50 { try moveAll() }
-        var scan = OrderedScan(index: 2, isReversed: seed % 2 == 1)
-        scan.isCount = seed / 2 % 2 == 1
-        scan.keysMax = 64
-        let cursor = OrderedIndexCursor(scan, tokens: [.all], now: 9)
-        var result = try cursor.read(store)
-        while cursor.extendPage(in: store) {
-            try moveAll()
-            result = try cursor.read(store)
-        }
-        guard case .page(let page) = result else { throw StorageError.wouldBlock }
-        #expect(timestamp > 50 && page.next == nil && page.rows.count + page.tally.count == keys.count)
-        #expect(scan.isCount || Set(page.rows.map(\.key.array)) == Set(keys))
-        #expect(zip(page.rows, page.rows.dropFirst()).allSatisfy { scan.precedes($0.position, $1.position) })
+        #expect(store.frozenSnapshots?.all.isEmpty == true)
+    }
+
+    @Test("of two snapshots that keep too much memory, the older is lost")
+    func lostSnapshot() throws {
+        var numbers = SeededNumbers(seed: 1)
+        var timestamp: Int64 = 0
+        let store = makeStore()
+        store.frozenSnapshots = FrozenSnapshots()
+        let old = store.takeSnapshot()
+        try move(200, in: store, valuesMax: 1, &timestamp, &numbers)
+        try flush(store)
+        let new = store.takeSnapshot()
+        store.frozenSnapshots?.sweep(sizeMax: 1000)
+        #expect(old.view(of: store, index: 2) != nil)
+        try move(1, in: store, valuesMax: 1, &timestamp, &numbers)
+        try flush(store)
+        store.frozenSnapshots?.sweep(sizeMax: 1000)
+        #expect(old.view(of: store, index: 2) == nil)
+        #expect(new.view(of: store, index: 2) != nil)
     }
 
     @Test("a scan is refused if it relies on single keys that a source lacks, or on postings that weren't made")

@@ -72,6 +72,7 @@ package final class Node: Sendable {
     /// Lines for the operator about writes that this start has found missing.
     package let commitLogWarnings: [String]
     package let diskWatch: DiskWatch = DiskWatch()
+    let scanSnapshots: ScanSnapshots = ScanSnapshots()
 
     private struct State {
         var schema: Schema

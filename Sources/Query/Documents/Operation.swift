@@ -76,6 +76,8 @@ final class Operation: MeteredRequest {
     private let keptImages: Mutex<[Document]> = Mutex([])
     /// Whether it asks a majority although its client is content with one replica (`Invocation.chooseReplicasForCopy`).
     let isRaisedToMajority: Atomic<Bool> = Atomic(false)
+    /// Those of its queries in the present batch.
+    let scanSnapshots: Mutex<[ScanSnapshot]> = Mutex([])
 
     /// - Parameter timeLimit: in nanoseconds.
     init(

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """A document that matches all along is in the answer once, or the request fails. A random filter gives it one draw."""
 
+import contextlib
 import itertools
 import random
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -61,6 +63,60 @@ def test_a_lookup_finds_a_document_while_another_field_of_its_index_changes(clus
                 assert accounts.find_one({"customer": 3})
             writer.result()
         client.drop_database("moving_balance")
+
+
+@contextlib.contextmanager
+def moving(collection, keys, place):
+    """Meanwhile, a thread sends documents from one end of their indexes to the other."""
+    done = threading.Event()
+
+    def move():
+        chance = random.Random(1)
+        while not done.is_set():
+            collection.update_many({"_id": {"$in": chance.sample(keys, 3)}}, {"$set": place(chance.choice([0, 999]))})
+
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(move)
+        try:
+            yield
+        finally:
+            done.set()
+        writer.result()
+
+
+def test_a_long_request_has_each_moving_document_once(any_node):
+    def place(rank):
+        return {"a": rank, "b": rank, "tags": [rank, rank + 1], "at": [rank / 100, 0]}
+
+    keys, every = list(range(1500)), {"$gte": 0}
+    queries = [{"a": every}, {"tags": every}, {"$or": [{"a": {"$lt": 500}}, {"b": {"$gte": 500}}]}]
+    with any_node.connect() as client:
+        collection = client.long_request.c
+        for index in ["a", "b", "tags", [("at", "2d")]]:
+            collection.create_index(index)
+        collection.insert_many({"_id": key} | place(key % 1000) for key in keys)
+        with moving(collection, keys[::50], place):
+            for query in [*queries, {"at": {"$near": [0, 0]}}]:
+                assert ids(collection.find(query, batch_size=2000)) == keys, query
+            for query in queries * 2:
+                assert collection.count_documents(query) == len(keys), query
+            found = list(collection.find({}, sort=[("a", 1)], hint="a_1", batch_size=2000))
+            assert ids(found) == keys and found == sorted(found, key=lambda document: document["a"])
+        client.drop_database("long_request")
+
+
+def test_a_moving_document_with_deferred_postings_is_counted_once(db):
+    def place(rank):
+        start = 100_000 * rank + next(moves) / 100_000
+        return {"a": [start + step for step in range(12_000)]}
+
+    moves = itertools.count()
+    db.c.create_index("a")
+    db.c.insert_one({"_id": 0} | place(0))
+    ends = {"$or": [{"a": {"$elemMatch": {"$gte": start, "$lt": start + 2}}} for start in (0, 99_900_000)]}
+    with moving(db.c, [0, 1, 2], place):
+        for _ in range(4):
+            assert db.c.count_documents(ends) == 1
 
 
 @pytest.mark.parametrize("direction", [1, -1])

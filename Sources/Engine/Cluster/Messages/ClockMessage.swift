@@ -35,6 +35,10 @@ package enum ClockMessage: MessageBody, Hashable {
     /// Delays the writes of a keyspace, or of all if it is empty, while a change stream starts the history.
     /// The answer is empty. It needs `ClusterFeature.streamStarts`.
     case holdWrites(String)
+    /// Ends snapshots of index scans. It has no answer, and needs `FeatureLevel.exactAnswers`.
+    ///
+    ///     body = 18 id (8)*
+    case releaseScans([UInt64])
 
     package func append(to writer: inout ByteWriter) {
         switch self {
@@ -55,6 +59,9 @@ package enum ClockMessage: MessageBody, Hashable {
             writer.append(0x12)
             writer.appendBigEndian(storageID.high)
             writer.appendBigEndian(storageID.low)
+        case .releaseScans(let ids):
+            writer.append(0x18)
+            for id in ids { writer.appendBigEndian(id) }
         case .writeTimes(let keys):
             writer.append(0x10)
             for key in keys { writer.appendBigEndian(key) }
@@ -82,6 +89,10 @@ package enum ClockMessage: MessageBody, Hashable {
         case 0x11: self = .activity(String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
         case 0x12: self = .writeMark(storageID: UUID(high: try reader.readBigEndian(), low: try reader.readBigEndian()))
         case 0x14: self = .holdWrites(String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
+        case 0x18:
+            var ids: [UInt64] = []
+            while !reader.isAtEnd { ids.append(try reader.readBigEndian()) }
+            self = .releaseScans(ids)
         case 0x10:
             var keys: [UInt32] = []
             while !reader.isAtEnd { keys.append(try reader.readBigEndian()) }

@@ -9,10 +9,39 @@ package import Model
 ///
 ///     body = timeout (varint) storage-id (16) index (4) reversed (1) single-key-fields (4) rows-max bytes-max (varints)
 ///            now (signed varint) after (length-prefixed) ranges tokens
-///            [ digest-column (4) digest-tokens [ flags (1) [series (8)] prefix-length (varint)* skip-count (varint)
-///            program (length-prefixed) write-key (4)* ] ]
-///     flags = 01 is a count, 02 has a prefix length for each range, 04 is a fold, 08 has a series
+///            [ digest-column (4) digest-tokens [ flags (1) [series (8)] [snapshot] prefix-length (varint)*
+///            skip-count (varint) program (length-prefixed) write-key (4)* ] ]
+///     flags = 01 is a count, 02 has a prefix length for each range, 04 is a fold, 08 has a series, 10 has a snapshot
+///     snapshot = id (8) is-taken (1) quiet-time key-count (varints) key (length-prefixed)*
 package struct OrderedReadRequest: MessageBody {
+    /// Names the state of the table that all pages of a request read.
+    package struct Snapshot: Sendable {
+        package let id: UInt64
+        /// Whether an earlier page has made the node take it.
+        package var isTaken: Bool = false
+        /// If not 0, the node refuses unless the table has had no write for so many microseconds.
+        package var quietTime: Int = 0
+        /// Rows to read instead of the ranges. Each has its key for a position.
+        package var keys: [[UInt8]] = []
+
+        package init(id: UInt64) { self.id = id }
+
+        fileprivate func append(to writer: inout ByteWriter) {
+            writer.appendBigEndian(id)
+            writer.append(isTaken ? 1 : 0)
+            writer.appendVarint(quietTime)
+            writer.appendVarint(keys.count)
+            for key in keys { key.withView { writer.appendLengthPrefixed($0) } }
+        }
+
+        fileprivate init(from reader: inout ByteReader) throws(MalformedBytes) {
+            id = try reader.readBigEndian()
+            isTaken = try reader.readByte() != 0
+            quietTime = try reader.readCount(max: 1 << 52)
+            for _ in 0..<(try reader.readCount(max: reader.remaining)) { keys.append(try reader.readLengthPrefixed().array) }
+        }
+    }
+
     /// In microseconds.
     package var timeout: UInt64 = 0
     package var storageID: UUID
@@ -43,6 +72,8 @@ package struct OrderedReadRequest: MessageBody {
     package var writeKeys: [UInt32] = []
     /// It needs `ClusterFeature.scanSeries`.
     package var series: UInt64?
+    /// It needs `FeatureLevel.exactAnswers`.
+    package var snapshot: Snapshot?
 
     package init(storageID: UUID, index: UInt32, ranges: [KeyBounds], tokens: [TokenRange]) {
         self.storageID = storageID
@@ -65,13 +96,17 @@ package struct OrderedReadRequest: MessageBody {
         writer.append(ranges: tokens)
         let isPlain: Bool =
             !isCount && prefixLengths.isEmpty && skipCount == 0 && program.isEmpty && writeKeys.isEmpty && series == nil
+            && snapshot == nil
         guard !digestTokens.isEmpty || !isPlain else { return }
         writer.appendBigEndian(digestColumn)
         writer.append(ranges: digestTokens)
         guard !isPlain else { return }
-        let flags: UInt8 = (isCount ? 1 : 0) | (prefixLengths.isEmpty ? 0 : 2) | (isFold ? 4 : 0)
-        writer.append(series == nil ? flags : flags | 8)
+        var flags: UInt8 = (isCount ? 1 : 0) | (prefixLengths.isEmpty ? 0 : 2) | (isFold ? 4 : 0)
+        if series != nil { flags |= 8 }
+        if snapshot != nil { flags |= 0x10 }
+        writer.append(flags)
         if let series { writer.appendBigEndian(series) }
+        snapshot?.append(to: &writer)
         for length in prefixLengths { writer.appendVarint(length) }
         writer.appendVarint(min(skipCount, rowsMax))
         program.withView { writer.appendLengthPrefixed($0) }
@@ -98,6 +133,7 @@ package struct OrderedReadRequest: MessageBody {
         isCount = flags & 1 != 0
         isFold = flags & 5 == 5
         if flags & 8 != 0 { series = try reader.readBigEndian() as UInt64 }
+        if flags & 0x10 != 0 { snapshot = try Snapshot(from: &reader) }
         for range in ranges where flags & 2 != 0 { prefixLengths.append(try reader.readCount(max: range.lower.count)) }
         skipCount = try reader.readCount(max: Int(Int32.max))
         program = try reader.readLengthPrefixed().array

@@ -57,4 +57,9 @@ struct ReplicaCover: Sendable {
             }
         }
     }
+
+    /// Whether each token is read from the same nodes.
+    func hasSameReplicas(as other: ReplicaCover) -> Bool {
+        nodes.count == other.nodes.count && nodes.allSatisfy { own in other.nodes.contains { $0 == own } }
+    }
 }

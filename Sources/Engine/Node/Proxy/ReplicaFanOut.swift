@@ -83,6 +83,11 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
     private var restarts: Int = 0
     /// Set while requests are made that follow the read of this node's part.
     var hasOwnPart: Bool = false
+    /// The replicas that have the query's snapshot. Others are asked only if one of these fails or is slow.
+    var pinnedCover: ReplicaCover?
+    /// That of the last attempt.
+    private(set) var lastCover: ReplicaCover?
+    private var hasReturnedToPinned: Bool = false
 
     /// - Parameter timeout: for all attempts together, in nanoseconds.
     init(
@@ -104,17 +109,22 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
     var timeLeft: UInt64 { deadline - min(deadline, coordinator.node.environment.clock.monotonicNanoseconds()) }
 
     /// Starts an attempt. Call it on the owner's executor.
-    func start<Query: FanOutQuery>(_ query: Query) {
+    func start<Query: FanOutQuery>(_ query: Query, on given: ReplicaCover? = nil) {
         if let refusal = coordinator.refusal(owner) { return query.fail(.replicaRead(.outcome(refusal))) }
         if let failure = query.interruption { return query.fail(failure) }
         let routes: Routes = coordinator.routes(owner)
         let view: ClusterView = routes.view
         let cover: ReplicaCover
         do throws(ProxyError) {
-            cover = try self.cover(routes, isWanted: query.tokenFilter)
+            if let known = given ?? (excluded.isEmpty && slow.isEmpty ? pinnedCover : nil), isUsable(known) {
+                cover = known
+            } else {
+                cover = try self.cover(routes, isWanted: query.tokenFilter)
+            }
         } catch {
             return query.fail(lastFailure ?? error)
         }
+        lastCover = cover
         if cover.nodes.isEmpty { return query.take([], replicaCount: cover.required) }
         if cover.nodes.count == 1, cover.nodes[0].id == view.local { return query.readHere(view) }
         let needsSlowNode: Bool = cover.nodes.contains { slow.contains($0.id) }
@@ -123,6 +133,22 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
         // A node that was slow before is waited for to the end.
         let timeout: UInt64 = needsSlowNode ? timeLeft : min(timeLeft, Query.patience)
         FanOutAttempt(query, cover, view, self).start(timeout: timeout)
+    }
+
+    private func isUsable(_ cover: ReplicaCover) -> Bool {
+        cover.nodes.allSatisfy { !excluded.contains($0.id) && ($0.id == coordinator.local || coordinator.isReachable($0.id)) }
+    }
+
+    /// Whether the last attempt has asked other replicas than those of `pinnedCover`.
+    var hasLeftPinned: Bool { lastCover.flatMap { pinnedCover?.hasSameReplicas(as: $0) } == false }
+
+    /// Waits for the pinned replicas after all, since others cannot stand in for them.
+    func returnToPinned(_ query: some FanOutQuery) {
+        if let pinnedCover, isUsable(pinnedCover), !exchange(&hasReturnedToPinned, with: true) {
+            return start(query, on: pinnedCover)
+        }
+        let required: Int = pinnedCover?.required ?? 1
+        query.fail(lastFailure ?? .replicaRead(.outcome(.unavailable(required: required, alive: required - 1))))
     }
 
     private func cover(_ routes: Routes, isWanted: ((TokenRange) -> Bool)?) throws(ProxyError) -> ReplicaCover {

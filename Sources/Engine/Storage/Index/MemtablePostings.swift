@@ -93,7 +93,6 @@ package final class MemtablePostings {
             add(builder.key(number), placeOffset: builder.placeOffset(number))
         }
         guard builder.credit < credit || !builder.omitted.isEmpty, let (shard, table) = backlog else { return }
-        if !builder.omitted.isEmpty { deadTerms?.watches.cancelAll() }
         for index in builder.omitted { deferred.append(key.array, index: index, serial: shard.enlist(table)) }
         shard.spend(credit - builder.credit)
     }
@@ -108,10 +107,7 @@ package final class MemtablePostings {
 
     private func add(_ key: ByteView, placeOffset: Int) {
         if let deadTerms, !deadTerms.isEmpty {
-            let term = key[4..<placeOffset - 1]
-            let index = key.loadBigEndian(0, as: UInt32.self)
-            deadTerms.revive(term, of: index)
-            deadTerms.watches.note(term, of: index, key: key.dropFirst(placeOffset))
+            deadTerms.revive(key[4..<placeOffset - 1], of: key.loadBigEndian(0, as: UInt32.self))
         }
         var slot = maps.isEmpty ? nil : hints.slot(key, in: maps[maps.count - 1])
         if slot?.isTaken == true { return }

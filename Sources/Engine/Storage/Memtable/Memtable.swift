@@ -62,6 +62,8 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     package var lastPosition: CommitLogPosition?
     /// The segments, of any shard's log, that it pins for its rows of shared records.
     var sharedSegments: [SharedSegment] = []
+    /// Set while snapshots read an earlier state of it.
+    var undo: UndoLog?
 
     /// An empty memtable that can hold up to `capacity` bytes, of which only the used are taken; with
     /// postings for the indexes of `table`.

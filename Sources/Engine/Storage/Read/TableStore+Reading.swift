@@ -93,7 +93,7 @@ extension TableStore {
         var result: ByteView?
         if let active {
             shadow = active.shadow(of: key, in: partition, isStatic: isStatic)
-            result = active.row(key)
+            result = if let past { past.activeRow(key) } else { active.row(key) }
         }
         for memtable in flushing.reversed() {
             let other = memtable.shadow(of: key, in: partition, isStatic: isStatic)

@@ -199,6 +199,7 @@ extension ShardStore {
             executor.execute { [self, failure] in
                 table.busy.subtract(numbers)
                 if failure == nil {
+                    table.freezeSnapshot()
                     table.replace(removals, with: nil, in: tokenRanges)
                     table.deadTerms.removeAll()
                     table.eras.begin(eras)

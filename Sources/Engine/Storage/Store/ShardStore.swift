@@ -85,6 +85,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     var compactionRequests: [CompactionRequest] = []
     /// What the shard owes to materialized views.
     package var views = ViewDebts()
+    let frozenSnapshots: FrozenSnapshots = FrozenSnapshots()
 
     /// A store without tables.
     package init(
@@ -114,6 +115,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         )
         blocks.tombstoneRunLimit.bytesMax = options.tombstoneCacheSize
         postingBacklog.onDemand = { [unowned self] in wakePostingBacklog() }
+        frozenSnapshots.onFirst = { [unowned self] in scheduleSnapshotSweep() }
         let reading = environment.reading
         blocks.cache.onFilledPage = { page in reading.execute { LargePage.gather(page) } }
     }
@@ -127,6 +129,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         }
         logHandle.store = nil
         postingBacklog.onDemand = nil
+        frozenSnapshots.onFirst = nil
         blocks.releaseCursors()
     }
 
@@ -216,6 +219,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         )
         (table.postingBacklog, table.firstTerms.slots) = (postingBacklog, firstTermSlots)
         table.deadTerms.counted.pool = countedBlocks
+        table.frozenSnapshots = frozenSnapshots
         table.eras = CounterEras(eras, of: schema)
         table.awaitedCount = awaitedTables.removeValue(forKey: schema.storageID) ?? 0
         table.repairHorizon = repairHorizons.map { $0[schema.storageID] ?? .never }

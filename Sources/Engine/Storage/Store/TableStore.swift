@@ -197,6 +197,12 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     var candidateFiles: [FileCandidate] = []
     /// Made with the first read of a row for a coordinator.
     var rowAnswers: RowAnswers?
+    /// The snapshot of the present state, if one was taken.
+    var openSnapshot: TableSnapshot?
+    /// The shard's.
+    var frozenSnapshots: FrozenSnapshots?
+    /// Set if this is the view of a frozen snapshot.
+    private(set) var past: TableSnapshot.Sources?
 
     init(
         schema: TableSchema,
@@ -222,6 +228,26 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         self.extractors = extractors
         let percentage = self.sstables.lazy.compactMap { $0.reader.statistics.replacedPercentage }.first
         replacedShare = percentage.map { min(1, Double($0) / 100) }
+    }
+
+    /// A table for index scans and `get` that has the sources of a snapshot, and caches of its own.
+    func view(of sources: TableSnapshot.Sources, unreadable: [UnreadableSSTable]) -> TableStore {
+        let view = TableStore(
+            schema: schema,
+            sstables: sources.sstables,
+            unreadable: unreadable,
+            blocks: blocks,
+            memtableCapacity: 0,
+            indexLimits: indexLimits,
+            extractors: extractors,
+            tokens: []
+        )
+        view.past = sources
+        view.active = sources.active
+        view.flushing = sources.flushing
+        view.termReaders = termReaders
+        view.firstTerms.slots = firstTerms.slots
+        return view
     }
 
     private static func byTimestamp(_ sstables: [LiveSSTable]) -> [LiveSSTable] {
@@ -315,6 +341,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         _ value: ByteView,
         at position: CommitLogPosition?
     ) throws(MalformedBytes) -> (added: Int, isDone: Bool) {
+        freezeSnapshot()
+        if let active { active.undo?.save(key, of: active) }
         tombstoneRuns.noteWrite(key, value)
         guard let active, active.hasRoom(keyCount: key.count, valueCount: value.count) else { return (0, false) }
         let before = active.byteCount
@@ -367,6 +395,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     /// Puts the SSTable in the place of the oldest rotated memtable, whose rows it has.
     func finishFlush(_ sstable: LiveSSTable?) {
         let memtable = flushing.removeFirst()
+        for snapshot in frozenSnapshots?.all ?? [] { snapshot.noteFlush(of: memtable, to: sstable) }
         if let position = memtable.lastPosition {
             replayable.append((position.segment, memtable.minTimestamps))
         }
@@ -433,6 +462,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
 
     /// Adds SSTables that have become live. Together, since each change puts all of them in their orders anew.
     func add(_ new: [LiveSSTable]) {
+        freezeSnapshot()
         sstables = (sstables + new).sorted { $0.number > $1.number }
         deadTerms.removeAll()
         segmentCounts = nil

@@ -70,6 +70,8 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
 
     /// Drops the documents that were returned, and tells about how many bytes it holds beside its stages and plans.
     func park() -> Int {
+        // The next batch sees the writes that come meanwhile.
+        for snapshot in operation.scanSnapshots.withLock({ exchange(&$0, with: []) }) { snapshot.end() }
         // The client may replace the documents that did not fit, before it asks for them.
         if stream?.rewind(by: buffer.count) == true {
             buffer = []

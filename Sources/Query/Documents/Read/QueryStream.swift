@@ -133,7 +133,10 @@ final class QueryStream: FoldableStream {
         var hasEnded = true
         defer {
             if time != nil { time?.last = operation.activeTime }
-            if hasEnded { report() }
+            if hasEnded {
+                scan?.endSnapshot()
+                report()
+            }
         }
         lastPage? = []
         if unsent?.isEmpty == true { unsent = nil }

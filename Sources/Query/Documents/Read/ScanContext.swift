@@ -36,6 +36,7 @@ final class ScanContext: Sendable {
     private let untested: Mutex<Set<[UInt8]>> = Mutex([])
     /// The units of `Work` that the page's costlier rows have taken.
     private let pageWork: Atomic<Int> = Atomic(0)
+    private let pinned: Mutex<(isWanted: Bool, snapshot: ScanSnapshot?)> = Mutex((false, nil))
 
     init(_ table: TableSchema, filter: Filter, context: QueryContext? = nil, _ operation: Operation) {
         self.context = context
@@ -43,6 +44,34 @@ final class ScanContext: Sendable {
         self.filter = filter
         self.operation = operation
     }
+
+    deinit { endSnapshot() }
+
+    /// Makes the scans of a plan read one state of the collection in each batch, if a write could move a document within them.
+    ///
+    /// A transaction's snapshot finds such documents in the history.
+    func useSnapshots(for plan: QueryPlan) {
+        guard operation.snapshot == nil, plan.indexScan?.index.isID != true, plan.onlyKey == nil || plan.nearest != nil,
+            operation.service.node.hasScanSnapshots
+        else { return }
+        pinned.withLock { $0.isWanted = true }
+    }
+
+    /// The state that the present batch reads; nil if each page reads the latest.
+    var snapshot: ScanSnapshot? {
+        pinned.withLock { pinned in
+            guard pinned.isWanted, pinned.snapshot?.isEnded != false else { return pinned.snapshot }
+            let new = ScanSnapshot(on: operation.service.node)
+            pinned.snapshot = new
+            operation.scanSnapshots.withLock { all in
+                if all.count == all.capacity { all.removeAll { $0.isEnded } }
+                all.append(new)
+            }
+            return new
+        }
+    }
+
+    func endSnapshot() { pinned.withLock { $0.snapshot.take() }?.end() }
 
     /// Only reads by key can be serial.
     var level: Consistency { operation.readLevel.isSerial ? .quorum : operation.readLevel }
@@ -107,8 +136,17 @@ final class ScanContext: Sendable {
     /// Reads a page of an index.
     @inline(__always)
     func read(_ request: OrderedScan, makeFold: IndexProgram.FoldMaker? = nil) async throws(DocumentError) -> OrderedScanResult {
-        try await operation.reading { (proxy) throws(ProxyError) in
-            try await proxy.scanIndex(request, of: table, at: level, durable: operation.isDurable, makeFold: makeFold)
+        let snapshot = snapshot
+        return try await operation.reading { (proxy) throws(ProxyError) in
+            let durable = operation.isDurable
+            return try await proxy.scanIndex(
+                request,
+                of: table,
+                at: level,
+                durable: durable,
+                snapshot: snapshot,
+                makeFold: makeFold
+            )
         }
     }
 

@@ -13,7 +13,7 @@ internal import Storage
 struct LocalIndexScan: Sendable {
     typealias Outcome = Result<OrderedScanResult, ProxyError>
 
-    /// How many nanoseconds a fold, a replica's count or the extension of a page may take, well below the coordinator's patience.
+    /// How many nanoseconds a fold or a replica's count may take, well below the coordinator's patience.
     static let countTimeMax: UInt64 = 250_000_000
 
     let scan: OrderedScan
@@ -35,6 +35,10 @@ struct LocalIndexScan: Sendable {
     var makeFold: IndexProgram.FoldMaker?
     /// The column whose versions a fold tallies; nil if no other replica is compared.
     var digestColumn: UInt32?
+    /// Nil if each turn reads the present rows. If it is lost, the result is `notBuilt`.
+    var snapshot: ScanSnapshot?
+    /// What a coordinator asks of it.
+    var askedSnapshot: OrderedReadRequest.Snapshot?
 
     /// Starts the read.
     ///
@@ -49,6 +53,10 @@ struct LocalIndexScan: Sendable {
         scan.seen?.rewind(to: scan)
         let part = scan.part(shardCount: node.shards.count, mayDeferRows: mayDeferRows)
         let page: @Sendable (Int) -> Void = { number in
+            guard isQuiet(node.shards[number]) else { return batch.finish([number]) { _ in .success(.notBuilt) } }
+            if let keys = askedSnapshot?.keys, !keys.isEmpty {
+                return read(keys, on: node.shards[number]) { outcome in batch.finish([number]) { _ in outcome } }
+            }
             var own = part
             if !scan.afterInShards.isEmpty {
                 own.after = scan.afterInShards[number]
@@ -79,7 +87,8 @@ struct LocalIndexScan: Sendable {
         read(turn, on: shard) { outcome in
             guard case .success(.page(var page)) = outcome else { return done(outcome) }
             // A row whose first term has moved across the position would be counted twice, or not at all.
-            let mayMiscount = page.hasSeveralPostings && firstWriteTime != nil && lastWriteTime(on: shard) != start
+            let mayMiscount =
+                snapshot == nil && page.hasSeveralPostings && firstWriteTime != nil && lastWriteTime(on: shard) != start
             guard fold?.finish(into: &page) != false, !mayMiscount, counted.folds.reduce(0, { $0 + $1.count }) <= part.bytesMax
             else {
                 return done(.success(.page(.failedFold)))
@@ -94,6 +103,59 @@ struct LocalIndexScan: Sendable {
     }
 
     private func lastWriteTime(on shard: Shard) -> UInt64 { shard.store.table(storageID: storageID)?.lastWriteTime ?? 0 }
+
+    private func isQuiet(_ shard: Shard) -> Bool {
+        guard let time = askedSnapshot?.quietTime, time > 0, case let last = lastWriteTime(on: shard), last > 0 else { return true }
+        return last + 1000 * UInt64(time) < shard.store.monotonicNanoseconds
+    }
+
+    /// Returns whether the shard has taken a new snapshot.
+    @discardableResult
+    private func pin(on shard: Shard) -> Bool {
+        guard let snapshot, let table = shard.store.table(storageID: storageID) else { return false }
+        return snapshot.pin(table, index: scan.index, on: shard.index)
+    }
+
+    /// What a shard reads in this turn; nil if the snapshot is lost.
+    private func table(on shard: Shard) throws(ProxyError) -> TableStore? {
+        guard let table = shard.store.table(storageID: storageID) else { throw .tableDropped }
+        do throws(StorageError) {
+            try table.checkServed(.all)
+        } catch {
+            throw .storage(error)
+        }
+        guard let snapshot else { return table }
+        return snapshot.view(of: table, index: scan.index, on: shard.index)
+    }
+
+    /// Reads those of some rows that a shard has, deleted ones too.
+    private func read(_ keys: [[UInt8]], on shard: Shard, done: @escaping @Sendable (Outcome) -> Void) {
+        let tokens = tokens?.common(with: shard.store.tokenRanges) ?? shard.store.tokenRanges
+        let own = keys.filter { $0.withView { tokens.holds($0) && Key.partitionLength(of: $0) < $0.count } }
+        let buffer = IndexRowBuffer()
+        let progress = Collected((page: IndexPage(), count: 0))
+        pin(on: shard)
+        shard.store.read { () throws(ProxyError) -> OrderedScanResult in
+            guard let table = try table(on: shard) else { return .notBuilt }
+            do throws(StorageError) {
+                for bytes in own.dropFirst(progress.value.count) {
+                    let row = try bytes.withView { (key) throws(StorageError) -> IndexRow? in
+                        let fragment = try table.get(key, partitionLength: Key.partitionLength(of: key))
+                        return fragment.map { buffer.add(position: key, key: key, fragment: $0) }
+                    }
+                    progress.change {
+                        if let row { $0.page.rows.append(row) }
+                        $0.count += 1
+                    }
+                }
+            } catch {
+                throw .storage(error)
+            }
+            return .page(progress.value.page)
+        } done: {
+            done($0)
+        }
+    }
 
     /// Reads the rows behind the skipped ones that have come without their fragments.
     ///
@@ -138,7 +200,7 @@ struct LocalIndexScan: Sendable {
         done: @escaping @Sendable (Outcome) -> Void
     ) {
         let store = shard.store
-        var serial: Int? = waited.serial
+        var serial: Int? = pin(on: shard) ? nil : waited.serial
         guard !part.ranges.isEmpty, store.lacksPostings(of: part.index, in: storageID, serial: &serial) else {
             let tokens: [TokenRange] = tokens?.common(with: store.tokenRanges) ?? store.tokenRanges
             return read(OrderedIndexCursor(part, tokens: tokens, secondaryTokens: secondaryTokens, now: now), on: shard, done: done)
@@ -150,40 +212,23 @@ struct LocalIndexScan: Sendable {
         shard.executor.schedule(after: next.pause) { read(part, on: shard, waited: next, done: done) }
     }
 
-    /// - Parameter extensionEnd: until when the page may be extended, on the monotonic clock; nil before the first time.
-    private func read(
-        _ cursor: OrderedIndexCursor,
-        on shard: Shard,
-        extensionEnd: UInt64? = nil,
-        done: @escaping @Sendable (Outcome) -> Void
-    ) {
+    private func read(_ cursor: OrderedIndexCursor, on shard: Shard, done: @escaping @Sendable (Outcome) -> Void) {
         let store = shard.store
         let measured = store.beginRead(of: store.table(storageID: storageID))
-        store.read { () throws(ProxyError) -> OrderedScanResult? in
-            guard let table = store.table(storageID: storageID) else { throw .tableDropped }
+        store.read { () throws(ProxyError) -> OrderedScanResult in
+            guard let table = try table(on: shard) else { return .notBuilt }
             do throws(StorageError) {
-                try table.checkServed(.all)
-                let result = try cursor.read(table)
-                let hasTime = extensionEnd.map { store.monotonicNanoseconds < $0 } ?? true
-                return hasTime && cursor.extendPage(in: table) ? nil : result
+                return try cursor.read(table)
             } catch {
                 throw .storage(error)
             }
-        } done: { turn in
+        } done: { outcome in
             store.endRead(measured)
-            let outcome: Outcome
-            switch turn {
-            case .success(let result?): outcome = .success(result)
-            case .failure(let error): outcome = .failure(error)
-            case .success(nil):
-                let end = extensionEnd ?? min(store.monotonicNanoseconds + Self.countTimeMax, deadline)
-                return shard.executor.yield { read(cursor, on: shard, extensionEnd: end, done: done) }
-            }
             if let row = cursor.costlyRow {
                 guard row.size <= StorageProxy.smallRowSizeMax || gate?.admits(rowsOf: row.size) != false else {
                     return done(.failure(.largeRow(size: row.size)))
                 }
-                return store.extract(row) { read(cursor, on: shard, extensionEnd: extensionEnd, done: done) }
+                return store.extract(row) { read(cursor, on: shard, done: done) }
             }
             // Every shard's page may have such a row, and they wait for each other.
             if let gate, case .success(.page(let page)) = outcome, let size = page.rows.lazy.map(\.byteCount).max(),
@@ -211,7 +256,7 @@ struct LocalIndexScan: Sendable {
         if scan.isFold, page.next != nil { return .success(.page(.failedFold)) }
         if scan.isCount { page.nextInShards = pages.map(\.next) }
         if let grouping = scan.grouping { page.removeRepeatedGroups(grouping) }
-        page.truncate(to: scan)
+        if askedSnapshot?.keys.isEmpty != false { page.truncate(to: scan) }
         return .success(.page(page))
     }
 }

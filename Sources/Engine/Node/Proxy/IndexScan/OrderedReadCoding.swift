@@ -45,6 +45,7 @@ extension OrderedReadRequest {
         var local = LocalIndexScan(scan: scan, storageID: storageID, tokens: tokens, secondaryTokens: digestTokens, now: now)
         local.makeFold = program?.makeFold
         local.digestColumn = digestColumn
+        local.askedSnapshot = snapshot
         return local
     }
 }
@@ -145,6 +146,10 @@ extension ReplicaService {
         done: @escaping @Sendable (Result<OrderedScanResult, RequestFailure>) -> Void
     ) {
         var scan: LocalIndexScan = scan
+        if scan.snapshot == nil, let asked = scan.askedSnapshot {
+            scan.snapshot = node.scanSnapshots.snapshot(for: asked, on: node)
+            guard scan.snapshot != nil else { return done(.success(.notBuilt)) }
+        }
         scan.deadline = terms.deadline
         scan.countEnd = node.environment.clock.monotonicNanoseconds() + LocalIndexScan.countTimeMax
         scan.start(on: node) { [self, scan] outcome in

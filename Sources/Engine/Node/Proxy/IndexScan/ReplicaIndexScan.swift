@@ -23,8 +23,6 @@ final class ReplicaIndexScan: FanOutQuery {
     private static let groupedRowsMax: Int = 64
     /// The rows of a page of a count that compares positions.
     private static let countedRowsMax: Int = 4096
-    /// A first page of so many rows is not widened.
-    private static let widenedRowsMax: Int = 128
 
     private let scan: OrderedScan
     private let table: TableSchema
@@ -33,10 +31,11 @@ final class ReplicaIndexScan: FanOutQuery {
     private let fanOut: ReplicaFanOut
     private let completion: Completion
     private let now: Int64
-    /// The rows that replicas are asked for.
-    private let rowsMax: Int
     /// What replicas get, and what they make of it.
     private let program: (bytes: [UInt8], tests: IndexProgram)?
+    private let snapshot: (state: ScanSnapshot, identity: ScanSnapshot.Identity)?
+    /// If there are any, the page has each replica's version of these rows in the snapshot, by key.
+    private let keys: [[UInt8]]
 
     init(
         _ scan: OrderedScan,
@@ -45,7 +44,8 @@ final class ReplicaIndexScan: FanOutQuery {
         _ proxy: StorageProxy,
         _ coordinator: Coordinator,
         owner: Shard,
-        rowsMin: Int = 0,
+        in snapshot: ScanSnapshot?,
+        keys: [[UInt8]] = [],
         completion: @escaping Completion
     ) {
         let scan: OrderedScan = Self.forReplicas(scan, proxy)
@@ -53,7 +53,8 @@ final class ReplicaIndexScan: FanOutQuery {
             proxy.node.scanPrograms.loadForIndex(bytes, isReversed: scan.isReversed).map { (bytes, $0) }
         }
         self.scan = scan
-        rowsMax = max(scan.rowsMax, rowsMin)
+        self.snapshot = snapshot.map { ($0, proxy.node.scanSnapshots.identity(of: $0, on: proxy.node)) }
+        self.keys = keys
         self.table = table
         self.level = level
         self.proxy = proxy
@@ -61,6 +62,7 @@ final class ReplicaIndexScan: FanOutQuery {
         now = coordinator.node.environment.clock.secondsSinceEpoch()
         let timeout = proxy.limit(coordinator.options.rangeTimeout)
         fanOut = ReplicaFanOut(table, at: level, preference: proxy.preference, coordinator, owner: owner, timeout: timeout)
+        fanOut.pinnedCover = snapshot?.cover
     }
 
     /// The scan without what replicas cannot do.
@@ -90,25 +92,47 @@ final class ReplicaIndexScan: FanOutQuery {
         return scan
     }
 
-    private func restart(with scan: OrderedScan, rowsMin: Int = 0) {
-        let owner = fanOut.owner
+    private func restart(with scan: OrderedScan) { read(scan, keys: keys, completion: completion) }
+
+    private func read(_ scan: OrderedScan, keys: [[UInt8]], completion: @escaping Completion) {
         ReplicaIndexScan(
             scan,
             of: table,
             at: level,
             proxy,
             fanOut.coordinator,
-            owner: owner,
-            rowsMin: rowsMin,
+            owner: fanOut.owner,
+            in: snapshot?.state,
+            keys: keys,
             completion: completion
         )
         .start()
     }
 
-    /// Reads a short first page again with more rows. A row that has just moved out of it could move back before the second page.
-    private var widen: (@Sendable () -> Void)? {
-        guard scan.after == nil, scan.grouping == nil, rowsMax < Self.widenedRowsMax else { return nil }
-        return { [self] in fanOut.owner.run { [self] _ in restart(with: scan, rowsMin: 6 * max(rowsMax, 1)) } }
+    private func merge(for scan: OrderedScan) -> ReplicaPageMerge {
+        var merge = ReplicaPageMerge(scan: scan, table: table, level: level, now: now, proxy: proxy)
+        guard snapshot != nil else { return merge }
+        merge.readSnapshot = { [self] keys, done in read(OrderedScan(index: scan.index, ranges: []), keys: keys, completion: done) }
+        return merge
+    }
+
+    /// What the present attempt asks of the snapshot. Other replicas can take over only if nothing was written since its start.
+    private var askedSnapshot: OrderedReadRequest.Snapshot? {
+        guard let identity = snapshot?.identity else { return nil }
+        var asked = OrderedReadRequest.Snapshot(id: identity.id)
+        asked.keys = keys
+        if fanOut.hasLeftPinned {
+            // The request may travel for as long as its answer is awaited.
+            asked.quietTime = Int((proxy.node.environment.clock.monotonicNanoseconds() - identity.start + Self.patience) / 1000)
+        } else {
+            asked.isTaken = fanOut.pinnedCover != nil
+        }
+        return asked
+    }
+
+    /// Binds the snapshot to the replicas that have answered. False if a concurrent scan has bound it to others.
+    private func adoptCover() -> Bool {
+        fanOut.lastCover.flatMap { snapshot?.state.adopt($0, replacing: fanOut.hasLeftPinned) } ?? true
     }
 
     private func restartWithoutProgram() {
@@ -117,7 +141,7 @@ final class ReplicaIndexScan: FanOutQuery {
         restart(with: plain)
     }
 
-    var acceptsUnbuiltIndex: Bool { scan.after == nil }
+    var acceptsUnbuiltIndex: Bool { scan.after == nil && fanOut.pinnedCover == nil }
 
     /// Call it on the owner's executor.
     func start() {
@@ -145,16 +169,16 @@ final class ReplicaIndexScan: FanOutQuery {
     private func request(for place: Int, of cover: ReplicaCover) -> OrderedReadRequest {
         scan.seen?.rewind(to: scan, closes: true)
         var whole = scan
-        whole.rowsMax = rowsMax
         let dropsRows: Bool =
             scan.predicate != nil && program?.tests.predicate == nil || scan.termTest != nil && program?.tests.termTest == nil
-        if dropsRows { whole.rowsMax = max(rowsMax, Self.filteredRowsMin) }
+        if dropsRows { whole.rowsMax = max(scan.rowsMax, Self.filteredRowsMin) }
         if scan.grouping != nil, program == nil { whole.rowsMax = min(scan.rowsMax, Self.groupedRowsMax) }
         let tokens: [TokenRange] = cover.nodes[place].tokens
         let fraction = tokens.reduce(0) { $0 + Double($1.last.biased - $1.first.biased) } / Double(UInt64.max)
         var request = OrderedReadRequest(whole.share(fraction), of: table.storageID, tokens: tokens)
         request.now = now
-        if proxy.isEnabled(.readDigests), let index = table.indexes.firstIndex(where: { $0.id == scan.index }) {
+        request.snapshot = askedSnapshot
+        if keys.isEmpty, proxy.isEnabled(.readDigests), let index = table.indexes.firstIndex(where: { $0.id == scan.index }) {
             request.digestTokens = cover.secondaryTokens[place]
             request.digestColumn = table.indexes[index].column
         }
@@ -162,7 +186,8 @@ final class ReplicaIndexScan: FanOutQuery {
     }
 
     func readOwnPart(_ place: Int, of cover: ReplicaCover, _ terms: RequestTerms, done: @escaping @Sendable (IndexPage?) -> Void) {
-        guard let local = try? request(for: place, of: cover).localScan(program?.tests) else { return done(nil) }
+        guard var local = try? request(for: place, of: cover).localScan(program?.tests) else { return done(nil) }
+        local.snapshot = snapshot?.state
         fanOut.coordinator.replica.read(local, terms) { result in
             if case .success(.page(let page)) = result { done(page) } else { done(nil) }
         }
@@ -170,13 +195,16 @@ final class ReplicaIndexScan: FanOutQuery {
 
     /// This node alone answers for all tokens, so its shards can apply the predicate.
     func readHere(_ view: ClusterView) {
-        let local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, makeFold: program?.tests.makeFold)
+        var local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, makeFold: program?.tests.makeFold)
+        local.snapshot = snapshot?.state
+        local.askedSnapshot = askedSnapshot
         fanOut.coordinator.replica.read(local, RequestTerms(epoch: view.epoch, deadline: fanOut.deadline)) { [self] result in
             fanOut.owner.run { [self] _ in
                 switch result {
+                case .success(.notBuilt) where fanOut.hasLeftPinned: fanOut.returnToPinned(self)
                 case .success(.notBuilt): fanOut.retry(self, unable: .staleSchema)
                 case .success(.page(let page)) where scan.isCount: take([page], replicaCount: 1)
-                case .success(let found): completion(.success(found))
+                case .success(let found): if adoptCover() { completion(.success(found)) } else { restart(with: scan) }
                 case .failure where fanOut.timeLeft == 0:
                     fail(.replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false))))
                 case .failure(let failure): fanOut.retry(self, after: failure)
@@ -188,6 +216,9 @@ final class ReplicaIndexScan: FanOutQuery {
     func decode(_ body: [UInt8]) throws(MalformedBytes) -> ReplicaFanOut.Reply<IndexPage> {
         switch try OrderedReadAnswer(decoding: body).result() {
         case .page(let page): return .answer(page)
+        case .notBuilt where fanOut.hasLeftPinned:
+            fanOut.returnToPinned(self)
+            return .final
         case .notBuilt: return .unable(.staleSchema)
         case .multikey(let fields):
             completion(.success(.multikey(fields: fields)))
@@ -196,13 +227,15 @@ final class ReplicaIndexScan: FanOutQuery {
     }
 
     func take(_ pages: [IndexPage], replicaCount: Int) {
+        guard adoptCover() else { return restart(with: scan) }
+        guard keys.isEmpty else { return completion(.success(.page(IndexPage(merging: pages, of: scan)))) }
         guard !scan.isCount else { return takeCounts(pages, replicaCount: replicaCount) }
         if let predicate = scan.predicate, program?.tests.predicate != nil, scan.rowsMax < Self.filteredRowsMin {
             return takeFiltered(pages, predicate, replicaCount: replicaCount)
         }
-        let merge: ReplicaPageMerge = ReplicaPageMerge(scan: scan, table: table, level: level, now: now, proxy: proxy)
+        let merge: ReplicaPageMerge = merge(for: scan)
         guard let grouping = program?.tests.grouping else {
-            return merge.settle(pages, replicaCount: replicaCount, widen: widen, completion: completion)
+            return merge.settle(pages, replicaCount: replicaCount, completion: completion)
         }
         if let page = merge.firstOfGroups(pages, grouping, replicaCount: replicaCount) { return completion(.success(page)) }
         restartWithoutProgram()
@@ -217,8 +250,8 @@ final class ReplicaIndexScan: FanOutQuery {
             rejectedCount.change { $0 += 1 }
             return false
         }
-        let merge: ReplicaPageMerge = ReplicaPageMerge(scan: counting, table: table, level: level, now: now, proxy: proxy)
-        merge.settle(pages, replicaCount: replicaCount, widen: widen) { [self] result in
+        let merge: ReplicaPageMerge = merge(for: counting)
+        merge.settle(pages, replicaCount: replicaCount) { [self] result in
             guard case .success(.page(let page)) = result, page.next != nil, rejectedCount.value > page.rows.count else {
                 return completion(result)
             }

@@ -16,18 +16,13 @@ struct ReplicaPageMerge: Sendable {
     /// In seconds since 1970.
     let now: Int64
     let proxy: StorageProxy
+    /// Gives each replica's version of some rows in the scan's snapshot; nil if it has none.
+    var readSnapshot: (@Sendable (_ keys: [[UInt8]], _ done: @escaping ReplicaIndexScan.Completion) -> Void)?
 
     private var node: Node { proxy.node }
 
     /// Merges the pages; `replicaCount` nodes were asked for each token.
-    ///
-    /// - Parameter widen: is called instead of `completion` if rows have differed, and the page ends early without them.
-    func settle(
-        _ pages: [IndexPage],
-        replicaCount: Int,
-        widen: (@Sendable () -> Void)?,
-        completion: @escaping ReplicaIndexScan.Completion
-    ) {
+    func settle(_ pages: [IndexPage], replicaCount: Int, completion: @escaping ReplicaIndexScan.Completion) {
         guard let index = table.indexes.first(where: { $0.id == scan.index }) else { return completion(.success(.notBuilt)) }
         if pages.count == replicaCount, scan.ranges.count <= OrderedScan.windowSize, let page = Self.common(pages, index.column) {
             return completion(.success(finished(page)))
@@ -52,18 +47,61 @@ struct ReplicaPageMerge: Sendable {
         }
         guard !differing.isEmpty else { return add(unsettled, to: page, index, completion: completion) }
         let keys = differing.sorted { $0.lexicographicallyPrecedes($1) }
-        proxy.read(keys, of: table, at: level) { [page, others = unsettled.filter { !differing.contains($0.key) }] result in
+        let others = unsettled.filter { !differing.contains($0.key) }
+        let finish: @Sendable (Result<[[UInt8]?], ProxyError>) -> Void = { [page] result in
             switch result {
-            case .success(let fragments):
-                add(others + Array(zip(keys, fragments)), to: page, index) { merged in
-                    guard let widen, case .success(.page(let page)) = merged, page.next != nil, page.rows.count < scan.rowsMax,
-                        !node.environment.planted.contains(.loseMovedRow)
-                    else { return completion(merged) }
-                    widen()
-                }
+            case .success(let fragments): add(others + Array(zip(keys, fragments)), to: page, index, completion: completion)
             case .failure(let error): completion(.failure(error))
             }
         }
+        guard let readSnapshot else { return proxy.read(keys, of: table, at: level, completion: finish) }
+        // The present version may have moved to another page. The newest one in the snapshots is the same for all pages.
+        readSnapshot(keys) { result in
+            guard case .success(.page(let copies)) = result else { return completion(result) }
+            do throws(MalformedBytes) {
+                repair(keys, upTo: try Self.merged(copies.rows, of: keys), completion: finish)
+            } catch {
+                finish(.failure(.replicaRead(.malformed(NodeID(node.hostID), error))))
+            }
+        }
+    }
+
+    /// The merge of the copies of each row.
+    private static func merged(_ copies: [IndexRow], of keys: [[UInt8]]) throws(MalformedBytes) -> [[UInt8]?] {
+        var rows: [[UInt8]: [UInt8]] = [:]
+        var writer = ByteWriter()
+        for copy in copies {
+            let key = copy.key.array
+            _ = try RowFragment(copy.fragment)
+            guard let other = rows.updateValue(copy.fragment.array, forKey: key) else { continue }
+            writer.removeAll()
+            try other.withView { (other) throws(MalformedBytes) in try RowMerge.merge(other, copy.fragment, into: &writer) }
+            rows[key] = writer.array
+        }
+        extendLifetime(copies)
+        return keys.map { rows[$0] }
+    }
+
+    /// Passes versions of rows on after a read repair, so that no later read goes back before them.
+    private func repair(
+        _ keys: [[UInt8]],
+        upTo versions: [[UInt8]?],
+        completion: @escaping @Sendable (Result<[[UInt8]?], ProxyError>) -> Void
+    ) {
+        proxy.read(keys, of: table, at: level) { result in
+            guard case .success(let present) = result else { return completion(result) }
+            let behind = keys.indices.filter { Self.timestamp(of: present[$0]) < Self.timestamp(of: versions[$0]) }
+            guard !behind.isEmpty else { return completion(.success(versions)) }
+            // That read has asked other replicas. The versions are committed, so a node that is down need not fail the scan.
+            proxy.read(behind.map { keys[$0] }, of: table, at: .all) { _ in completion(.success(versions)) }
+        }
+    }
+
+    private static func timestamp(of fragment: [UInt8]?) -> Int64 {
+        fragment?.withView { bytes -> Int64 in
+            guard let row = try? RowFragment(bytes) else { return .min }
+            return max(row.liveness?.timestamp ?? .min, row.deletion?.timestamp ?? .min)
+        } ?? .min
     }
 
     /// Merges the pages of replicas that have jumped between groups; nil if they differ on the first row of one.

@@ -12,12 +12,14 @@ extension StorageProxy {
     ///
     /// - Parameters:
     ///   - durable: on a lone node, waits until what was read is durable.
+    ///   - snapshot: the state to read, if `hasScanSnapshots`. If it is lost, the result is `notBuilt`.
     ///   - makeFold: on a lone node, takes the place of the scan's program.
     package func scanIndex(
         _ scan: OrderedScan,
         of table: TableSchema,
         at level: Consistency,
         durable: Bool = false,
+        snapshot: ScanSnapshot? = nil,
         makeFold: IndexProgram.FoldMaker? = nil,
         completion: @escaping @Sendable (Result<OrderedScanResult, ProxyError>) -> Void
     ) {
@@ -28,13 +30,15 @@ extension StorageProxy {
                 var local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, isDurable: durable, gate: gate)
                 local.deadline = deadline
                 local.makeFold = makeFold
+                local.snapshot = snapshot
                 if scan.isFold { local.countEnd = min(shard.store.monotonicNanoseconds + LocalIndexScan.countTimeMax, deadline) }
                 return local.start(on: node, completion: completion)
             }
             if let refusal = refusal(ofScanning: table, on: shard) { return completion(.failure(refusal)) }
             // A count that began on a lone node has no position from which replicas could go on.
             guard scan.afterInShards.isEmpty else { return completion(.success(.notBuilt)) }
-            ReplicaIndexScan(scan, of: table, at: level, self, coordinator, owner: shard, completion: completion).start()
+            ReplicaIndexScan(scan, of: table, at: level, self, coordinator, owner: shard, in: snapshot, completion: completion)
+                .start()
         }
     }
 
@@ -43,10 +47,13 @@ extension StorageProxy {
         of table: TableSchema,
         at level: Consistency,
         durable: Bool = false,
+        snapshot: ScanSnapshot? = nil,
         makeFold: IndexProgram.FoldMaker? = nil
     ) async throws(ProxyError) -> OrderedScanResult {
         let result: Result<OrderedScanResult, ProxyError> = await withUnsafeContinuation { continuation in
-            scanIndex(scan, of: table, at: level, durable: durable, makeFold: makeFold) { continuation.resume(returning: $0) }
+            scanIndex(scan, of: table, at: level, durable: durable, snapshot: snapshot, makeFold: makeFold) {
+                continuation.resume(returning: $0)
+            }
         }
         return try result.get()
     }

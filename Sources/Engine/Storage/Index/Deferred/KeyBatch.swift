@@ -28,6 +28,7 @@ final class KeyBatch: @unchecked Sendable {  // Owner: the step that runs.
     /// For each key of this pass, the number of its entry and its length-prefixed bytes.
     private var output: ByteWriter = ByteWriter(capacity: 4096)
     private var addedSize: Int = 0
+    private var rowCount: Int = 0
 
     /// Copies the first deferred rows of a memtable.
     init(_ memtable: Memtable, of table: TableStore) {
@@ -36,9 +37,13 @@ final class KeyBatch: @unchecked Sendable {  // Owner: the step that runs.
         for (row, _) in memtable.postings?.deferred.queue ?? [] {
             guard size < Self.inputSizeMax else { break }
             let fragment: [UInt8] = row.key.withView { memtable.row($0)?.array } ?? []
-            entries.append(Entry(row: row, fragment: fragment))
+            // Snapshots need the postings of the versions that were replaced while the row waited.
+            for version in [fragment] + (row.key.withView { memtable.undo?.rows($0) } ?? []) {
+                entries.append(Entry(row: row, fragment: version))
+                size += version.count + 128
+            }
             memtable.postings?.deferred.noteRead(row)
-            size += fragment.count + 128
+            rowCount += 1
         }
     }
 
@@ -80,6 +85,6 @@ final class KeyBatch: @unchecked Sendable {  // Owner: the step that runs.
             size += key.count + 2 * entry.row.key.count
         }
         addedSize = reader.offset
-        if isDone { postings.deferred.removeFirst(entries.count) }
+        if isDone { postings.deferred.removeFirst(rowCount) }
     }
 }

@@ -14,6 +14,8 @@ final class CountedBlock {
     fileprivate(set) var rows: [UInt32] = []
     /// The `RecentWrites.serial` up to which none of them was written.
     var checkedSerial: Int = 0
+    /// `CountedBlocks.snapshotSerial` when it was counted.
+    var snapshotSerial: Int = 0
 
     fileprivate init(lower: [UInt8]) { self.lower = lower }
 

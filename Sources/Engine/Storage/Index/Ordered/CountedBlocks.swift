@@ -56,6 +56,8 @@ final class CountedBlocks {
     private var lists: [List] = []
     private var lastWriteSerial: Int = 0
     private var idleWriteCount: Int = 0
+    /// The number of the table's last frozen snapshot.
+    var snapshotSerial: Int = 0
 
     var isEmpty: Bool { lists.isEmpty }
 
@@ -121,6 +123,7 @@ final class CountedBlocks {
             return
         }
         block.checkedSerial = pool.writes.serial
+        block.snapshotSerial = snapshotSerial
         lists[number].blocks.insert(block, at: place)
     }
 

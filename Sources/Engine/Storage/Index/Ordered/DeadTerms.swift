@@ -7,6 +7,8 @@ internal import Model
 ///
 /// Later scans skip these ranges. A new posting splits the range that it falls into. Use it on the shard's executor only.
 final class DeadTerms {
+    typealias State = (ranges: [UInt32: [KeyBounds]], since: Int64)
+
     /// The most ranges of one index.
     private static let countMax: Int = 256
 
@@ -16,10 +18,14 @@ final class DeadTerms {
     private var since: Int64 = .min
     /// The ranges with a known number of live postings, which the same events outdate.
     let counted: CountedBlocks = CountedBlocks()
-    /// The waiting scans, which must also learn of new postings.
-    var watches: PostingWatches = PostingWatches()
 
-    var isEmpty: Bool { ranges.isEmpty && counted.isEmpty && watches.isEmpty }
+    /// What a snapshot copies.
+    var state: State {
+        get { (ranges, since) }
+        set { (ranges, since) = newValue }
+    }
+
+    var isEmpty: Bool { ranges.isEmpty && counted.isEmpty }
 
     /// Call it when rows arrive or vanish other than through a memtable. Flushes and compactions only move them.
     func removeAll() {

@@ -12,7 +12,7 @@ extension OrderedIndexCursor {
 
     func countsBlocks(of table: TableStore) -> Bool {
         scan.isCount && !scan.isFold && hasOnePosting && termTest == nil && scan.seen == nil && !scan.isReversed
-            && !scan.isInterleaved && rewrittenRows.isEmpty
+            && !scan.isInterleaved
             && scan.ranges.count <= Self.countedRangesMax && scan.ranges.last?.upper.isEmpty == false
             && table.schema.clustering.isEmpty
             && (secondaryTokens.isEmpty || TokenRange.subtract(tokens, secondaryTokens).isEmpty)
@@ -25,7 +25,7 @@ extension OrderedIndexCursor {
             while lower.lexicographicallyPrecedes(range.upper) {
                 if isFull { return true }
                 let rest = KeyBounds(lower: lower, upper: range.upper)
-                let blocks = source.table.deadTerms.counted.blocks(in: rest, of: scan.index, tokens: tokens)
+                let blocks = blocks(in: rest, of: source.table)
                 if blocks.isEmpty {
                     if try count(gap: rest, isBetweenBlocks: false, source) { return true }
                     break
@@ -41,9 +41,14 @@ extension OrderedIndexCursor {
         return false
     }
 
+    private func blocks(in range: KeyBounds, of table: TableStore) -> [CountedBlock] {
+        guard let past = table.past else { return table.deadTerms.counted.blocks(in: range, of: scan.index, tokens: tokens) }
+        return past.counted.blocks(in: range, of: scan.index, tokens: tokens).filter { $0.snapshotSerial < past.serial }
+    }
+
     private func count(gap: KeyBounds, isBetweenBlocks: Bool, _ source: Source) throws(StorageError) -> Bool {
         var hasMore = true
-        newBlocks = extracted.isEmpty ? CountedBlockBuilder(lower: gap.lower) : nil
+        newBlocks = extracted.isEmpty && source.table.past == nil ? CountedBlockBuilder(lower: gap.lower) : nil
         defer {
             for block in newBlocks.take()?.finish(at: hasMore ? nil : gap.upper, closesGap: isBetweenBlocks) ?? [] {
                 source.table.deadTerms.counted.add(block, of: scan.index, tokens: tokens)

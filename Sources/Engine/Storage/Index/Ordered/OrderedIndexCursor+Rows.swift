@@ -13,6 +13,7 @@ extension OrderedIndexCursor {
     private static let rowWorkMax: Int = 1 << 17
     /// A multikey row that takes more is not extracted once for each of its groups.
     private static let groupedRowWorkMax: Int = 4096
+    private static let shortScanRowsMax: Int = 128
 
     /// Adds a row to the page if `term` is its first one, and moves the position there.
     ///
@@ -30,7 +31,7 @@ extension OrderedIndexCursor {
     /// The part of `take` that looks at the row.
     ///
     /// - Parameter expecting: nil if the row is not asked for.
-    func judge(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
+    private func judge(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
         if source.isMultikey, scan.grouping != nil { return try judgeInGroup(term, key: key, source, expecting: expecting) }
         if scan.seen?.contains(key) == true { return false }
         let mayBeSeen: Bool = scan.seen?.isOpen == true
@@ -76,7 +77,7 @@ extension OrderedIndexCursor {
     }
 
     /// Whether cheap rows with several terms are remembered too. A short scan reads them again, and so finds their stale postings.
-    private var remembersRepeats: Bool { !hasOnePosting && (scan.after != nil || page.rowsExamined > PostingWatch.rowsMax) }
+    private var remembersRepeats: Bool { !hasOnePosting && (scan.after != nil || page.rowsExamined > Self.shortScanRowsMax) }
 
     /// `judge` for a multikey row that counts at each of its terms, since the scan may have jumped over its first.
     private func judgeInGroup(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {
@@ -129,7 +130,7 @@ extension OrderedIndexCursor {
     }
 
     /// A row's first term in the scan; nil if it has none, or if the turn is stopped for it.
-    func wholeTerm(_ key: ByteView, _ source: Source) throws(StorageError) -> [UInt8]? {
+    private func wholeTerm(_ key: ByteView, _ source: Source) throws(StorageError) -> [UInt8]? {
         guard let fragment = try row(key, source) else { return nil }
         let term: ByteView? = try firstTerm(key, fragment, source, credit: Self.rowWorkMax)
         return source.terms.isAbandoned ? extractedTerm(key, fragment, source)?.term : term?.array

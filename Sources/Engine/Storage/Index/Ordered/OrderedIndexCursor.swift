@@ -31,7 +31,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     /// The numbers of the page's rows that need their fragment.
     private var neededRows: Range<Int> = 0..<0
     /// Set by `readRows`.
-    var givenRows: ArraySlice<IndexRow>?
+    private var givenRows: ArraySlice<IndexRow>?
     let now: Int64
     private let buffer = IndexRowBuffer()
     var page = IndexPage()
@@ -68,15 +68,6 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     var extracted: [UInt64: (timestamp: Int64?, term: [UInt8]?)] = [:]
     /// `scan.termTest`, unretained: all shards share it, and would contend for its reference count.
     let termTest: Unmanaged<TermTest>?
-    /// Set from the first wait of a short first page.
-    var watch: PostingWatch?
-    /// The tokens of the first rows of a count or a fold, whose page has none.
-    var countedRows: [UInt64] = []
-    /// The tokens of the rows that were written after the page took them.
-    var rewrittenRows: Set<UInt64> = []
-    /// One more than the calls of `extendPage`, and the postings before the last of those.
-    var turnCount: Int = 1
-    var earlierKeyCount: Int = 0
 
     /// Makes a cursor.
     ///
@@ -100,16 +91,6 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     ///
     /// After `.wouldBlock` the next call goes on where this one stopped.
     package func read(_ table: TableStore) throws(StorageError) -> OrderedScanResult {
-        defer { if costlyRow != nil { watchWrites(to: table) } }
-        do throws(StorageError) {
-            return try readTurn(table)
-        } catch .wouldBlock {
-            watchWrites(to: table)
-            throw .wouldBlock
-        }
-    }
-
-    private func readTurn(_ table: TableStore) throws(StorageError) -> OrderedScanResult {
         guard let terms = table.termReader(of: scan.index), let fields = table.multikeyFields(of: scan.index) else {
             return .notBuilt
         }
@@ -130,11 +111,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         if givenRows != nil { return try takeGivenRows(source) }
         let ranges = withPosition { scan.rest(of: window, after: $0) }
         // Only its terms tell at which of several postings in the scan a row belongs.
-        hasOnePosting = fields == 0 || isOneKey(terms)
+        hasOnePosting = fields == 0 || (scan.ranges.count == 1 && terms.isOneKey(scan.ranges[0]))
         page.hasSeveralPostings = !hasOnePosting
-        let isCaughtUp = try catchUp(source)
         // A write may have moved a row's first term across the position. The caller can allow for that between two pages.
-        if exchange(&writeTime, with: table.lastWriteTime) != table.lastWriteTime, !hasOnePosting, position.count > 0, !isCaughtUp {
+        if exchange(&writeTime, with: table.lastWriteTime) != table.lastWriteTime, !hasOnePosting, position.count > 0 {
             page.next = position.array
             return .page(page)
         }
@@ -144,9 +124,6 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         page.next = hasMore ? position.array : end
         return .page(page)
     }
-
-    /// Whether a row can have only one term in the scan, whatever is written.
-    func isOneKey(_ terms: IndexTermReader) -> Bool { scan.ranges.count == 1 && terms.isOneKey(scan.ranges[0]) }
 
     /// Takes the postings of some ranges one by one. Returns whether the page ends before they do.
     func walk(_ ranges: [KeyBounds], _ source: Source) throws(StorageError) -> Bool {
@@ -266,11 +243,9 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         guard position.count > 0, !isStopped else { return isStopped }
         // A posting alone costs about an eighth of one with its row.
         let discount: Int = passedCount + (page.keysUnread - passedCount) * 7 / 8
-        return hasEnoughRows || page.keysExamined - earlierKeyCount - discount >= scan.keysMax
-            || examinedBytes >= Self.examinedBytesMax || work >= Self.pageWorkMax
+        return page.rows.count >= max(scan.rowsMax, 1) || buffer.byteCount >= max(scan.bytesMax, 1)
+            || page.keysExamined - discount >= scan.keysMax || examinedBytes >= Self.examinedBytesMax || work >= Self.pageWorkMax
     }
-
-    var hasEnoughRows: Bool { page.rows.count >= max(scan.rowsMax, 1) || buffer.byteCount >= max(scan.bytesMax, 1) }
 
     func withPosition<Result>(_ body: (ByteView?) -> Result) -> Result {
         guard position.count == 0 else { return body(position.view) }
@@ -393,7 +368,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
     private func offer(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
         if let sink = scan.sink {
-            if noteIfNew(key), !sink(term, key, fragment) { work += Self.pageWorkMax }
+            if !sink(term, key, fragment) { work += Self.pageWorkMax }
             return
         }
         guard scan.predicate?(key, fragment) ?? true else { return }
@@ -402,7 +377,6 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     }
 
     private func give(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
-        guard noteIfNew(key) else { return }
         guard !scan.isCount else {
             newBlocks?.add(term: term, key: key)
             return secondaryTokens.holds(key) ? page.secondaryTally.add(term: term) : page.tally.add(term: term)

@@ -45,12 +45,14 @@ final class PostingCurrency {
     private var found: UInt32 = 0
     /// Whether the data blocks of a whole batch may be held at once.
     private let hasSmallRows: Bool
+    private let past: TableSnapshot.Sources?
 
     init(_ sources: [PostingSource], of table: TableStore) {
         let memtables: [Memtable] = table.memtables.filter { !$0.isEmpty }
         let hasRangeDeletions: Bool = memtables.contains { $0.partitionDeletionCount > 0 || $0.markers.count > 0 }
         let files: [LiveSSTable] = table.byTimestamp
         blocks = table.blocks
+        past = table.past
         hasSmallRows = table.largestRowSize <= 64 << 10
         var rivals: [File] = []
         origins = sources.map { source in
@@ -168,6 +170,7 @@ final class PostingCurrency {
         guard let origin = origins[source] else { return false }
         let token: Token = Key.token(of: key)
         if let place = origin.memtable, memtables[place].postings?.unsettled.mayContain(token) == true { return false }
+        if origin.memtable != nil, past?.isRewritten(key) == true { return false }
         if let file = origin.file, !isLive(file, at: token) { return false }
         for place in memtableRows.indices where place != origin.memtable && memtableRows[place].find(key).isValid { return false }
         guard !origin.rivals.isEmpty else { return true }

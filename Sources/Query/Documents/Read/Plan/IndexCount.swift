@@ -9,7 +9,7 @@ final class IndexCount: PlanStream {
     private let whole: OrderedScan
     private let keys: KeyFilter?
     private var request: OrderedScan?
-    /// Takes over if the count needs several pages, between which a write could move a document's first term.
+    /// Takes over if the count needs several pages and has no snapshot, since a write could move a document's first term.
     private var positions: IndexStream?
     private let scan: ScanContext
     private let fold: GroupFold
@@ -32,7 +32,7 @@ final class IndexCount: PlanStream {
         request.bytesMax = scan.operation.pageSize
         let result: OrderedScanResult = try await scan.read(request)
         guard case .page(let page) = result else { return IndexRefusal(result, of: request) }
-        if page.hasSeveralPostings, request.after != nil || page.next != nil {
+        if page.hasSeveralPostings, request.after != nil || page.next != nil, scan.snapshot == nil {
             countPositions()
             return nil
         }

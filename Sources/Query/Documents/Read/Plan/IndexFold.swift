@@ -37,6 +37,7 @@ struct IndexFold {
     func run() async throws(DocumentError) {
         let scan: ScanContext = trial.scan
         guard keyCounts.contains(trial.keyCount / Double(scan.operation.service.node.shards.count)) else { return }
+        scan.useSnapshots(for: trial.plan)
         let isProven: Bool = access.provesFilter && access.keyFilter == nil
         let filter: Filter = isProven ? try Filter(Document(), context: opener.query.context) : scan.filter
         var request: OrderedScan = try await opener.request(for: access)

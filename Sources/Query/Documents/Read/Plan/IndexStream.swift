@@ -23,7 +23,11 @@ struct IndexRefusal {
 
     /// For a refusal after the first page.
     static var error: DocumentError {
-        DocumentError(.queryPlanKilled, "the index was dropped, or is being rebuilt; run the query again")
+        DocumentError(
+            .queryPlanKilled,
+            "the index was dropped, or is being rebuilt, or the scan has lost its snapshot to heavy writes or a restart; "
+                + "run the query again, and raise the setting memory if this recurs"
+        )
     }
 }
 

@@ -44,9 +44,11 @@ struct PlanOpener {
     func stream(for plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
         guard case .index(let access) = plan.access else {
             if case .ids(let ids) = plan.access { return IDLookup(ids, scan, appliesFilter: !plan.givesOnlyMatches) }
+            scan.useSnapshots(for: plan)
             if let merge = interleaved(plan, scan) { return merge }
             return try await union(for: plan, scan)
         }
+        scan.useSnapshots(for: plan)
         if plan.mayBePartlyProven, fold?.onlyCounts == true, let parts = try await query.context.compute(plan.dividedByProof) {
             let proven: IndexStream = IndexStream(try await request(for: parts.proven), scan, appliesFilter: false)
             proven.skipCount = .max

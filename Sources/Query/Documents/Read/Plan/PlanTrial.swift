@@ -90,6 +90,7 @@ struct RejectedPlan {
     init(_ trial: PlanTrial, costs: (own: Double, winner: Double)?) {
         (self.trial, wasTried, self.costs) = (trial, trial.stream != nil, costs)
         (trial.stream, trial.found) = (nil, [])
+        trial.scan.endSnapshot()
     }
 
     var explanation: Document {

@@ -98,10 +98,11 @@ final class UnionStream: PlanStream {
         guard !reads.isEmpty else { return }
         var proxy: StorageProxy = scan.operation.proxy
         proxy.gate = ClosedGate()
+        let snapshot = scan.snapshot
         await withUnsafeContinuation { (continuation: UnsafeContinuation<Void, Never>) in
             let countdown: Countdown<Never> = Countdown(reads.count) { _ in continuation.resume() }
             for (branch, request) in reads {
-                proxy.scanIndex(request, of: scan.table, at: scan.level, durable: scan.operation.isDurable) {
+                proxy.scanIndex(request, of: scan.table, at: scan.level, durable: scan.operation.isDurable, snapshot: snapshot) {
                     branch.firstPage = $0
                     countdown.finish()
                 }
