@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Cluster
+import Environment
+import Model
+import Storage
+import Testing
+
+@testable import Node
+@testable import Simulator
+
+/// An absence revives no row and loses none, and what guards against that ends by itself.
+@Suite final class AbsenceTests {
+    private static let timeout: String = "gc_grace_seconds = 5 AND tombstone_gc = {'mode': 'timeout'}"
+    private let world: World = World(seed: 1)
+
+    deinit { world.end() }
+
+    /// Each node has all rows of `k.t`. Those of the west come last.
+    private func makeCluster(east: Int, west: Int, options: String = timeout, planted: PlantedBugs = []) throws -> OperatedCluster {
+        let cluster = OperatedCluster(world, planted: planted)
+        cluster.isLone = false
+        cluster.repairsBySchedule = false
+        for index in 0..<east + west { try cluster.add(in: index < east ? "east" : "west") }
+        try cluster.execute(
+            "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'east': \(east), 'west': \(west)}"
+        )
+        try cluster.execute("CREATE TABLE k.t (id int PRIMARY KEY, v int, s set<int>) WITH \(options)")
+        return cluster
+    }
+
+    private func run(seconds: UInt64) { world.run(for: seconds * SimulatedTime.second) }
+
+    private func partition(_ cluster: OperatedCluster, during body: () throws -> Void) throws {
+        let names = cluster.dataCenters
+        let links = names.keys.flatMap { from in names.keys.filter { names[$0] != names[from] }.map { (from, $0) } }
+        for (from, to) in links { world.network.cut(from: from, to: to) }
+        try body()
+        for (from, to) in links { world.network.mend(from: from, to: to) }
+    }
+
+    /// The value of `v` by id, or -1 for null.
+    private func rows(_ cluster: OperatedCluster, of table: String = "k.t") throws -> [Int64: Int64] {
+        let answer = try cluster.execute("SELECT id, v FROM \(table)", on: cluster.machines.last)
+        return answer.rows.indices.reduce(into: [:]) { $0[answer.integer($1, "id") ?? -1] = answer.integer($1, "v") ?? -1 }
+    }
+
+    private func filesAfterCompaction(_ cluster: OperatedCluster) throws -> Int {
+        let node = try cluster.member(cluster.machines[0]).node
+        let table = try #require(node.schema.table("k", "t")).storageID
+        try cluster.perform("a compaction") { done in node.compactFully([table]) { done($0?.description) } }
+        return node.shards.compactMap { $0.store.table(storageID: table) }.flatMap(\.sstables).count
+    }
+
+    @Test func aTimeoutKeepsMissedTombstonesUntilThePartitionHasHealed() throws {
+        let cluster = try makeCluster(east: 2, west: 1)
+        try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0)")
+        try partition(cluster) {
+            for id in 1...2 {
+                try cluster.execute(
+                    "INSERT INTO k.t (id, v) VALUES (\(id), 7) USING TIMESTAMP 1",
+                    at: .one,
+                    on: cluster.machines[2]
+                )
+            }
+            try cluster.execute("DELETE FROM k.t WHERE id IN (0, 1)", at: .quorum)
+            run(seconds: 40)
+            try cluster.compact()
+        }
+        #expect(try rows(cluster) == [2: 7])
+    }
+
+    @Test func aTimeoutPurgesExpiredRowsWhileAReplicaIsDown() throws {
+        let cluster = try makeCluster(east: 1, west: 1)
+        try cluster.stop(cluster.machines[1])
+        try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0) USING TTL 2", at: .one)
+        run(seconds: 10)
+        #expect(try filesAfterCompaction(cluster) == 0)
+    }
+
+    @Test func aHoldEndsWithoutScheduledRepairs() throws {
+        let cluster = try makeCluster(east: 1, west: 1, options: "gc_grace_seconds = 0 AND default_time_to_live = 2")
+        try cluster.stop(cluster.machines[1])
+        try cluster.start(cluster.machines[1])
+        run(seconds: 10)
+        #expect(try cluster.member(cluster.machines[0]).membership.repairCount == 0)
+        try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0)")
+        #expect(try filesAfterCompaction(cluster) == 1)
+        run(seconds: 10)
+        #expect(try filesAfterCompaction(cluster) == 0)
+    }
+
+    /// The planted bug purges as earlier releases do, and each side says that the other has missed that.
+    @Test(arguments: [(1, 1, false), (2, 1, true), (3, 2, false)])
+    func aDataCenterDeletesTheRowsOfPurgedTombstones(east: Int, west: Int, restarts: Bool) throws {
+        let cluster = try makeCluster(east: east, west: west, planted: [.purgeDespiteAbsence])
+        let last = cluster.machines[east + west - 1]
+        try cluster.execute("CREATE KEYSPACE own WITH replication = {'class': 'NetworkTopologyStrategy', 'west': \(west)}")
+        try cluster.execute("CREATE TABLE own.t (id int PRIMARY KEY, v int) WITH \(Self.timeout)")
+        try cluster.execute("CREATE TABLE k.lasting (id int PRIMARY KEY)")
+        try cluster.execute("INSERT INTO own.t (id, v) VALUES (0, 0)")
+        for id in 0..<3 { try cluster.execute("INSERT INTO k.t (id, v, s) VALUES (\(id), 1, {1, 2})") }
+        run(seconds: 15)
+        try partition(cluster) {
+            try cluster.execute("INSERT INTO k.t (id, v) VALUES (3, 3)", at: .one, on: last)
+            run(seconds: 10)
+            for (id, part) in ["", "v", "s[1]"].enumerated() {
+                try cluster.execute("DELETE \(part) FROM k.t WHERE id = \(id)", at: .one)
+            }
+            let members = try cluster.machines.map(cluster.member)
+            let time = members[0].wallTime
+            run(seconds: 30)
+            try cluster.compact()
+            for absent in members[east...] {
+                for other in members[..<east] {
+                    other.absences.purges.byPeer[absent.id] = time
+                    if east > west { absent.absences.purges.byPeer[other.id] = time }
+                }
+            }
+            run(seconds: 2)
+        }
+        try cluster.wait(for: "the news") { try cluster.member(last).absences.purges.isStale }
+        if restarts {
+            last.crash(.none)
+            try cluster.start(last)
+        }
+        run(seconds: 1)
+        let node = try cluster.member(last).node
+        let withheld = node.shards[0].store.allTables.filter { !$0.withheld.isEmpty }.map(\.schema.qualifiedName)
+        #expect(withheld.sorted() == (west == 1 ? ["k.t"] : ["k.t", "own.t"]))
+        #expect(try rows(cluster) == [1: -1, 2: 1, 3: 3])
+        #expect(try cluster.execute("SELECT collection_count(s) AS n FROM k.t WHERE id = 2").integer(0, "n") == 1)
+        #expect(try rows(cluster, of: "own.t") == [0: 0])
+        #expect(try node.snapshots.list().map(\.holdsLastCopies) == [true])
+        try cluster.wait(for: "the end") { try !cluster.machines.map(cluster.member).contains(where: \.absences.purges.isStale) }
+    }
+
+    @Test func aSnapshotOfLastCopiesExpiresOnlyAfterItsWarning() throws {
+        let cluster = OperatedCluster(world, planted: [])
+        let machine = world.addMachine(Machine.Settings())
+        cluster.machines = [machine]
+        var options = NodeOptions(dataDirectory: "/data", shardCount: 1)
+        options.autoSnapshots = AutoSnapshotOptions(statements: { _ in "" }, lifetime: 5)
+        try machine.start(shardCount: 1) { try DatabaseProcess($0, options: options, seeds: [], note: { _ in }) }
+        try cluster.execute("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+        try cluster.execute("CREATE TABLE k.t (id int PRIMARY KEY)")
+        let node = try #require(machine.process as? DatabaseProcess).node
+        let table = Snapshots.Table(schema: try #require(node.schema.table("k", "t")), statements: "")
+        for name in ["last-copies-1700000000000", "last-copies-2"] { try node.snapshots.take(name, of: [table]) }
+        let folders = Set(try node.snapshots.list().map(\.folder))
+        for (round, isAnnounced, left) in [(24, true, 2), (24, false, 2), (25, true, 2), (48, true, 1)] {
+            node.clearExpiredSnapshots(round: round, announced: isAnnounced ? folders : [])
+            run(seconds: 10)
+            #expect(try node.snapshots.list().count == left)
+        }
+    }
+}
