@@ -117,6 +117,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case readDroppedAsEmpty = "read-dropped-as-empty"
     /// An index scan leaves a row that has moved out of its first page to the second.
     case loseMovedRow = "lose-moved-row"
+    /// An increment lifts its total above a deletion that is in flight.
+    case outrunCounterDeletion = "outrun-counter-deletion"
 }
 
 /// A set of planted bugs in one word, so that asking for one costs next to nothing.

@@ -100,14 +100,21 @@ package enum CounterIncrements {
         let deletions: CounterDeletions
         do throws(MalformedBytes) { (rows, deletions) = try parts(of: increments) } catch { throw .malformed(error) }
         var deletedAt = max(deletions.timestamp, state.latestDeleted)
+        let fence = state.planted.contains(.outrunCounterDeletion) ? nil : state.fence
         for (table, bounds) in deletions.spans {
             deletedAt = try read(table) { (store) throws(StorageError) in try store.timestampBound(from: deletedAt, in: bounds) }
+            guard let fence else { continue }
+            let token = bounds.lower.withView { Key.token(of: $0) }
+            deletedAt = fence.beginDeletion(of: token, latest: deletedAt)
         }
+        if fence != nil { deletedAt = CounterFence.endOfMillisecond(deletedAt) }
         if state.planted.contains(.deleteCounterByClock) { deletedAt = deletions.timestamp }
         var writer = MutationWriter(capacity: increments.count + 64)
         do throws(MalformedBytes) { try deletions.append(at: deletedAt, to: &writer) } catch { throw .malformed(error) }
         for row in rows {
             var known = state.rows[row.id] ?? CounterState.Row()
+            let token = row.key.withView { Key.token(of: $0) }
+            known.limit = fence.map { min(known.limit, $0.limit(of: token, latest: .max)) } ?? .max
             for column in row.sums.keys where deletions.covers(column, of: row.id) {
                 if !state.planted.contains(.keepTotalInBatch) { known.delete(column, at: deletedAt) }
             }
@@ -192,31 +199,39 @@ package enum CounterIncrements {
                     )
                 )
             }
-            var counts: [UInt32: [CounterTotal]] = [:]
-            for column in row.sums.keys {
-                counts[column] = [CounterTotal.current(among: known.liveTotals(of: column), host: host, era: era, doubt: doubt, now: now)]
+            return encode(row) { column, number in
+                var totals = OwnTotals(of: column, in: known, host: host, era: era, now: now)
+                return totals.add(number, doubt: doubt)
             }
-            return add(row, to: &counts, horizon: max(now, known.latestDeletion &+ 1))
         }
     }
 
     /// Adds a row's increments to the last total of each column, and returns those as a fragment.
     static func add(_ row: Row, to totals: inout [UInt32: [CounterTotal]], horizon: Int64) -> [UInt8] {
-        var writer = ByteWriter(capacity: 64)
-        RowEncoder.begin(liveness: nil, base: horizon, to: &writer)
-        for (column, number) in row.sums.sorted(by: { $0.key < $1.key }) {
+        encode(row) { column, number in
             guard var total = totals[column]?.popLast() else { invariantFailure("an increment without a total") }
             total.value &+= number
             total.timestamp = max(horizon, total.timestamp &+ 1)
             totals[column]?.append(total)
+            return [total]
+        }
+    }
+
+    /// A fragment of the cells that `count` returns for each column's increment.
+    private static func encode(_ row: Row, count: (UInt32, Int64) -> [CounterTotal]) -> [UInt8] {
+        let cells = row.sums.sorted { $0.key < $1.key }.flatMap { column, number in count(column, number).map { (column, $0) } }
+        let base = cells.reduce(Int64.min) { max($0, $1.1.timestamp) }
+        var writer = ByteWriter(capacity: 64)
+        RowEncoder.begin(liveness: nil, base: base, to: &writer)
+        for (column, total) in cells {
             total.path.withView { path in
                 ValueCoding.int64(total.value).withView { value in
                     let cell = Cell(column: column, flags: .path, timestamp: total.timestamp, path: path, value: value)
-                    RowEncoder.append(cell, base: horizon, to: &writer)
+                    RowEncoder.append(cell, base: base, to: &writer)
                 }
             }
         }
-        OriginalKey.add(row.originalKeys, timestamp: horizon, to: &writer)
+        OriginalKey.add(row.originalKeys, timestamp: base, to: &writer)
         return writer.array
     }
 }

@@ -145,4 +145,49 @@ import Testing
         try send(cell(1), .quorum)
         #expect(try totals() == [1, 10, 100])
     }
+
+    @Test func outagesShareOneSpareCell() throws {
+        for round in 1...Int64(4) {
+            cluster.network.lost = [cluster.members[2].address]
+            try send(cell(10), .quorum)
+            cluster.network.lost = []
+            cluster.run(seconds: 10)
+            try send(cell(1))
+            #expect(try totals() == [0, 11 * round])
+        }
+    }
+
+    /// There are more increments than a millisecond has timestamps.
+    @Test(arguments: [-60_000_000, 0, 60_000_000] as [Int64], [-3_600_000_000, 0, 3_600_000_000] as [Int64])
+    func noTotalOutrunsADeletionInFlight(leaderSkew: Int64, replicaJump: Int64) throws {
+        let clock = ManualClock()
+        let fence = CounterFence(clock: clock, writeTimeout: 2_000_000_000)
+        clock.advance(nanoseconds: 10_000_000_000)
+        let host = UUID(random: 3, 3).bytes
+        var now = clock.microsecondsSinceEpoch() + leaderSkew
+        var row = CounterState.Row()
+        func add(_ number: Int64, latest: Int64) throws {
+            clock.advance(nanoseconds: 1_000_000)
+            now += 1000
+            row.limit = fence.limit(of: Token(1), latest: latest)
+            var totals = OwnTotals(of: 2, in: row, host: host, era: 0, now: now)
+            for total in totals.add(number, doubt: .nothing) {
+                let mutation = cell(total.value, path: total.path, at: total.timestamp).bytes
+                try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
+                    try row.add(key: key, value: value, host: host)
+                }
+            }
+        }
+        try add(1_000_000, latest: .min)
+        let stored = now
+        for _ in 0..<10 { try add(1, latest: stored) }
+        clock.set(microsecondsSinceEpoch: clock.microsecondsSinceEpoch() + replicaJump)
+        let deletion = CounterFence.endOfMillisecond(fence.beginDeletion(of: Token(1), latest: stored))
+        clock.set(microsecondsSinceEpoch: clock.microsecondsSinceEpoch() + replicaJump)
+        for _ in 0..<1200 { try add(1, latest: now) }
+        #expect(row.liveTotals(of: 2).map(\.value).reduce(0, +) == 1_001_210)
+        #expect(row.liveTotals(of: 2).count <= 4)
+        row.delete(at: deletion)
+        #expect(row.liveTotals(of: 2).map(\.value).reduce(0, +) <= 1210)
+    }
 }

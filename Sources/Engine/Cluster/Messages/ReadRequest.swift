@@ -50,6 +50,7 @@ package struct ReadRequest: MessageBody, Hashable {
     /// The columns whose values need not be sent. The digest still covers them.
     package var omittedColumns: ColumnSet = ColumnSet()
     /// If set, a promise of Paxos has only the run's `latestTimestamp`, and only if that is not before this one.
+    /// Plain reads set it only for counters, where `.max` asks for the row too (`CounterFence`).
     package var timestampsFrom: Int64?
 
     package init(

@@ -17,7 +17,10 @@ package final class Coordinator: Sendable {
     /// Only the timeouts and the stream throughput can be changed.
     package var options: CoordinatorOptions {
         get { liveOptions.current }
-        set { liveOptions.update(newValue) }
+        set {
+            liveOptions.update(newValue)
+            for fence in replica.counterFences { fence.setWriteTimeout(newValue.writeTimeout) }
+        }
     }
     private let liveOptions: LiveCoordinatorOptions
     /// This node.
@@ -97,7 +100,7 @@ package final class Coordinator: Sendable {
         liveOptions = LiveCoordinatorOptions(options)
         local = view.local
         self.control = control
-        replica = ReplicaService(node)
+        replica = ReplicaService(node, writeTimeout: options.writeTimeout)
         sstables = SSTableSource(node)
         replica.fence(view.placementEpoch)
         state = Mutex(State(view: view))

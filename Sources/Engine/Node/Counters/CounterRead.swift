@@ -50,6 +50,7 @@ struct CounterRead: Sendable {
         guard !peers.isEmpty, let (rows, deletions) = try? CounterIncrements.parts(of: increments) else {
             return done(found.value, nil)
         }
+        found.change { $0.fence = coordinator.replica.counterFences[owner.index] }
         let spans = deletions.spans.map { Question.timestamp(table: $0.table, $0.bounds, from: deletions.timestamp) }
         read((rows.map { Question.row($0.id) } + spans)[...]) { done(found.value, $0) }
     }
@@ -101,7 +102,9 @@ struct CounterRead: Sendable {
         let timeout = coordinator.options.writeTimeout / 1000
         switch question {
         case .row(let row):
-            return ReadRequest(storageID: row.table, bounds: .oneRow(row.key), rowsMax: 1, now: now, timeout: timeout)
+            var request = ReadRequest(storageID: row.table, bounds: .oneRow(row.key), rowsMax: 1, now: now, timeout: timeout)
+            if coordinator.node.proxy.isEnabled(.trimmedReads) { request.timestampsFrom = .max }
+            return request
         case .timestamp(let table, let bounds, let start):
             var request = ReadRequest(storageID: table, bounds: bounds, rowsMax: 1024, now: now, timeout: timeout)
             if coordinator.node.proxy.isEnabled(.trimmedReads) { request.timestampsFrom = start }
@@ -112,7 +115,12 @@ struct CounterRead: Sendable {
     /// Releases before 0.5.0 answer a question for a timestamp with the range's first rows.
     private func add(_ answer: ReadAnswer, to question: Question, _ state: inout CounterState) throws(MalformedBytes) {
         let host = (state.planted.contains(.continueLostTotal) ? UUID(high: 0, low: 0) : coordinator.node.hostID).bytes
-        state.latestDeleted = max(state.latestDeleted, answer.latestTimestamp ?? .min)
+        switch question {
+        case .row(let row):
+            let limit = min(state.rows[row]?.limit ?? .max, answer.latestTimestamp ?? .max)
+            state.rows[row, default: CounterState.Row()].limit = limit
+        case .timestamp: state.latestDeleted = max(state.latestDeleted, answer.latestTimestamp ?? .min)
+        }
         try MutationReader.forEachChecked(of: answer.data?.mutation ?? []) { (_, key, value) throws(MalformedBytes) in
             switch question {
             case .row(let row): try state.rows[row, default: CounterState.Row()].add(key: key, value: value, host: host)

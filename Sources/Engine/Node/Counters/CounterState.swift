@@ -18,8 +18,10 @@ package struct CounterState: Sendable {
         private var deletions: [UInt32?: Int64] = [:]
         /// By column id and path.
         private var totals: [UInt32: [[UInt8]: CounterTotal]] = [:]
+        /// The lowest limit that a replica has given (`CounterFence`).
+        var limit: Int64 = .max
 
-        var latestDeletion: Int64 { deletions.values.max() ?? .min }
+        func deletion(of column: UInt32) -> Int64 { max(deletions[nil] ?? .min, deletions[column] ?? .min) }
 
         mutating func delete(_ column: UInt32? = nil, at timestamp: Int64) {
             deletions[column] = max(deletions[column] ?? .min, timestamp)
@@ -44,7 +46,7 @@ package struct CounterState: Sendable {
 
         /// The leader's totals of a column that are not deleted, in the order of their paths.
         func liveTotals(of column: UInt32) -> [CounterTotal] {
-            let deleted = max(deletions[nil] ?? .min, deletions[column] ?? .min)
+            let deleted = deletion(of: column)
             let live = totals[column, default: [:]].values.filter { $0.timestamp > deleted }
             return live.sorted { $0.path.lexicographicallyPrecedes($1.path) }
         }
@@ -63,6 +65,8 @@ package struct CounterState: Sendable {
     /// No cell that the mutation deletes has a later timestamp.
     var latestDeleted: Int64 = .min
     var doubt: Doubt = .nothing
+    /// The leader's own; nil if it asks no other replica.
+    var fence: CounterFence?
     var planted: PlantedBugs = []
 
     package init() {}

@@ -34,8 +34,11 @@ final class ReplicaService: Sendable {
     /// The first epoch since which rows have been where they are.
     private let placementEpoch = Atomic<UInt64>(0)
     private let expired = Mutex<[MessageKind: Int]>([:])
+    /// By shard.
+    let counterFences: [CounterFence]
 
-    init(_ node: Node) {
+    init(_ node: Node, writeTimeout: UInt64 = CoordinatorOptions().writeTimeout) {
+        counterFences = node.shards.map { _ in CounterFence(clock: node.environment.clock, writeTimeout: writeTimeout) }
         self.node = node
         writeSizeMax = node.options.writeSizeMax
     }
@@ -43,7 +46,10 @@ final class ReplicaService: Sendable {
     typealias Answer = @Sendable (MessageKind, [UInt8]) -> Void
 
     /// Requests of earlier epochs are refused from now on.
-    func fence(_ epoch: UInt64) { placementEpoch.store(epoch, ordering: .releasing) }
+    func fence(_ epoch: UInt64) {
+        guard placementEpoch.exchange(epoch, ordering: .releasing) != epoch else { return }
+        for fence in counterFences { fence.assumeDeletions() }
+    }
 
     /// How many requests were dropped since they came to their turn when nobody waited for them any more, by what they asked
     /// for.
@@ -337,6 +343,7 @@ final class ReplicaService: Sendable {
         if let failure = staleness(of: terms) { return done(.failure(failure)) }
         if isExpired(terms) { return }
         if looksUp, let answer = ReplicaService.readRow(request, on: shard) {
+            if request.wantsCounterLimit { return done(.success(counterFences[shard.index].stamp(answer, to: request))) }
             return done(.success(answer.omitting(request.omittedColumns)))
         }
         if request.storageID == OpenWriteStore.table.storageID, !shard.openWrites.prepareForStreaming(shard, node) {
@@ -360,6 +367,8 @@ final class ReplicaService: Sendable {
             case .success(let answer?) where request.storageID == PaxosStore.table.storageID:
                 // A new owner must not get a proposal whose promise this node could still lose (`ThriftyRounds`).
                 shard.store.whenDurable { done($0.map { .failure(RequestFailure($0)) } ?? .success(answer)) }
+            case .success(let answer?) where request.timestampsFrom != nil:
+                done(.success(counterFences[shard.index].stamp(answer, to: request)))
             case .success(let answer?): done(.success(answer))
             case .failure(let failure): done(.failure(failure))
             }
@@ -375,7 +384,7 @@ final class ReplicaService: Sendable {
         guard let table = shard.store.table(storageID: request.storageID) else {
             throw RequestFailure.unknownTable(request.storageID)
         }
-        if let start = request.timestampsFrom {
+        if let start = request.timestampsFrom, !request.wantsCounterLimit {
             var answer = ReadAnswer(digest: .init(high: 0, low: 0), data: .init(horizon: nil, rowCount: 0, mutation: []))
             do throws(StorageError) {
                 answer.latestTimestamp = try table.timestampBound(from: start, in: request.bounds)

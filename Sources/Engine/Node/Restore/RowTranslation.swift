@@ -157,10 +157,12 @@ package struct RowTranslation: Sendable {
         var paths: ByteWriter = ByteWriter()
         for cell in cells {
             var path: [UInt8] = cell.path.array
-            if path.count == Self.hostLength {
-                path += leaving
-            } else if path.dropFirst(Self.hostLength).elementsEqual(returning) {
-                path.removeLast(returning.count)
+            // A spare cell has one byte more, and stays with its usual cell.
+            let era = path.dropFirst(Self.hostLength).dropLast(path.count % 8)
+            if path.count >= Self.hostLength, era.isEmpty {
+                path.insert(contentsOf: leaving, at: Self.hostLength)
+            } else if era.elementsEqual(returning) {
+                path.removeSubrange(era.indices)
             }
             path.withView { paths.appendLengthPrefixed($0) }
         }
