@@ -125,7 +125,7 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
         #expect(isFoundAtAll)
     }
 
-    @Test(arguments: [nil, .deleteCounterByClock, .keepTotalInBatch, .continueLostTotal] as [PlantedBug?])
+    @Test(arguments: [nil, .deleteCounterByClock, .keepTotalInBatch, .continueLostTotal, .outrunCounterDeletion] as [PlantedBug?])
     func onlyPlantedBugsMakeCountersDifferFromTheirModel(bug: PlantedBug?) {
         let isViolated = (1...UInt64(bug == nil ? 2 : 20)).contains { seed in
             var options = options(seed, nodes: 3, seconds: 12)
@@ -134,6 +134,7 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
                 Fault(time: 100, kind: .clockJump, node: 1, amount: 2000),
                 Fault(time: 3000, kind: .partition, duration: 1000, amount: 1),
                 Fault(time: 9000, kind: .crash, duration: 10, kept: .none),
+                Fault(time: 10_000, kind: .writeErrors, node: 2, duration: 500, amount: 50),
             ])
             if let bug { options.planted = [bug] }
             return !Simulation.run(options).violations.isEmpty

@@ -24,6 +24,8 @@ package struct SimulationOptions: Sendable {
     package var planted: PlantedBugs = []
     /// What goes wrong; nil for what the seed says.
     package var schedule: FaultSchedule?
+    /// Whether the run has a `RecoveryCheck`, which costs a second run without faults.
+    package var checksRecovery: Bool = false
 
     package init(seed: UInt64, nodeCount: Int) {
         self.seed = seed
@@ -205,19 +207,47 @@ package final class Simulation {
 
     // MARK: Course
 
-    private func run() {
+    /// Returns whether the cluster works again after the faults.
+    ///
+    /// - Parameter requestsMax: the clients rest once so many of their requests may have had an effect.
+    private func runWorkloads(requestsMax: Int = .max) -> Bool {
         firstStart.run(faults: options.faults) { [self] in start($0) }
-        guard comeUp("at the beginning"), isOneCluster(), prepare() else { return }
+        guard comeUp("at the beginning"), isOneCluster(), prepare() else { return false }
         injector.arm(options.plan)
         lastingFault?.arm(duration: options.duration)
         for driver in drivers { driver.enter(.working(pause: pause)) }
-        world.run(for: options.duration)
+        let end = world.now + options.duration
+        _ = world.run(for: options.duration, until: { client.answered + client.unknown >= requestsMax })
         for driver in drivers { driver.enter(.idle) }
+        if world.now < end { world.run(for: end - world.now) }
         heal()
-        guard outlastFault(), comeUp("after all faults"), settle(), checkProgress("after all faults") else { return }
+        guard outlastFault(), comeUp("after all faults"), settle(), checkProgress("after all faults") else { return false }
         // What clients wait for comes to its end, and hints are delivered.
         world.run(for: client.timeout + SimulatedTime.second)
         if options.nodeCount > 1 { world.run(for: 25 * SimulatedTime.second) }
+        return true
+    }
+
+    /// Compares with a run that has as many requests and no faults. The operator's steps stay, since they change what a cluster holds.
+    private func checkRecovery() {
+        var calm = options
+        calm.schedule = FaultSchedule(options.plan.faults.filter(\.kind.isOperation))
+        calm.lastingFault = nil
+        calm.planted = []
+        let twin = Simulation(calm, trace: nil)
+        defer { twin.world.end() }
+        guard twin.runWorkloads(requestsMax: client.answered + client.unknown) else {
+            return violate("the run without faults has failed: \(twin.violations)", of: "space")
+        }
+        // The reads come second, since they would repair what the nodes must repair by themselves.
+        let check = RecoveryCheck(context: context)
+        if let excess = check.excess(over: RecoveryCheck(context: twin.context).measure()) { violate(excess, of: "space") }
+        for sentence in check.unservedTables() { violate(sentence, of: "progress") }
+    }
+
+    private func run() {
+        guard runWorkloads() else { return }
+        if options.checksRecovery { checkRecovery() }
         for machine in operations.members { cycle(machine) }
         guard comeUp("after the last stop") else { return }
         // Nodes that have just come up hear what they have missed.

@@ -39,6 +39,40 @@ private final class Refuser: ClientService {
         #expect(driver.unfinished == unfinished)
     }
 
+    @Test func leftoverBytesAndUnservedTablesAreNamed() throws {
+        let world = World(seed: 1)
+        defer { world.end() }
+        let cluster = OperatedCluster(world, planted: [])
+        try cluster.add(in: "dc1")
+        try cluster.execute("CREATE KEYSPACE simulation WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+        try cluster.execute("CREATE TABLE simulation.t (k int PRIMARY KEY)")
+        let operations = ClusterOperations(world, nodeCount: 1, dataCenterCount: 1)
+        let check = RecoveryCheck(context: WorkloadContext(world, cluster.client, operations, nodeCount: 1, FaultSchedule()))
+        let baseline = check.measure()
+        #expect(check.excess(over: baseline) == nil)
+        #expect(check.unservedTables() == [])
+
+        let machine = cluster.machines[0]
+        let size = baseline.values.reduce(0, +)
+        try machine.disk.files.create("/data/leftover").close()
+        try machine.disk.files.setContents("/data/leftover", [UInt8](repeating: 0, count: size))
+        #expect(check.excess(over: baseline)?.contains("leftover \(size) against 0") == true)
+        machine.hang()
+        #expect(check.unservedTables() == ["node 0 does not serve simulation.t within 2 minutes"])
+    }
+
+    @Test func aClusterRecoversFromACrashAndAPartition() {
+        var options = SimulationOptions(seed: 1, nodeCount: 3)
+        options.duration = 5 * SimulatedTime.second
+        options.workloads = [.counter]
+        options.checksRecovery = true
+        options.schedule = FaultSchedule([
+            Fault(time: 500, kind: .crash, duration: 1000),
+            Fault(time: 3000, kind: .partition, duration: 1000, amount: 2),
+        ])
+        #expect(Simulation.run(options).violations == [])
+    }
+
     @Test func timeSlicesExpireOnlyUnderPreemption() {
         var options = SimulationOptions(seed: 1, nodeCount: 1)
         options.duration = 3 * SimulatedTime.second

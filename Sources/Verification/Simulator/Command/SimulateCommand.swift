@@ -126,6 +126,9 @@ package struct SimulateCommand: ParsableCommand {
     @Flag(help: "Run each seed twice and compare.")
     var checkDeterminism = false
 
+    @Flag(help: "After the faults, check that each node serves each table, and compare the disk space with a run without faults.")
+    var checkRecovery: Bool = false
+
     @Flag(inversion: .prefixedNo, help: "Minimize the faults of a failing seed.")
     var shrink = true
 
@@ -167,8 +170,9 @@ package struct SimulateCommand: ParsableCommand {
             "planted": planted != nil, "trace": trace, "print-schedule": printSchedule, "check-determinism": checkDeterminism,
             "no-shrink": !shrink, "failures": failures != 10, "seconds": seconds != nil, "status": status != nil,
             "load": load != Self.defaultLoad, "lasting-fault": lastingFault != nil, "operator-steps": operatorSteps,
+            "check-recovery": checkRecovery,
         ]
-        let drawn = ["minutes", "faults", "workload", "schedule", "only", "print-schedule", "load", "lasting-fault"]
+        let drawn = ["minutes", "faults", "workload", "schedule", "only", "print-schedule", "load", "lasting-fault", "check-recovery"]
         if operatorSteps, let other = others.first(where: { $0.value && drawn.contains($0.key) }) {
             throw ValidationError("--operator-steps cannot be used with --\(other.key)")
         }
@@ -189,6 +193,7 @@ package struct SimulateCommand: ParsableCommand {
         let swarm = Swarm(seed: seed, nodeCount: nodes)
         options.dataCenterCount = dataCenters ?? swarm.dataCenterCount
         options.load = load
+        options.checksRecovery = checkRecovery
         options.takesOperatorSteps = operatorSteps
         if let lastingFault {
             options.lastingFault = lastingFault == "any" ? swarm.lastingFault : LastingFault.Kind(rawValue: lastingFault)
@@ -242,6 +247,7 @@ package struct SimulateCommand: ParsableCommand {
         text += " --faults \(kinds == FaultKind.allCases ? "all" : faults)"
         if load != Self.defaultLoad { text += " --load \(load)" }
         if let kind = options.lastingFault { text += " --lasting-fault \(kind.rawValue)" }
+        if checkRecovery { text += " --check-recovery" }
         if let schedule { text += " --schedule \(schedule)" }
         if let only { text += " --only \(only)" }
         if let planted { text += " --planted \(planted)" }

@@ -77,6 +77,8 @@ final class WorkloadContext {
     private var lastTimestamp: Int64 = 0
     /// Whether the same nodes reach each other in time during the whole run.
     let hasSteadyMembers: Bool
+    /// Whether a workload may add write errors of its own to those of the schedule.
+    let mayFailDisks: Bool
 
     init(
         _ world: World,
@@ -88,6 +90,7 @@ final class WorkloadContext {
     ) {
         mayLoseLogTails = isOnlyWorkload && nodeCount >= 3 && !operations.expectsLastingFault
             && schedule.faults.contains { $0.kind == .crash } && !schedule.faults.contains(where: \.kind.isOperation)
+        mayFailDisks = isOnlyWorkload && !operations.expectsLastingFault && schedule.faults.contains { $0.kind == .writeErrors }
         clockError = schedule.clockError
         let mayLoseNode = operations.expectsLastingFault || schedule.faults.contains { [.replace, .emptyDisk].contains($0.kind) }
         mayDecideLocally = operations.dataCenterCount == 1 || !mayLoseNode

@@ -93,8 +93,9 @@ final class CounterResetWorkload: Workload {
 
     private func check(_ answer: Answer, _ key: Int) {
         let value = answer.rows.isEmpty ? 0 : answer.integer(0, "n") ?? 0
-        // A leader that is cut off begins a new cell by its clock.
-        if belowQuorum.contains(key), value == 0 || value == 1001 && !context.hasExactClocks { return }
+        // A leader that is cut off begins a new cell by its clock. At ONE, it does not ask other data centers.
+        let mayMissDeletion = !context.hasExactClocks || context.operations.dataCenterCount > 1
+        if belowQuorum.contains(key), value == 0 || value == 1001 && mayMissDeletion { return }
         guard value != 1 else { return }
         violations.append(violation("counter \(key) was deleted and then incremented by 1, but is \(value)"))
     }

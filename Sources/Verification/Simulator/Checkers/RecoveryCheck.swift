@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+internal import Model
+internal import Node
+internal import Storage
+
+/// Checks that faults leave nothing behind: no table that a node refuses, and no bytes that a safeguard keeps for ever.
+struct RecoveryCheck {
+    /// For each of the two checks.
+    private static let minutes: UInt64 = 2
+
+    let context: WorkloadContext
+
+    private var nodes: [(machine: Machine, node: Node)] {
+        context.members.compactMap { machine in (machine.process as? DatabaseProcess).map { (machine, $0.node) } }
+    }
+
+    /// Reads each of the clients' tables through each node from all replicas, and describes the reads that never succeed.
+    func unservedTables() -> [String] {
+        var unserved: Set<String> = []
+        for (machine, node) in nodes {
+            for table in node.schema.tables where table.keyspace == ReplicationChanges.keyspace && !table.name.hasPrefix("$") {
+                let sentence = "node \(machine.index) does not serve \(table.qualifiedName) within \(Self.minutes) minutes"
+                let text = "SELECT COUNT(*) FROM \(table.keyspace).\"\(table.name)\""
+                unserved.insert(sentence)
+                context.insist(ClientRequest(ClientStatement(text), consistency: .all), to: machine) { _ in unserved.remove(sentence) }
+            }
+        }
+        _ = context.world.run(for: Self.minutes * SimulatedTime.minute, until: { unserved.isEmpty })
+        return unserved.sorted()
+    }
+
+    /// Waits until the cluster has at most 1.5 times the bytes of `baseline`. Otherwise describes where they are.
+    func excess(over baseline: [String: Int]) -> String? {
+        let end = context.now + Self.minutes * SimulatedTime.minute
+        let expected = baseline.values.reduce(0, +)
+        while true {
+            let sizes = measure()
+            let total = sizes.values.reduce(0, +)
+            if total * 2 <= expected * 3 { return nil }
+            guard context.now < end else {
+                let grown = sizes.filter { $1 > baseline[$0] ?? 0 }.map { "\($0) \($1) against \(baseline[$0] ?? 0)" }.sorted()
+                return "after \(Self.minutes) minutes, the cluster holds \(total) bytes, against \(expected) without faults: "
+                    + grown.joined(separator: ", ")
+            }
+            context.world.run(for: 20 * SimulatedTime.second)
+        }
+    }
+
+    /// The bytes of all members by entry of the data folder, after a flush and a compaction, whose timing would otherwise decide.
+    func measure() -> [String: Int] {
+        var sizes: [String: Int] = [:]
+        for (machine, node) in nodes {
+            let isDone = Collected(false)
+            // A cleanup of no tables only starts new commit logs. A failure shows as bytes.
+            node.cleanUp([]) { _ in node.compact(node.schema.tables.map(\.storageID)) { _ in isDone.change { $0 = true } } }
+            _ = context.world.run(for: SimulatedTime.minute, until: { isDone.value })
+            let files = machine.disk.files
+            for name in (try? files.list("/data")) ?? [] { sizes[name, default: 0] += Self.size(of: "/data/\(name)", files) }
+        }
+        return sizes
+    }
+
+    private static func size(of path: String, _ files: MemoryFileSystem) -> Int {
+        guard let names = try? files.list(path) else { return (try? files.contents(path).count) ?? 0 }
+        return names.reduce(0) { $0 + size(of: "\(path)/\($1)", files) }
+    }
+}
