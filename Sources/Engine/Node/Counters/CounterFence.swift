@@ -64,7 +64,8 @@ final class CounterFence: Sendable {
     /// - Parameter latest: the latest timestamp of the stored row. The leader passes `.max`, since it writes in the same turn.
     func limit(of token: Token, latest: Int64) -> Int64 {
         update { state, elapsed, now in
-            guard elapsed < state.uncertainUntil || state.current.deleted.contains(token) || state.previous.deleted.contains(token) else {
+            guard elapsed < state.uncertainUntil || state.current.deleted.contains(token) || state.previous.deleted.contains(token)
+            else {
                 return max(now, latest, latest &+ Self.slack)
             }
             return elapsed + min(state.current.offsetMin, state.previous.offsetMin) - state.window
@@ -80,7 +81,8 @@ final class CounterFence: Sendable {
             latest = max(latest, try EntryHeader.latestTimestamp(key: key, value: value))
         }
         var stamped = answer
-        stamped.latestTimestamp = request.wantsCounterLimit ? limit(of: token, latest: latest) : beginDeletion(of: token, latest: latest)
+        stamped.latestTimestamp =
+            request.wantsCounterLimit ? limit(of: token, latest: latest) : beginDeletion(of: token, latest: latest)
         return stamped
     }
 

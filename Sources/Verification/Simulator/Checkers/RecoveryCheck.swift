@@ -24,7 +24,9 @@ struct RecoveryCheck {
                 let sentence = "node \(machine.index) does not serve \(table.qualifiedName) within \(Self.minutes) minutes"
                 let text = "SELECT COUNT(*) FROM \(table.keyspace).\"\(table.name)\""
                 unserved.insert(sentence)
-                context.insist(ClientRequest(ClientStatement(text), consistency: .all), to: machine) { _ in unserved.remove(sentence) }
+                context.insist(ClientRequest(ClientStatement(text), consistency: .all), to: machine) { _ in
+                    unserved.remove(sentence)
+                }
             }
         }
         _ = context.world.run(for: Self.minutes * SimulatedTime.minute, until: { unserved.isEmpty })

@@ -74,7 +74,9 @@ final class CounterModel {
         return 1 << (writeCount - 1)
     }
 
-    private func increment(_ bit: Int64) -> ClientStatement { "UPDATE simulation.resets SET n = n + \(bit) WHERE k = \(key) AND c = 0" }
+    private func increment(_ bit: Int64) -> ClientStatement {
+        "UPDATE simulation.resets SET n = n + \(bit) WHERE k = \(key) AND c = 0"
+    }
 
     /// Sends a deletion and three increments at about the same time. Those go to a node that is likely to have a total.
     private func overlap(_ done: @escaping () -> Void) {
@@ -117,7 +119,9 @@ final class CounterModel {
         context.send(ClientRequest("SELECT n FROM simulation.resets WHERE k = \(key) AND c = 0")) { [self] outcome in
             let value = outcome.answer.map { $0.rows.isEmpty ? 0 : $0.integer(0, "n") ?? 0 }
             if let value, value & ~optional != expected {
-                report("counter \(key) at \(SimulatedTime.text(context.now)) is \(value), and not \(expected) plus any bits of \(optional)")
+                report(
+                    "counter \(key) at \(SimulatedTime.text(context.now)) is \(value), and not \(expected) plus any bits of \(optional)"
+                )
             }
             done()
         }
