@@ -103,11 +103,9 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
 
     /// Each with faults that bring it to light. Where they don't, since the code has changed, seeds are tried with all kinds of
     /// faults. `tools/checks/planted-bugs` looks for all bugs so.
-    @Test(
-        arguments: [
-            (.acknowledgeBeforeSync, .register, lateSyncs), (.purgeTombstoneEarly, .set, manyStarts),
-        ] as [(PlantedBug, WorkloadKind, FaultSchedule)]
-    )
+    @Test(arguments: [
+        (.acknowledgeBeforeSync, .register, lateSyncs), (.purgeTombstoneEarly, .set, manyStarts),
+    ] as [(PlantedBug, WorkloadKind, FaultSchedule)])
     func plantedBugIsFound(bug: PlantedBug, workload: WorkloadKind, schedule: FaultSchedule) {
         func isFound(_ options: SimulationOptions) -> Bool {
             var options = options
@@ -119,13 +117,11 @@ private let manyStarts = FaultSchedule((1...45).map { Fault(time: $0 * 200, kind
         short.workloads = [workload]
         short.schedule = schedule
         let isFoundSoon = isFound(short)
-        let isFoundAtAll =
-            isFoundSoon
-            || (1...UInt64(20)).contains { seed in
-                var long = options(seed, seconds: 60)
-                long.workloads = [.register, .set]
-                return isFound(long)
-            }
+        let isFoundAtAll = isFoundSoon || (1...UInt64(20)).contains { seed in
+            var long = options(seed, seconds: 60)
+            long.workloads = [.register, .set]
+            return isFound(long)
+        }
         #expect(isFoundAtAll)
     }
 

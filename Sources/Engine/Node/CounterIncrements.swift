@@ -118,9 +118,7 @@ package enum CounterIncrements {
             for column in row.sums.keys where deletions.covers(column, of: row.id) {
                 if !state.planted.contains(.keepTotalInBatch) { known.delete(column, at: deletedAt) }
             }
-            let value = try read(row.table) { (store) throws(StorageError) in
-                try fragment(row, host, now, &known, state.doubt, store)
-            }
+            let value = try read(row.table) { (store) throws(StorageError) in try fragment(row, host, now, &known, state.doubt, store) }
             writer.begin(table: row.table)
             row.key.withView { key in value.withView { writer.add(key: key, value: $0) } }
         }

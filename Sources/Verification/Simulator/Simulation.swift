@@ -134,9 +134,7 @@ package final class Simulation {
     /// The identity of the cluster, once it is up.
     private var cluster: UUID?
     /// How long a session pauses on the average, in milliseconds: few workloads have as much to do as many.
-    private var pause: Double {
-        Double(workloads.reduce(0) { $0 + $1.sessionCount } * 1000) / Double(knobs.requestRate * options.load)
-    }
+    private var pause: Double { Double(workloads.reduce(0) { $0 + $1.sessionCount } * 1000) / Double(knobs.requestRate * options.load) }
     /// Those of the workloads, and two of the system.
     private lazy var tableCount = workloads.reduce(2) { $0 + $1.preparation.count + 2 * $1.setupCommands.count }
     private lazy var injector = FaultInjector(world, operations) { [unowned self] in start($0) }
@@ -154,14 +152,7 @@ package final class Simulation {
         operations.expectsLastingFault = options.lastingFault != nil
         lastingFault = options.lastingFault.map { [world, operations] in LastingFault($0, world, operations) }
         let makeContext = { [world, client, operations, plan = options.plan] in
-            WorkloadContext(
-                world,
-                client,
-                operations,
-                nodeCount: options.nodeCount,
-                plan,
-                isOnlyWorkload: options.workloads.count == 1
-            )
+            WorkloadContext(world, client, operations, nodeCount: options.nodeCount, plan, isOnlyWorkload: options.workloads.count == 1)
         }
         context = makeContext()
         firstStart = FirstStart(world, nodeCount: options.nodeCount)
@@ -476,9 +467,8 @@ package final class Simulation {
         world.log.note(.fault, at: world.now, machine: machine.index, detail: "not started: \(why)")
         let disk = machine.disk
         let isToBlame =
-            isHealed
-            || disk.readErrorShare == 0 && disk.writeErrorShare == 0
-                && disk.capacity == .max && disk.bitFlipShare == 0
+            isHealed || disk.readErrorShare == 0 && disk.writeErrorShare == 0
+            && disk.capacity == .max && disk.bitFlipShare == 0
         guard isToBlame, machine.lastingFault == nil else { return startLater(machine) }
         violate("node \(machine.index) doesn't start with a sound disk: \(why)")
     }

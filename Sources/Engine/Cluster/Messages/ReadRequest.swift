@@ -202,8 +202,7 @@ extension ReadRequest {
 
     /// Throws if an answer goes no further than where the run begins: who goes on behind it would ask for the same for ever.
     package func check(_ answer: ReadAnswer) throws(MalformedBytes) {
-        if let key = answer.checkpoint, key.lexicographicallyPrecedes(bounds.lower) || !key.lexicographicallyPrecedes(bounds.upper)
-        {
+        if let key = answer.checkpoint, key.lexicographicallyPrecedes(bounds.lower) || !key.lexicographicallyPrecedes(bounds.upper) {
             throw MalformedBytes(offset: 0, expected: "a checkpoint in the run of keys")
         }
         guard let horizon = answer.data?.horizon else { return }

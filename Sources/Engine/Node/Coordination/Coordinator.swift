@@ -506,9 +506,7 @@ package final class Coordinator: Sendable {
             case .failure(let failure): answer(message, from: address, under: view.epoch, .failure, failure.bytes)
             case .success(let reply):
                 var writer = ByteWriter(capacity: 256 + (reply.data?.mutation.count ?? 0))
-                InternodeMessage.Header(.readAnswer, request: header.request, epoch: UInt64(node.clock.raisedTime)).append(
-                    to: &writer
-                )
+                InternodeMessage.Header(.readAnswer, request: header.request, epoch: UInt64(node.clock.raisedTime)).append(to: &writer)
                 reply.append(to: &writer)
                 guard writer.count > options.answerSizeMax else { return network.send(writer.view, to: address) }
                 // The refusal names the request's table.
@@ -546,8 +544,7 @@ package final class Coordinator: Sendable {
     /// would be missed by who relies on its answer.
     private func refuseBehind(_ message: InternodeMessage, from address: NodeAddress) {
         let view = view
-        let text =
-            "the request needs metadata epoch \(message.epoch), but this node is still at epoch"
+        let text = "the request needs metadata epoch \(message.epoch), but this node is still at epoch"
             + " \(view.epoch) and cannot catch up yet"
         answer(message, from: address, under: view.epoch, .failure, RequestFailure(.behind, text).bytes)
     }

@@ -114,9 +114,7 @@ final class ReplicaService: Sendable {
                 ReplicaFold(request, terms(request.timeout), self).start { $0.tell(as: .readAnswer, answer) }
             case .read where message.body.first == FoldListRequest.flag:
                 let request = try FoldListRequest(decoding: message.body)
-                ReplicaFoldList(request: request, terms: terms(request.timeout), service: self).start {
-                    $0.tell(as: .readAnswer, answer)
-                }
+                ReplicaFoldList(request: request, terms: terms(request.timeout), service: self).start { $0.tell(as: .readAnswer, answer) }
             case .read where message.body.first == KeyListRequest.flag:
                 let request = try KeyListRequest(decoding: message.body)
                 read(request, terms(request.timeout)) { $0.tell(as: .readAnswer, answer) }

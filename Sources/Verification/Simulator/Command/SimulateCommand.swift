@@ -161,9 +161,7 @@ package struct SimulateCommand: ParsableCommand {
             throw ValidationError("--minutes must be above 0 and at most 100000")
         }
         guard (1...100).contains(load) else { throw ValidationError("--load must be 1 to 100, not \(load)") }
-        guard lastingFault == nil || nodes >= 3 else {
-            throw ValidationError("--lasting-fault needs at least 3 nodes, not \(nodes)")
-        }
+        guard lastingFault == nil || nodes >= 3 else { throw ValidationError("--lasting-fault needs at least 3 nodes, not \(nodes)") }
         _ = try options(seed: seed)
         guard !operatorSteps || nodes >= 3 else { throw ValidationError("--operator-steps needs at least 3 nodes, not \(nodes)") }
         let others: KeyValuePairs<String, Bool> = [
@@ -174,15 +172,11 @@ package struct SimulateCommand: ParsableCommand {
             "load": load != Self.defaultLoad, "lasting-fault": lastingFault != nil, "operator-steps": operatorSteps,
             "check-recovery": checkRecovery,
         ]
-        let drawn = [
-            "minutes", "faults", "workload", "schedule", "only", "print-schedule", "load", "lasting-fault", "check-recovery",
-        ]
+        let drawn = ["minutes", "faults", "workload", "schedule", "only", "print-schedule", "load", "lasting-fault", "check-recovery"]
         if operatorSteps, let other = others.first(where: { $0.value && drawn.contains($0.key) }) {
             throw ValidationError("--operator-steps cannot be used with --\(other.key)")
         }
-        if traffic, let other = others.first(where: { $0.value }) {
-            throw ValidationError("--traffic cannot be used with --\(other.key)")
-        }
+        if traffic, let other = others.first(where: { $0.value }) { throw ValidationError("--traffic cannot be used with --\(other.key)") }
     }
 
     package mutating func run() throws {

@@ -88,8 +88,7 @@ final class WorkloadContext {
         _ schedule: FaultSchedule,
         isOnlyWorkload: Bool = false
     ) {
-        mayLoseLogTails =
-            isOnlyWorkload && nodeCount >= 3 && !operations.expectsLastingFault
+        mayLoseLogTails = isOnlyWorkload && nodeCount >= 3 && !operations.expectsLastingFault
             && schedule.faults.contains { $0.kind == .crash } && !schedule.faults.contains(where: \.kind.isOperation)
         mayFailDisks = isOnlyWorkload && !operations.expectsLastingFault && schedule.faults.contains { $0.kind == .writeErrors }
         clockError = schedule.clockError
