@@ -270,7 +270,7 @@ struct CommitLogTests {
         // What was set aside and never began goes with the next start.
         try POSIXFileSystem().create(base + "/commitlog-99.log.next").close()
         _ = try LogBench(files, options: options, directory: base)
-        #expect(try files.list(base).allSatisfy { !$0.hasSuffix(".next") })
+        #expect(try files.list(base).allSatisfy { !$0.hasSuffix(".log.next") })
     }
 
     @Test("the first segment, for which no space was set aside, is short, and still takes the largest record")

@@ -162,6 +162,7 @@ struct NodeOpener {
         let shardMap = ShardMap(count: options.shardCount, ignoredBits: options.ignoredTokenBits)
         var replay = try checkCommitLogs(sweep, isMember: isMember)
         if !environment.planted.contains(.continueLostTotal) { replay.beginEras(files, hasStopRecord: hasStopRecord) }
+        let commitLogWarnings = replay.gaps.isEmpty ? [] : replay.warnings(hasPeers: try !isAlone())
         let shards = makeShards(schema, shardMap, files, live, newEras: replay.eras)
         for shard in shards { shard.store.otherLogs = shards.filter { $0 !== shard }.map(\.store.logHandle) }
         if isMember { for shard in shards { shard.store.joinCluster() } }
@@ -197,7 +198,7 @@ struct NodeOpener {
             systemKeyspaces: Set(systemSchema.keyspaces.keys),
             isMember: isMember,
             deferred: diskFull == nil ? nil : DeferredStart(replay),
-            commitLogWarnings: replay.warnings
+            commitLogWarnings: commitLogWarnings
         )
     }
 

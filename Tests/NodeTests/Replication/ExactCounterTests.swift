@@ -89,16 +89,20 @@ import Testing
         #expect(try totals() == [111])
     }
 
-    @Test func aGapInTheCommitLogIsReportedAndAwaitsARepair() throws {
+    @Test(arguments: 0..<3) func aGapInTheCommitLogIsReportedAndAwaitsARepair(place: Int) throws {
         let disk = cluster.members[0].disk
         let folder = "\(TestNode.root)/commitlog/0"
         for _ in 0..<150 { try send(cell(1)) }
         let segments = try CommitLog.segments(disk, directory: folder)
         try #require(segments.count >= 3)
-        try CommitLog.remove([segments[1]], fileSystem: disk, directory: folder)
+        let lost = place == 2 ? segments[segments.count - 1] : segments[place]
+        // Earlier releases write no markers, and a gap in the middle needs none.
+        if place == 1 { try SegmentMarkers(disk, directory: folder).remove(segments) }
+        try disk.remove(CommitLog.path(directory: folder, segment: lost))
+        try disk.syncDirectory(folder)
         try cluster.restart(0)
         let restarted = cluster.members[0]
-        #expect(restarted.node.node.commitLogWarnings.first?.contains("commitlog-\(segments[1]).log is missing") == true)
+        #expect(restarted.node.node.commitLogWarnings.first?.contains("commitlog-\(lost).log is missing") == true)
         #expect(LostRows(restarted.disk, root: TestNode.root).arePending)
     }
 

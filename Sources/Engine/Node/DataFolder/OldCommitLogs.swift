@@ -11,7 +11,7 @@ struct OldCommitLogs: Sendable {
     /// The paths of segments with writes to unknown tables, which are set aside instead of deleted.
     let orphans: Set<String>
     let sweep: FolderSweep
-    /// The path of the last missing segment of each gap.
+    /// The paths of missing segments.
     let gaps: [String]
     let hasRecords: Bool
     let isMember: Bool
@@ -19,9 +19,9 @@ struct OldCommitLogs: Sendable {
     private(set) var eras: [UUID: CounterEras] = [:]
 
     /// Lines for the operator.
-    var warnings: [String] {
+    func warnings(hasPeers: Bool) -> [String] {
         let outcome =
-            isMember
+            hasPeers
             ? "Automatic repair fetches those that other replicas have; 'tholos admin repair --full' does so at once."
                 + " If the cluster uses conditional writes or documents, replace the node instead"
             : "Only a backup can bring them back"
@@ -52,6 +52,8 @@ struct OldCommitLogs: Sendable {
     func removeSegments(_ report: inout RecoveryReport) throws(FileError) {
         let fileSystem: any FileSystem = sweep.fileSystem
         for directory in directories where try fileSystem.kind(directory) == .directory {
+            let markers = SegmentMarkers(fileSystem, directory: directory)
+            try markers.remove(try markers.all())
             for segment in try CommitLog.segments(fileSystem, directory: directory) {
                 let path: String = CommitLog.path(directory: directory, segment: segment)
                 if orphans.contains(path) {
@@ -66,7 +68,7 @@ struct OldCommitLogs: Sendable {
     /// Removes the files that were preallocated for next segments, also by shards that are gone.
     func removeSpares() throws(FileError) {
         for directory in directories {
-            for name in try sweep.fileSystem.names(in: directory) where name.hasSuffix(".next") {
+            for name in try sweep.fileSystem.names(in: directory) where name.hasSuffix(".log.next") {
                 try sweep.fileSystem.remove("\(directory)/\(name)")
             }
         }

@@ -91,6 +91,7 @@ final class CommitLogFiles: @unchecked Sendable {  // Owner: the one background 
             throw error
         }
         unbegun = header.segment + 1
+        SegmentMarkers(fileSystem, directory: directory).add(header.segment)
     }
 
     /// Makes the current file one with nothing but a header, durable with its name.
@@ -139,7 +140,7 @@ final class CommitLogSpare: @unchecked Sendable {  // State: `lock`.
         self.directory = directory
         self.size = size
         self.isSyncedAtOnce = isSyncedAtOnce
-        for name in try fileSystem.list(directory) where name.hasSuffix(CommitLogSpare.suffix) {
+        for name in try fileSystem.list(directory) where name.hasSuffix(".log" + CommitLogSpare.suffix) {
             try fileSystem.remove(FilePath.join(directory, name))
         }
     }

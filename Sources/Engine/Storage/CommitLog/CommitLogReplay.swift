@@ -104,7 +104,7 @@ extension CommitLog {
         return try startsRun(next, directory: directory, fileSystem: fileSystem)
     }
 
-    /// The paths of the segments that are missing between others; the last one of each gap.
+    /// The paths of the segments that are missing: those with a marker, and the last one of each gap between others.
     ///
     /// A full disk makes a log skip numbers, but the next segment then starts a run.
     package static func missingSegments(
@@ -112,13 +112,16 @@ extension CommitLog {
         fileSystem: any FileSystem,
         among segments: [UInt64]
     ) throws(StorageError) -> [String] {
-        var missing: [String] = []
-        for (segment, next) in zip(segments, segments.dropFirst()) where next != segment + 1 {
-            if try !startsRun(next, directory: directory, fileSystem: fileSystem) {
-                missing.append(path(directory: directory, segment: next - 1))
-            }
+        var missing: Set<UInt64>
+        do throws(FileError) {
+            missing = Set(try SegmentMarkers(fileSystem, directory: directory).all()).subtracting(segments)
+        } catch {
+            throw .file(error)
         }
-        return missing
+        for (segment, next) in zip(segments, segments.dropFirst()) where next != segment + 1 {
+            if try !startsRun(next, directory: directory, fileSystem: fileSystem) { missing.insert(next - 1) }
+        }
+        return missing.sorted().map { path(directory: directory, segment: $0) }
     }
 
     /// Whether a segment is the first of its run, or may be: its header never reached the disk.
@@ -151,6 +154,7 @@ extension CommitLog {
         fileSystem: any FileSystem,
         directory: String
     ) throws(FileError) {
+        try SegmentMarkers(fileSystem, directory: directory).remove(segments)
         for segment in segments {
             do throws(FileError) {
                 try fileSystem.remove(path(directory: directory, segment: segment))
