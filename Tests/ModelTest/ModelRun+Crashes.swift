@@ -79,6 +79,7 @@ extension ModelRun {
 
     /// Nothing but what counts is in the folders of a node that was just opened.
     private func checkFolders() throws {
+        if let warning = node.node.commitLogWarnings.first { throw ModelMismatch(description: warning) }
         let root = TestNode.root
         var live: Set<String> = []
         for table in node.node.schema.tables { live.formUnion(node.sstablePaths(table)) }

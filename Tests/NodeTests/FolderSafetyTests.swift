@@ -147,6 +147,35 @@ import Testing
         #expect(Set(recovery.removedFiles) == old && recovery.orphans.isEmpty)
     }
 
+    @Test(arguments: [false, true]) func aCrashBeforeTheManifestsEditLeavesNoOrphan(compacts: Bool) throws {
+        let disk = MemoryFileSystem()
+        let faults = FaultInjectingFileSystem(wrapping: disk)
+        let node = try TestNode(faults)
+        try node.change(TestTables.keyspace, .putTable(table))
+        try node.write(Self.insert(0, into: table))
+        try node.flush()
+        try node.write(Self.insert(1, into: table))
+        if compacts { try node.flush() }
+        faults.plan = .matching { $1.contains("MANIFEST") }
+        #expect(throws: (any Error).self) { if compacts { try node.compact(table) } else { try node.flush() } }
+        let started = try TestNode(disk.crashClone(keepUnsynced: .none))
+        #expect(started.node.recovery.removedFiles.contains { $0.hasSuffix(".sst") })
+        #expect(started.node.orphanWarnings.isEmpty)
+        #expect(try started.scan(table).count == 2)
+    }
+
+    @Test func aLoneNodeReportsItsMissingSegmentOnce() throws {
+        let disk = MemoryFileSystem()
+        let node = try TestNode(disk)
+        try node.change(TestTables.keyspace, .putTable(table))
+        try node.write(Self.insert(0, into: table))
+        let copy = disk.crashClone(keepUnsynced: .none)
+        try copy.remove("\(TestNode.root)/commitlog/0/commitlog-1.log")
+        let warning = try #require(try TestNode(copy).node.commitLogWarnings.first)
+        #expect(warning.contains("commitlog-1.log is missing") && warning.contains("backup"))
+        #expect(try TestNode(copy.crashClone(keepUnsynced: .none)).node.commitLogWarnings.isEmpty)
+    }
+
     @Test func unflushedRowsOfAForgottenTableAreSetAside() throws {
         let disk = MemoryFileSystem()
         let node = try TestNode(disk)

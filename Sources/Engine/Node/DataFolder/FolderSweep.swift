@@ -7,7 +7,7 @@ internal import Storage
 
 /// Deals with the files that a start finds and no log names.
 ///
-/// A file is deleted only if it is unfinished, or a log records its removal. Anything else may hold the only copy of its
+/// A file is deleted only if it is unfinished or pending, or a log records its removal. Anything else may hold the only copy of its
 /// rows, since a log that was cut short looks like a crash. It is set aside as an orphan.
 struct FolderSweep {
     /// Orphans are renamed in their own folder, which needs no free space and never crosses a mount point.
@@ -27,7 +27,10 @@ struct FolderSweep {
         let live = Set(files.manifest.allLiveFiles.compactMap { file in tables[file.table].map { files.path(file.number, $0) } })
         for folder in try TableFolder.all(fileSystem, root: root) {
             let removedCount = report.removedFiles.count
-            for name in try fileSystem.list(folder.path) {
+            let names = Set(try fileSystem.list(folder.path))
+            let hasTable = folder.storageID.flatMap { tables[$0] } != nil
+            // A pending file sorts before its marker, and so is removed first.
+            for name in names.sorted() {
                 let path = "\(folder.path)/\(name)"
                 if name.hasSuffix(Self.orphanSuffix) { report.earlierOrphans.append(path) }
                 if let graph = TableFiles.graph(ofFile: name) {
@@ -35,7 +38,8 @@ struct FolderSweep {
                     if !hasIndex || !live.contains(TableFiles.path(graph.sstable, in: folder.path)) { try fileSystem.remove(path) }
                 }
                 guard name.hasSuffix(".sst") || name.hasSuffix(".tmp"), !live.contains(path) else { continue }
-                if name.hasSuffix(".tmp") || isRetired(name, in: folder, files.manifest) {
+                let isPending = hasTable && names.contains(name + TableFiles.pendingSuffix)
+                if name.hasSuffix(".tmp") || isPending || isRetired(name, in: folder, files.manifest) {
                     try fileSystem.remove(path)
                     report.removedFiles.append(path)
                 } else {

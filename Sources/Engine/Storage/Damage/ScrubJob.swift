@@ -132,7 +132,7 @@ extension TableFiles {
         }
         var reader: SSTableReader?
         if output.writer.entryCount > 0 {
-            report.output = try output.writer.finish()
+            report.output = try finish(output)
             reader = try open(output.number, at: output.path)
         } else {
             output.writer.abandon()

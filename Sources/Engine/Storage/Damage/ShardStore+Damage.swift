@@ -186,7 +186,7 @@ extension TableFiles {
             output.writer.abandon()
             return .lost
         }
-        let tokens = try output.writer.finish().statistics.tokens
+        let tokens = try finish(output).statistics.tokens
         let old = DamagedSSTable(number: file.number, path: file.path, ranges: file.ranges, tokens: tokens)
         let reader = try open(output.number, at: output.path)
         try replace(old, with: reader, of: schema, in: owned)

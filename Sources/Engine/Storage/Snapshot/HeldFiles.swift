@@ -45,7 +45,7 @@ extension TableFiles {
 
     private func removeNow(_ leftover: HeldFiles.Leftover) {
         switch leftover {
-        case .file(let path): try? environment.fileSystem.remove(path)
+        case .file(let path): removeWithMarker(path)
         case .folder(let path): try? environment.fileSystem.removeDirectory(path)
         }
     }

@@ -164,10 +164,11 @@ package final class IncomingSSTable: @unchecked Sendable {  // Owner: the job th
         do throws(FileError) {
             try file.sync()
             file.close()
+            files.markPending(path)
             try fileSystem.rename(path + SSTableWriter.temporarySuffix, to: path)
             try fileSystem.syncDirectory(FilePath.parent(of: path) ?? ".")
         } catch {
-            try? fileSystem.remove(path)
+            files.removeWithMarker(path)
             throw .file(error)
         }
     }
@@ -202,12 +203,9 @@ extension TableFiles {
         for ranges: [TokenRange]
     ) throws(StorageError) -> ReceivedSSTable? {
         let (number, place) = try makeRoom(schema)
+        markPending(place)
         do throws(FileError) {
             try environment.fileSystem.linkOrCopy(path, to: place)
-        } catch {
-            throw .file(error)
-        }
-        do throws(FileError) {
             try environment.fileSystem.syncDirectory(folder(schema))
         } catch {
             // Nobody else would do so before the next start, and the file would go on taking its room without its snapshot.
@@ -248,7 +246,7 @@ extension TableFiles {
             if let failure = report.failure, !report.isLostWhole { throw failure }
             return arrived
         }
-        _ = try output.writer.finish()
+        _ = try finish(output)
         let reader = try open(output.number, at: output.path)
         arrived.sstable = ReceivedSSTable(number: output.number, reader: reader, ranges: ranges)
         // All that it had lies in the tokens for which it was live, whatever the ends of a run say.

@@ -160,7 +160,9 @@ package final class TableFiles: Sendable {
     /// Appends edits to the manifest that make SSTables live, among others.
     func append(_ edits: [ManifestEdit], for paths: [String]) throws(StorageError) -> Set<UInt64> {
         do throws(StorageError) {
-            return try manifest.append(edits)
+            let dead = try manifest.append(edits)
+            clearPending(paths)
+            return dead
         } catch {
             doubtful.withLock { $0 += paths }
             throw error
@@ -197,7 +199,7 @@ package final class TableFiles: Sendable {
         var edits = eras.edits(of: schema.storageID)
         var result: LiveSSTable?
         if let output, output.writer.entryCount > 0 {
-            _ = try output.writer.finish()
+            _ = try finish(output)
             let reader = try open(output.number, at: output.path)
             for range in ranges {
                 edits.append(.add(file: output.number, table: schema.storageID, range: range))
@@ -230,7 +232,7 @@ package final class TableFiles: Sendable {
                 quarantine: quarantine
             )
         } catch {
-            try? environment.fileSystem.remove(path)
+            removeWithMarker(path)
             throw error
         }
     }
