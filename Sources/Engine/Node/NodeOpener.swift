@@ -5,6 +5,7 @@ internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// What a node found in its data folder when it was opened.
 package struct RecoveryReport: Sendable, Equatable {
@@ -93,10 +94,21 @@ struct NodeOpener {
             }
         } catch {
             lock.close()
-            throw .storage(error)
+            throw .storage(withFittingAdvice(error))
         }
         lock.close()
         throw refusal
+    }
+
+    /// The reader of a damaged manifest or metadata log knows neither the data folder nor whether the node has peers.
+    private func withFittingAdvice(_ error: StorageError) -> StorageError {
+        guard case .corruption(var damage) = error, damage.advice == CorruptionError.recoverAdvice else { return error }
+        let rebuild = "rebuild the manifest and the schema from the SSTables with 'tholos sstable recover \(ShellWords.joined([root]))'"
+        damage.advice =
+            (try? isAlone()) == true
+            ? "\(rebuild), or restore the data folder from a backup"
+            : "replace the node, or \(rebuild); \(CorruptionError.oldCopyAdvice)"
+        return .corruption(damage)
     }
 
     /// Whether this start decides the folder's feature level. That of a member follows its cluster's.
@@ -256,7 +268,7 @@ struct NodeOpener {
                 offset: 0,
                 expected: "what says what \(flaw.left) is",
                 found: "nothing",
-                advice: "mount or copy the whole data folder, rebuild it with 'tholos sstable recover \(root)', "
+                advice: "mount or copy the whole data folder, rebuild it with 'tholos sstable recover \(ShellWords.joined([root]))', "
                     + "or move it away to start with an empty one"
             )
         )

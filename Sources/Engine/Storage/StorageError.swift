@@ -78,7 +78,7 @@ package struct CorruptionError: Error, Equatable, Sendable, CustomStringConverti
     /// The keys that the damaged part may hold, if it is known.
     package private(set) var keys: KeySpan?
     /// What a person can do.
-    package let advice: String
+    package var advice: String
 
     /// Damage of `length` bytes at `offset` of the file `path`.
     package init(

@@ -7,6 +7,7 @@ internal import Client
 internal import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 internal import ToolSupport
 
 /// Sends `BULK` statements (`BulkStatement`) for one table to an embedded database or a cluster.
@@ -25,7 +26,8 @@ struct BulkConnection: Sendable {
         if let embedded {
             guard EmbeddedDatabase.exists(in: embedded) else {
                 throw .usage(
-                    "there is no database in \(embedded); create the table first, with `tholos shell --embedded \(embedded)`"
+                    "there is no database in \(embedded); create the table first, with "
+                        + "`tholos shell --embedded \(ShellWords.joined([embedded]))`"
                 )
             }
             let opened = try await EmbeddedImportTarget(folder: embedded, environment: environment)

@@ -8,6 +8,7 @@ internal import Documents
 import Model
 internal import Node
 import Storage
+internal import TextFormat
 
 /// Finds the current problems that a node can see, for `tholos admin doctor` and the console.
 ///
@@ -281,12 +282,7 @@ struct Doctor {
     }
 
     /// The keyspace and table for a command line.
-    ///
-    /// A name that a shell would interpret is left for the operator to quote.
-    private static func arguments(_ table: TableSchema) -> String {
-        let isPlain: Bool = table.qualifiedName.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" || $0 == "." }
-        return isPlain ? "\(table.keyspace) \(table.name)" : "KEYSPACE TABLE"
-    }
+    private static func arguments(_ table: TableSchema) -> String { ShellWords.joined([table.keyspace, table.name]) }
 }
 
 extension NodeCondition {

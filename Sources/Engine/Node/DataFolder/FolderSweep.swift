@@ -4,6 +4,7 @@ internal import Bytes
 internal import Environment
 internal import Model
 internal import Storage
+internal import TextFormat
 
 /// Deals with the files that a start finds and no log names.
 ///
@@ -100,7 +101,8 @@ extension Node {
         return lines + [
             "The data folder has \(all.count) set-aside \(all.count == 1 ? "file" : "files") (\(first)\(all.count == 1 ? "" : ", …")). "
                 + "A crash can leave these, and so can a damaged log. If rows or tables are missing, stop the node and run "
-                + "'tholos sstable recover --orphans \(options.dataDirectory)'; otherwise delete the files *\(FolderSweep.orphanSuffix)"
+                + "'tholos sstable recover --orphans \(ShellWords.joined([options.dataDirectory]))'; "
+                + "otherwise delete the files *\(FolderSweep.orphanSuffix)"
         ]
     }
 }

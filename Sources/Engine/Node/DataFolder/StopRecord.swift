@@ -3,6 +3,7 @@
 internal import Bytes
 internal import Environment
 internal import Storage
+internal import TextFormat
 
 /// The logs of a data folder as a clean stop left them, kept in `DATA/stopped` until the next start.
 ///
@@ -142,7 +143,7 @@ struct StopRecord {
     }
 
     private func advice(_ kind: RecordLogFormat.Kind) -> String {
-        let recover = "'tholos sstable recover \(root)'"
+        let recover = "'tholos sstable recover \(ShellWords.joined([root]))'"
         let other =
             switch kind {
             case .cluster: "replace the node; if it is its cluster's only node, move \(root)/cluster away and run \(recover)"

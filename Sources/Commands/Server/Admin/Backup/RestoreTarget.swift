@@ -9,6 +9,7 @@ internal import Documents
 internal import Environment
 import Model
 internal import Node
+internal import TextFormat
 
 /// The cluster that a backup or snapshot is restored into: the steps that both have in common.
 struct RestoreTarget: Sendable {
@@ -77,7 +78,7 @@ struct RestoreTarget: Sendable {
     /// The warning for a keyspace whose rows only a majority of the replicas has confirmed.
     static func repairWarning(for keyspace: String) -> String {
         "some replicas of \(keyspace) missed rows, and hints may not hold them all; "
-            + "run 'tholos admin repair \(keyspace)' on each node that was down, once it is back"
+            + "run 'tholos admin repair \(ShellWords.joined([keyspace]))' on each node that was down, once it is back"
     }
 
     /// Applies edits as one schema change, and tells clients of new objects.
