@@ -160,7 +160,7 @@ import Testing
         let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4])
         let coordinator = test.coordinator
         let node = test.node.node
-        node.diskWatch.start(node.shards) { _ in }
+        node.diskWatch.start(node) { _ in }
         let outcomes = increment(test, 5, .one)
         try answerRead(test, drains: false)
         // Only the shards run, so the commit log's job never ends.

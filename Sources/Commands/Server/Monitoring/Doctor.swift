@@ -40,7 +40,27 @@ struct Doctor {
 
     static func examine(_ context: AdminContext, for privileges: Privileges) async -> ProblemList {
         let state: NodeCondition = await NodeCondition(context)
-        var doctor: Doctor = Doctor(state)
+        let doctor = Doctor(state)
+        guard state.isStalled || state.shards.contains(where: { $0.commitLogFailure != nil }) else {
+            return await examine(context, state, doctor, for: privileges)
+        }
+        // The other checks may wait for the disk.
+        let partial = ProblemList(problems: doctor.sortedProblems, notes: ["Some checks were skipped, because the disk does not answer."])
+        if state.isStalled { return partial }
+        return await context.unlessHanging(partial) { $0 = await examine(context, state, doctor, for: privileges) } ?? partial
+    }
+
+    private var sortedProblems: [ProblemList.Problem] {
+        problems.filter { $0.severity == .critical } + problems.filter { $0.severity != .critical }
+    }
+
+    private static func examine(
+        _ context: AdminContext,
+        _ state: NodeCondition,
+        _ begun: Doctor,
+        for privileges: Privileges
+    ) async -> ProblemList {
+        var doctor = begun
         await doctor.checkService(context)
         await doctor.checkLastCopySnapshots(context.node)
         doctor.checkInternodeEncryption(state, context)
@@ -55,7 +75,7 @@ struct Doctor {
         // Below that level, a new view would be no better.
         if context.node.proxy.isEnabled(.tableLineage) { doctor.checkViews(in: context.node.schema) }
         return ProblemList(
-            problems: doctor.problems.filter { $0.severity == .critical } + doctor.problems.filter { $0.severity != .critical },
+            problems: doctor.sortedProblems,
             // A hold is no problem: scripts wait for a clean result between the nodes of a rolling upgrade.
             notes: (featureLevel.isHeld ? [featureLevel.summary] : []) + context.followedBackup.uncovered
         )
@@ -108,6 +128,9 @@ struct Doctor {
                 "The disk is nearly full: \(Self.size(disk.free)) of \(Self.size(disk.size)) are free.",
                 advice
             )
+        }
+        if state.isStalled {
+            add("disk_hanging", .critical, "The thread that writes the cluster log and hints does not answer.", "Check the disk.")
         }
         if let failure = state.shards.lazy.compactMap(\.commitLogFailure).first {
             add(

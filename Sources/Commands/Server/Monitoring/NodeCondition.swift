@@ -42,6 +42,8 @@ struct NodeCondition: Sendable {
     var leftovers: [LeftoverFinding] = []
     var repairs: RepairCounts = RepairCounts()
     var transfers: [(purpose: String, progress: TransferProgress)] = []
+    /// Whether the figures of the cluster are missing, because their executor waits for the disk.
+    var isStalled: Bool = false
 
     init() {}
 
@@ -56,6 +58,11 @@ struct NodeCondition: Sendable {
             disk = (size, min(free, size))
         }
         guard let member = node.member else { return }
+        let whole = node.diskWatch.isControlStalled ? nil : await context.unlessHanging(self) { await $0.addFigures(of: member) }
+        if let whole { self = whole } else { isStalled = true }
+    }
+
+    private mutating func addFigures(of member: ClusterMember) async {
         hints = await withCheckedContinuation { continuation in member.hints.report { continuation.resume(returning: $0) } }
         repairs = await withCheckedContinuation { continuation in member.repairCounts { continuation.resume(returning: $0) } }
         transfers = await withCheckedContinuation { continuation in member.transfers { continuation.resume(returning: $0) } }
@@ -101,6 +108,18 @@ extension Shard {
 }
 
 extension AdminContext {
+    /// A changed copy of a value; nil if that takes over 5 s, which is within the usual timeout of a scrape.
+    func unlessHanging<Value: Sendable>(_ value: Value, _ change: @escaping @Sendable (inout Value) async -> Void) async -> Value? {
+        let (results, continuation) = AsyncStream<Value>.makeStream()
+        node.shards[0].executor.schedule(after: 5_000_000_000) { continuation.finish() }
+        Task {
+            var copy = value
+            await change(&copy)
+            continuation.yield(copy)
+        }
+        return await results.first { _ in true }
+    }
+
     /// Returns after a time, without holding a thread.
     func wait(milliseconds: Int) async {
         await withCheckedContinuation { continuation in

@@ -204,7 +204,7 @@ struct NodeMetrics {
         )
         text.gauge(
             "tholos_commit_log_failed_shards",
-            state.shards.count { $0.commitLogFailure != nil },
+            state.shards.count { $0.commitLogFailure != nil || state.isStalled },
             "Shards whose commit log has failed or hangs."
         )
         text.gauge("tholos_disk_size_bytes", state.disk?.size, "Size of the data folder's file system.")

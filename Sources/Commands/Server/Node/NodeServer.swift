@@ -210,7 +210,7 @@ package final class NodeServer: Sendable {
         }
         for warning in node.commitLogWarnings + node.orphanWarnings { notice(warning) }
         node.tasks.onNotice(notice)
-        if node.options.hasSeeds { node.diskWatch.start(node.shards, notice: notice) }
+        if node.options.hasSeeds { node.diskWatch.start(node, notice: notice) }
         for early in node.tasks.earlyNotices { notice(early) }
     }
 

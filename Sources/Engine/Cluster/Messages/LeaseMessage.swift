@@ -13,6 +13,8 @@ package struct LeaseMessage: MessageBody, Hashable {
         case grant = 1
         /// `time` is the write's arrival, since 1970.
         case write = 2
+        /// From level 6. `mutation` names tables and has no entries. A node with a lease and these tables sends a `writeAnswer`.
+        case confirm = 3
     }
 
     package let kind: Kind

@@ -53,7 +53,8 @@ extension ClusterMember {
 
     func receiveLease(_ message: InternodeMessage, from address: NodeAddress) {
         guard let sender = coordinator.view.node(at: address), let body = try? LeaseMessage(decoding: message.body) else { return }
-        handle(body, epoch: message.epoch, from: sender)
+        guard body.kind == .confirm else { return handle(body, epoch: message.epoch, from: sender) }
+        if coordinator.confirms(body.mutation) { coordinator.answer(message, from: address, under: message.epoch, .writeAnswer, []) }
     }
 
     private func handle(_ message: LeaseMessage, epoch: UInt64, from sender: NodeID) {
@@ -64,6 +65,7 @@ extension ClusterMember {
             lease.noteGrant(by: sender, requestedAt: message.time)
             coordinator.leaseEnd.store(lease.end(voters: group.metadata.voters), ordering: .relaxed)
             if !coordinator.lacksLease { journal.replay(self) }
+        case .confirm: break
         case .write:
             guard journalStatus?.refusal == nil else { return }
             guard let entry = WriteJournal.Entry(message.mutation, arrival: message.time, in: node.schema) else { return }

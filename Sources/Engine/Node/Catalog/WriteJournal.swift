@@ -121,7 +121,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
             if !member.isStopped { try write(batch.map(\.entry)) }
             isFailing = member.isStopped
         } catch {
-            if !isFailing { member.notice("Writes through this node fail until it reaches the cluster's voters: \(error)") }
+            if !isFailing { member.notice("The journal of writes fails, so writes need a peer that reaches the voters: \(error)") }
             isFailing = true
             closeFile()
         }
@@ -192,54 +192,4 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
 extension ClusterMember {
     /// On any thread.
     package var journalStatus: WriteJournalStatus? { journal.status.withLock { $0 } }
-}
-
-extension Coordinator {
-    /// Why a write that needs a journal entry must not begin; nil if it may.
-    var journalRefusal: ReplicaOutcome? { node.member?.journalStatus?.refusal.map { ownFailure(RequestFailure(.diskFull, $0)) } }
-
-    private func ownFailure(_ failure: RequestFailure) -> ReplicaOutcome {
-        .failure(received: 0, required: 1, failures: [ReplicaFailure(local, failure)], hasData: false)
-    }
-
-    /// The journal entry of a client's write that arrives now; nil if it needs none. On the executor of `owner`.
-    func journalEntry(for mutation: ByteView, owner: Shard) -> WriteJournal.Entry? {
-        guard lacksLease else { return nil }
-        return WriteJournal.Entry(mutation.array, arrival: node.environment.clock.microsecondsSinceEpoch(), in: owner.schema)
-    }
-
-    /// Stores the entry of a write that has succeeded. `done` is told on the executor of `owner` whether it may be acknowledged.
-    func journal(_ entry: WriteJournal.Entry, owner: Shard, done: @escaping @Sendable (Bool) -> Void) {
-        guard let member = node.member else { return done(true) }
-        member.control.execute { [self] in
-            // A copy outlives the loss of this node. That of an increment would count twice.
-            if !entry.tables.contains(where: \.isCounter), let neighbor {
-                member.post(LeaseMessage(.write, time: entry.arrival, mutation: entry.mutation), to: neighbor)
-            }
-            member.journal.append(entry, member) { isDurable in owner.run { _ in done(isDurable) } }
-        }
-    }
-
-    /// A completion that stores an entry before it reports success.
-    func journaling(
-        _ entry: WriteJournal.Entry?,
-        owner: Shard,
-        _ completion: @escaping @Sendable (ReplicaOutcome) -> Void
-    ) -> @Sendable (ReplicaOutcome) -> Void {
-        guard let entry else { return completion }
-        return { [self] outcome in
-            guard outcome == .success else { return completion(outcome) }
-            journal(entry, owner: owner) { [self] isDurable in
-                let text = "the write was applied, but cannot be stored in this node's journal of writes; see its log"
-                completion(isDurable ? .success : ownFailure(RequestFailure(.unknown, text)))
-            }
-        }
-    }
-
-    /// The next reachable node of this data center, in the order of host ids.
-    private var neighbor: NodeID? {
-        let view = view
-        let near = view.replicaPeers.filter { view.dataCenter(of: $0) == view.localDataCenter && isReachable($0) }
-        return near.filter { $0 > local }.min() ?? near.min()
-    }
 }

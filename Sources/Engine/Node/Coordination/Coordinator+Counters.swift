@@ -38,6 +38,7 @@ extension Coordinator {
     /// Adds increments to counters of one partition. On the executor of `owner`, the partition's shard.
     ///
     /// - Parameter keyspace: whose replicas count.
+    /// - Parameter unfit: the leaders that have refused these increments.
     package func increment(
         _ increments: [UInt8],
         token: Token,
@@ -45,6 +46,7 @@ extension Coordinator {
         _ level: Consistency,
         owner: Shard,
         restarts: Int = 0,
+        unfit: [NodeID] = [],
         completion: @escaping @Sendable (ReplicaOutcome) -> Void
     ) {
         let view = view
@@ -54,7 +56,8 @@ extension Coordinator {
         let rule = ConsistencyRule(level, placement.factors, localDataCenter: view.localDataCenter)
         let operation = WriteOperation(rule, replicas: replicas)
         if let unavailable = operation.unavailable { return completion(unavailable) }
-        guard let leader = chooseLeader(among: replicas, rule, owner: owner) else {
+        let candidates = replicas.filter { $0.isAlive && !$0.isPending && !unfit.contains($0.id) }
+        guard let leader = chooseLeader(among: candidates, rule, owner: owner) else {
             return completion(.unavailable(required: operation.required, alive: 0))
         }
         let restart = { @Sendable [self] in
@@ -69,7 +72,23 @@ extension Coordinator {
             )
         }
         let isLast = restarts >= Self.restartsMax
-        let refused = { @Sendable (failure: RequestFailure) in
+        let refused = { @Sendable [self] (failure: RequestFailure) in
+            // Before 0.5.0, a leader also reported a full disk for an increment that it had counted.
+            if failure.isUncounted, leader.id == view.local || view.featureLevel >= .exactAnswers,
+                candidates.contains(where: { $0.id != leader.id && rule.counts($0.dataCenter) })
+            {
+                let unfit = unfit + [leader.id] + candidates.filter { !rule.counts($0.dataCenter) }.map(\.id)
+                return increment(
+                    increments,
+                    token: token,
+                    in: keyspace,
+                    level,
+                    owner: owner,
+                    restarts: restarts,
+                    unfit: unfit,
+                    completion: completion
+                )
+            }
             let failures = [ReplicaFailure(leader.id, failure)]
             completion(.failure(received: 0, required: operation.required, failures: failures, hasData: false))
         }
@@ -111,10 +130,10 @@ extension Coordinator {
 
     /// The nearest live replica. If that is this node and its disk is bad, the next one that can meet the level.
     private func chooseLeader(among replicas: [Replica], _ rule: ConsistencyRule, owner: Shard) -> Replica? {
-        let nearest = replicas.first { $0.isAlive && !$0.isPending }
+        let nearest = replicas.first
         guard nearest?.id == local, node.diskWatch.isFailing || owner.store.logFault(patience: options.writeTimeout / 2) != nil
         else { return nearest }
-        return replicas.first { $0.isAlive && !$0.isPending && $0.id != local && rule.counts($0.dataCenter) } ?? nearest
+        return replicas.first { $0.id != local && rule.counts($0.dataCenter) } ?? nearest
     }
 
     /// Has another node count.
@@ -214,6 +233,7 @@ extension Coordinator {
                 return refused(RequestFailure(.incompatibleSchema, "unknown counter table"))
             }
             if let failure = ReplicaService.refusal(of: increments, on: shard) { return refused(failure) }
+            if let fault = shard.store.logFault() { return refused(RequestFailure(.corruption, fault)) }
             if let outcome = refusal(shard) ?? obstacle(to: token, in: keyspace, level) { return done(outcome) }
             guard let state else {
                 let view = view
@@ -230,7 +250,7 @@ extension Coordinator {
                 case .failure(let error): refused(RequestFailure(error))
                 case .success(let mutation):
                     shard.store.beforeTelling { [self] error in
-                        if let error { return refused(RequestFailure(error)) }
+                        if let error { return refused(RequestFailure(.unknown, error.description)) }
                         write(
                             mutation,
                             token: token,
@@ -252,10 +272,16 @@ extension Coordinator {
 }
 
 extension RequestFailure {
+    /// Whether a leader's disk has certainly kept it from counting, so that another replica may.
+    fileprivate var isUncounted: Bool { reason == .diskFull || reason == .corruption }
+
     /// What a coordinator is told of increments that this node didn't count.
     init(_ error: CounterError) {
         switch error {
+        case .storage(.file(let error)): self.init(.corruption, "\(error)")
         case .storage(let error): self.init(error)
+        // The memtable has the increment, and the log may still get it.
+        case .write(.commitLog(.noRoom(let cause))): self.init(.unknown, CommitLogError.noRoom(cause).description)
         case .write(let error): self.init(error)
         case .noRoom: self.init(.overloaded, "the memtables are full and being flushed; try again")
         case .malformed(let error): self.init(.unknown, error.description)

@@ -211,17 +211,19 @@ extension ClusterMember {
         done: @escaping @Sendable (Result<Schema, SchemaChangeError<Failure>>) -> Void
     ) {
         let once = Once(done)
+        let begun = now
+        // As long as its disk is full, this node doesn't even hear of what it has decided itself. The timer is a shard's, because
+        // the disk may hold up the control executor.
+        node.shards[0].executor.schedule(after: Self.statementMax) { [self] in
+            guard !once.isOver else { return }
+            // If it happens after all, no statement is left that tells clients of it. Of others they may hear twice.
+            control.execute { [self] in adoption.own = [] }
+            let text = "this node cannot store schema changes right now (see its log); the change may still be applied:"
+                + " check before you retry"
+            once.call(.failure(.cluster(text)))
+        }
         control.execute { [self] in
-            // As long as its disk is full, this node doesn't even hear of what it has decided itself.
-            control.schedule(after: Self.statementMax) { [self] in
-                guard !once.isOver else { return }
-                // If it happens after all, no statement is left that tells clients of it. Of others they may hear twice.
-                adoption.own = []
-                let text = "this node cannot store schema changes right now (see its log); the change may still be applied:"
-                    + " check before you retry"
-                once.call(.failure(.cluster(text)))
-            }
-            let end = now + Self.planningMax
+            let end = begun + Self.planningMax
             inTurn { [self] failure in
                 if let failure { return once.call(.failure(.cluster(Self.sentence(failure)))) }
                 attempt(plan, until: end) { once.call($0) }
