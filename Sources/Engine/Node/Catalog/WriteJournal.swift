@@ -18,7 +18,7 @@ package struct WriteJournalStatus: Sendable {
 /// Stores the writes that a node acknowledges without a `SchemaLease`, each with its time of arrival.
 ///
 /// They may follow a `TRUNCATE` that the node has missed. Once it has a lease again, `LateWrites` hands those on, and the files are
-/// deleted. The format is in docs/formats/replica-notes.md.
+/// deleted. Until then, `JournalCompaction` removes overwritten rows. The format is in docs/formats/replica-notes.md.
 final class WriteJournal: @unchecked Sendable {  // Owner: the member's control executor.
     struct Entry: Sendable {
         let mutation: [UInt8]
@@ -51,7 +51,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     private let environment: Environment
     private let folder: String
     private let diskReserve: Int
-    /// The numbers of the files, in ascending order.
+    /// The numbers of the files. The open one is the last.
     private var files: [UInt64]
     private var lastNumber: UInt64
     private var writer: RecordLogWriter?
@@ -62,13 +62,17 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     private var closedSize: Int = 0
     private var secondsWithoutLease: Int = 0
     private var isFailing: Bool = false
-    private var isReplaying: Bool = false
+    /// Whether a replay or a compaction has the closed files.
+    private var isBusy: Bool = false
+    /// `closedSize` after the last compaction.
+    private var compactedSize: Int = 0
 
     init(_ node: Node, folder: String) throws(FileError) {
         environment = node.environment
         diskReserve = node.options.store.diskReserve
         self.folder = folder
         let names = try node.environment.fileSystem.list(folder).filter { $0.hasPrefix(Self.prefix) }
+        for name in names where name.hasSuffix(".tmp") { try? node.environment.fileSystem.remove("\(folder)/\(name)") }
         let numbers = names.compactMap { UInt64($0.dropFirst(Self.prefix.count)) }.sorted()
         files = numbers
         lastNumber = numbers.last ?? 0
@@ -76,6 +80,8 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     }
 
     var isEmpty: Bool { files.isEmpty && queue.isEmpty }
+
+    private var room: Int { ((try? environment.fileSystem.freeSpace(folder)) ?? .max) - diskReserve }
 
     private func path(_ number: UInt64) -> String { "\(folder)/\(Self.prefix)\(number)" }
 
@@ -96,9 +102,10 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
             if old != nil { LogLevel.info.write("The journal of writes is no longer needed, and was deleted", to: member.notice) }
             return status.withLock { $0 = nil }
         }
+        compactIfDue(member)
         let size = closedSize + (writer?.size ?? 0)
         // The other half of the free space is for the node's rows. One segment lets a full disk take deletions.
-        let isFull = size > Self.segmentSize && size > ((try? environment.fileSystem.freeSpace(folder)) ?? .max) - diskReserve
+        let isFull = size > Self.segmentSize && size > room
         guard old != nil || isFull || secondsWithoutLease >= Self.quietSeconds else { return }
         let refusal =
             "the journal of writes that this node keeps while it is cut off from the cluster's voters is full: its \(size >> 20) MiB"
@@ -138,10 +145,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
                     table.encode(to: &record)
                 }
             }
-            try log.append { record in
-                record.appendBigEndian(entry.arrival)
-                record.append(entry.mutation)
-            }
+            try log.append(time: entry.arrival, entry.mutation)
         }
         try log.sync()
         if log.size > Self.segmentSize { closeFile() }
@@ -162,29 +166,114 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     func closeFile() {
         guard let log = writer.take() else { return }
         log.close()
-        closedSize += size(of: lastNumber)
+        closedSize += files.last.map(size(of:)) ?? 0
         definitions = [:]
     }
 
     /// Hands on the late writes, and deletes the files. Call it only while the node has a lease.
     func replay(_ member: ClusterMember) {
-        guard !isReplaying, let number = files.first else { return }
-        isReplaying = true
-        if number == lastNumber { closeFile() }
+        guard !isBusy, let number = files.first else { return }
+        isBusy = true
+        if files.count == 1 { closeFile() }
         LateWrites(coordinator: member.coordinator).replay(path(number), number: number) { [self] failure in
             member.control.execute { [self] in
                 guard !member.isStopped else { return }
                 if let failure {
                     member.notice("Cannot hand on the writes in \(path(number)); will retry: \(failure)")
-                    return member.control.schedule(after: Self.retryDelay) { [self] in isReplaying = false }
+                    return member.control.schedule(after: Self.retryDelay) { [self] in isBusy = false }
                 }
                 closedSize -= size(of: number)
                 // A file that stays is replayed after the next start, with the same timestamps.
                 try? environment.fileSystem.remove(path(files.removeFirst()))
+                compactedSize = 0
                 updateStatus(member)
-                isReplaying = false
+                isBusy = false
                 if !member.coordinator.lacksLease { replay(member) }
             }
+        }
+    }
+}
+
+extension WriteJournal {
+    private typealias Written = (number: UInt64, digit: Int?)
+
+    /// Compacts when the journal has doubled, and sooner if space is short.
+    private func compactIfDue(_ member: ClusterMember) {
+        let growth = closedSize - compactedSize
+        guard !isBusy, growth > Self.segmentSize, member.coordinator.lacksLease else { return }
+        guard case let room = room, room > 0, growth > min(compactedSize, room / 4) else { return }
+        isBusy = true
+        compactedSize = closedSize
+        compact([JournalCompaction.Group(files: writer == nil ? files : files.dropLast())], member)
+    }
+
+    /// Rewrites the next batch of the last group. A crash may leave writes twice, which changes no replay.
+    private func compact(_ groups: [JournalCompaction.Group], _ member: ClusterMember) {
+        guard let group = groups.last, member.coordinator.lacksLease else {
+            isBusy = false
+            return updateStatus(member)
+        }
+        var total = 0
+        let batch = Array(
+            group.files.prefix { number in
+                total += size(of: number)
+                return number == group.files.first || total <= JournalCompaction.batchSize
+            }
+        )
+        let step = JournalCompaction(group: group, isWhole: batch == group.files && group.parts.isEmpty)
+        let firstNumber = lastNumber + 1
+        lastNumber += UInt64(batch.count + JournalCompaction.fanOut)
+        environment.reading.execute { [self] in
+            let result = Result { try rewrite(batch, by: step, numberedFrom: firstNumber) }
+            member.control.execute { [self] in
+                guard !member.isStopped else { return }
+                var rest = group
+                rest.files.removeFirst(batch.count)
+                switch result {
+                case .failure(let error): member.notice("Cannot compact the journal of writes: \(error)")
+                case .success(let written):
+                    replace(batch, with: written.map(\.number))
+                    for case (let number, let digit?) in written { rest.parts[digit, default: []].append(number) }
+                }
+                compact(groups.dropLast() + (rest.files.isEmpty ? rest.subgroups : [rest]), member)
+            }
+        }
+    }
+
+    private func replace(_ old: [UInt64], with new: [UInt64]) {
+        let change = new.map(size(of:)).reduce(0, +) - old.map(size(of:)).reduce(0, +)
+        closedSize += change
+        compactedSize += change
+        files = new + files.filter { !old.contains($0) }
+        for number in old { try? environment.fileSystem.remove(path(number)) }
+    }
+
+    /// Writes the new files durably, or none. On any thread.
+    private func rewrite(_ batch: [UInt64], by step: JournalCompaction, numberedFrom first: UInt64) throws -> [Written] {
+        let inputs = try batch.map { number in
+            let (records, damage) = KeptHint.read(environment.fileSystem, path(number), number)
+            if let damage { throw damage }
+            return records
+        }
+        return try zip(first..., step.outputs(of: inputs)).map { number, output in
+            do throws(FileError) {
+                try RecordLogWriter.create(path(number), .hints, number: number, environment) { (log) throws(FileError) in
+                    for (time, body) in output.records { try log.append(time: time, body) }
+                }.close()
+            } catch {
+                for name in (first...number).map(path) + [path(number) + ".tmp"] { try? environment.fileSystem.remove(name) }
+                throw error
+            }
+            return (number, output.digit)
+        }
+    }
+}
+
+extension RecordLogWriter {
+    fileprivate func append(time: Int64, _ body: [UInt8]) throws(FileError) {
+        try append { record in
+            record.appendBigEndian(time)
+            record.append(body)
         }
     }
 }
