@@ -234,7 +234,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         case (_, true): if group.isRemote { ask(group.chain.head, round) } else { runLocally(round) }
         case (.conclude, _) where time != 0:
             // A majority's clocks must cover a write before it is visible.
-            node.clock.raise(to: time) { [self] failure in
+            node.raiseClock(to: time) { [self] failure in
                 shard.run { [self] _ in if failure == nil { ask(group.chain.partner, round) } else { take(nil) } }
             }
         default: ask(group.chain.partner, round)

@@ -55,9 +55,12 @@ final class PaxosRoute: Sendable {
             && view.featureLevel >= ClusterFeature.chainedRounds.level
     }
 
+    /// The shortcuts rely on the own replica, so they are off while its disk fails or hangs.
+    private func isThrifty(on shard: Shard) -> Bool { isThrifty && shard.store.logFault(patience: 1_000_000_000) == nil }
+
     /// Nil unless there are three replicas, at most one is down, and this node is not the slowest of them.
     func chain(silent: [NodeID], on shard: Shard) -> BatchChains.Chain? {
-        guard isThrifty, request.commitTargets.count + dead.count == 3, participants.count == 3, dead.count <= 1,
+        guard isThrifty(on: shard), request.commitTargets.count + dead.count == 3, participants.count == 3, dead.count <= 1,
             let spare = dead.first ?? rounds(silent: silent, savesSyncs: false, on: shard).spares.first, spare != view.local
         else { return nil }
         // Sorted, so that all ranges of the same replicas have one chain.
@@ -67,7 +70,7 @@ final class PaxosRoute: Sendable {
     }
 
     func rounds(silent: [NodeID], savesSyncs: Bool, on shard: Shard) -> ThriftyRounds {
-        guard isThrifty else { return ThriftyRounds(local: view.local) }
+        guard isThrifty(on: shard) else { return ThriftyRounds(local: view.local) }
         let majority: Int = participants.count / 2 + 1
         return ThriftyRounds(
             local: view.local,

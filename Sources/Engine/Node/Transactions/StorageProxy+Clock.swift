@@ -30,7 +30,7 @@ extension StorageProxy {
         node.clock.raise(to: time)
         guard !node.clock.covers(time) else { return }
         let failure: String? = await withUnsafeContinuation { continuation in
-            node.clock.raise(to: time) { continuation.resume(returning: $0) }
+            node.raiseClock(to: time) { continuation.resume(returning: $0) }
         }
         if let failure { throw .clock(failure) }
     }
@@ -255,6 +255,14 @@ extension ProxyError {
 }
 
 extension Node {
+    /// Like `HybridClock.raise`, but a member gives up on a hanging disk after a write's timeout.
+    func raiseClock(to time: Int64, done: @escaping @Sendable (String?) -> Void) {
+        let once = Once(done)
+        clock.raise(to: time) { once.call($0) }
+        guard !once.isOver, let coordinator, !coordinator.view.isAlone else { return }
+        shards[0].executor.schedule(after: coordinator.options.writeTimeout) { once.call("the disk does not answer") }
+    }
+
     /// This node's part in closing a time. `done` is called on any thread.
     ///
     /// - Parameter wanted: 0 for a drain, which waits for all open writes.
