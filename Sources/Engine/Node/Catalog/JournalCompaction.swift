@@ -105,7 +105,9 @@ struct JournalCompaction: Sendable {
             }
             if hasIncrements { counters.records.append((record.since, record.mutation)) }
         }
-        guard !counters.records.isEmpty, let first = records.first(where: { $0.since != WriteJournal.definitionTime }) else { return nil }
+        guard !counters.records.isEmpty, let first = records.first(where: { $0.since != WriteJournal.definitionTime }) else {
+            return nil
+        }
         var nothing = MutationWriter()
         nothing.begin(table: UUID(high: 0, low: 0))
         counters.records.insert((first.since, nothing.bytes.array), at: 0)
@@ -129,13 +131,18 @@ struct JournalCompaction: Sendable {
             let partition = write.key.withView { $0.prefix(Key.partitionLength(of: $0)).array }
             let shadow = deletions[partition]
             if write.value[0] & EntryHeader.partitionDeletion != 0 {
-                deletions[partition] = Deletion.stronger(shadow, try write.value.withView { try EntryHeader.readPartitionDeletion($0) })
+                deletions[partition] = Deletion.stronger(
+                    shadow,
+                    try write.value.withView { try EntryHeader.readPartitionDeletion($0) }
+                )
                 return deletions[partition] != shadow
             }
             // Merging each small write into a growing collection would take quadratic time.
             let later = rows[write.key].flatMap { $0.count <= max(4096, 16 * write.value.count) ? $0 : nil } ?? RowMerge.empty.array
             var merged = ByteWriter(capacity: later.count)
-            try later.withView { later in try write.value.withView { try RowMerge.mergeRows(later, $0, shadow: shadow, into: &merged) } }
+            try later.withView { later in
+                try write.value.withView { try RowMerge.mergeRows(later, $0, shadow: shadow, into: &merged) }
+            }
             let row = merged.array
             guard row != later else { return false }
             rows[write.key] = row

@@ -54,7 +54,9 @@ extension ClusterMember {
     func receiveLease(_ message: InternodeMessage, from address: NodeAddress) {
         guard let sender = coordinator.view.node(at: address), let body = try? LeaseMessage(decoding: message.body) else { return }
         guard body.kind == .confirm else { return handle(body, epoch: message.epoch, from: sender) }
-        if coordinator.confirms(body.mutation) { coordinator.answer(message, from: address, under: message.epoch, .writeAnswer, []) }
+        if coordinator.confirms(body.mutation) {
+            coordinator.answer(message, from: address, under: message.epoch, .writeAnswer, [])
+        }
     }
 
     private func handle(_ message: LeaseMessage, epoch: UInt64, from sender: NodeID) {
