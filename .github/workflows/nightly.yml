@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Runs the long checks with fresh seeds for an hour each night, and the tests of earlier releases.
+# Runs the long checks with fresh seeds for an hour each night, power cuts, and the tests of earlier releases.
 name: Nightly
 
 on:
@@ -29,6 +29,18 @@ jobs:
           post-cleanup: none
       - run: micromamba create --quiet --yes --prefix /opt/mongodb --channel conda-forge mongodb=7.0.34
       - run: .build-venv/tests/bin/python tools/checks/soak --minutes 60 --mongod /opt/mongodb/bin/mongod
+
+  power-cuts:
+    runs-on: ubuntu-24.04
+    container:
+      image: swift:6.3-bookworm
+      # The check needs FUSE, and must see the loop devices that it creates.
+      options: --init --privileged --volume /dev:/dev
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v6
+      - run: tools/setup e2fsprogs python3 && tools/build quick
+      - run: tools/checks/power-cuts .build/debug/tholos --cuts 100
 
   released-tests:
     runs-on: ubuntu-24.04

@@ -2,6 +2,8 @@
 """A data folder with a damaged log, as an operator meets it: the refusal, set-aside files and `sstable recover`."""
 
 import json
+import re
+import shlex
 import subprocess
 
 import pytest
@@ -108,3 +110,16 @@ def test_a_shortened_cluster_log_deletes_no_table(fresh_node, is_recorded):
     (fresh_node.data / "cluster").rename(fresh_node.folder / "old-cluster")
     assert tholos("sstable", "recover", "--orphans", fresh_node.data).returncode == 0
     assert rows(shell(fresh_node.data, QUERIES)) == ANSWERS
+
+
+@pytest.mark.parametrize("is_recorded", [True, False])
+def test_the_advice_can_be_pasted_into_a_shell(folder, is_recorded):
+    folder = folder.rename(folder.with_name("it's $my data"))
+    if not is_recorded:
+        (folder / "stopped").unlink()
+    (log,) = folder.glob("manifest/MANIFEST-*")
+    log.write_bytes(b"x" + log.read_bytes()[1:])
+    advice = shell(folder, QUERIES).stderr
+    assert "replace the node" not in advice
+    assert tholos(*shlex.split(re.search("'tholos (sstable recover .*)'", advice)[1])).returncode == 0
+    assert rows(shell(folder, QUERIES)) == ANSWERS

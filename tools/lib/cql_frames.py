@@ -7,6 +7,7 @@ import struct
 ERROR, READY, AUTHENTICATE, SUPPORTED, RESULT, AUTH_SUCCESS = 0x00, 0x02, 0x03, 0x06, 0x08, 0x10
 STARTUP, OPTIONS, QUERY, PREPARE, EXECUTE, REGISTER, BATCH, AUTH_RESPONSE = 0x01, 0x05, 0x07, 0x09, 0x0A, 0x0B, 0x0D, 0x0F
 PROTOCOL_ERROR, OVERLOADED = 0x000A, 0x1001
+ONE, QUORUM, ALL = 1, 4, 5
 HEADER = struct.Struct(">BBhBi")
 
 
@@ -30,9 +31,9 @@ def startup(version: int = 4) -> bytes:
     return frame(STARTUP, struct.pack(">H", 1) + string("CQL_VERSION") + string("3.0.0"), version)
 
 
-def query(text: str, options: bytes = b"\0", stream: int = 1) -> bytes:
-    """A QUERY at consistency ONE. `options` begins with the flags."""
-    return frame(QUERY, long_string(text) + b"\0\1" + options, stream=stream)
+def query(text: str, options: bytes = b"\0", stream: int = 1, level: int = ONE) -> bytes:
+    """A QUERY. `options` begins with the flags."""
+    return frame(QUERY, long_string(text) + struct.pack(">H", level) + options, stream=stream)
 
 
 def receive(connection: socket.socket, count: int) -> bytes | None:
@@ -89,8 +90,19 @@ class Connection:
         self.socket.sendall(request)
         return self.receive()[1] or b""
 
-    def query(self, text: str) -> None:
-        self.call(query(text))
+    def query(self, text: str, level: int = ONE) -> None:
+        self.call(query(text, level=level))
+
+    def numbers(self, text: str, level: int = ONE) -> list[int]:
+        """The cells of a SELECT of integers that are not null, row by row."""
+        body = self.call(query(text, options=b"\2", level=level))
+        offset = 16
+        cells = []
+        while offset < len(body):
+            end = offset + 4 + int.from_bytes(body[offset : offset + 4], "big")
+            cells.append(int.from_bytes(body[offset + 4 : end], "big", signed=True))
+            offset = end
+        return cells
 
     def prepare(self, text: str) -> bytes:
         """The statement's id with its length, as the body of an EXECUTE begins."""

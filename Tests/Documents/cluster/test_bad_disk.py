@@ -1,0 +1,125 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A bad disk causes no outage, and neither does the journal of a node that is cut off from the voters."""
+
+import contextlib
+import itertools
+import subprocess
+import urllib.error
+import urllib.request
+
+import pytest
+from cql_frames import ALL, EXECUTE, QUORUM, Connection, frame, sized
+from nodes import PATIENT, ROOT, wait_for
+from pymongo.errors import OperationFailure
+
+INCREMENT = "UPDATE k.counts SET n = n + 1 WHERE k = {0}"
+WRITES = [
+    "INSERT INTO k.rows (k, v) VALUES ({0}, 1)",
+    "INSERT INTO k.rows (k, v) VALUES (1{0}, 1) IF NOT EXISTS",
+    "BEGIN BATCH INSERT INTO k.rows (k, v) VALUES (2{0}, 1) INSERT INTO k.rows (k, v) VALUES (3{0}, 1) APPLY BATCH",
+    INCREMENT,
+]
+
+
+def await_all(nodes):
+    wait_for(lambda: all(node.admin("status").count("\nUN ") == len(nodes) for node in nodes), "all nodes to be up")
+
+
+def start(new_node, count, prefix=()):
+    """The last node runs with `prefix`."""
+    nodes = [new_node(num_shards=1, num_tokens=4, auto_repair="disabled", **PATIENT) for _ in range(count)]
+    nodes[-1].prefix = prefix
+    for node in nodes:
+        node.settings["seeds"] = f"127.0.0.1:{nodes[0].storage_port}"
+        node.start()
+    await_all(nodes)
+    first = connect(nodes[0])
+    first.query(f"CREATE KEYSPACE k WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {count}}}")
+    first.query("CREATE TABLE k.rows (k int PRIMARY KEY, v int, body text)")
+    first.query("CREATE TABLE k.counts (k int PRIMARY KEY, n counter)")
+    return nodes
+
+
+def connect(node):
+    return Connection(node.cql_port, timeout=60)
+
+
+def get(node, path):
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.admin_port}/{path}", timeout=30) as reply:
+        return reply.read().decode()
+
+
+@pytest.mark.parametrize("fault", ["DISK_FAILS", "DISK_HANGS"])
+def test_requests_through_a_node_with_a_bad_disk_succeed_by_the_others(new_node, tmp_path, fault):
+    library = tmp_path / "failing-disk.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, ROOT / "tools/lib/failing-disk.c"], check=True)
+    first, _, bad = start(new_node, 3, ["env", f"LD_PRELOAD={library}", f"{fault}={tmp_path / fault}"])
+    healthy, through = connect(first), connect(bad)
+    with bad.connect(retryWrites=False, socketTimeoutMS=60_000) as client:
+        items = client.k.items
+        items.create_index("u", unique=True)
+        with client.start_session() as session:
+            session.with_transaction(lambda _: items.insert_one({"u": -1}, session=session))
+        (tmp_path / fault).touch()
+        through.query(WRITES[0].format(0), QUORUM)
+        healthy.query("CREATE TABLE k.other (k int PRIMARY KEY)")
+        bad.wait_for_output("This node cannot store writes")
+        for key, text in itertools.product(range(5), WRITES):
+            through.query(text.format(key), QUORUM)
+        assert sum(through.numbers("SELECT v FROM k.rows", QUORUM)) == 20
+        assert healthy.numbers("SELECT n FROM k.counts", QUORUM) == [1] * 5
+        items.insert_many({"u": key} for key in range(10))
+        assert items.update_one({"u": 1}, {"$set": {"v": 1}}).modified_count == 1
+        assert items.count_documents({}) == 11
+        # A transaction needs the node's stored clock, so it only has to get an answer.
+        with contextlib.suppress(OperationFailure), client.start_session() as session, session.start_transaction():
+            items.insert_one({"u": -2}, session=session)
+    with pytest.raises(urllib.error.HTTPError, match="503"):
+        get(bad, "ready")
+    assert "\ntholos_commit_log_failed_shards 1" in get(bad, "metrics")
+    doctor = [bad.binary, "admin", "--port", str(bad.admin_port), "doctor"]
+    assert "Check the disk" in subprocess.run(doctor, capture_output=True, text=True, timeout=30, check=False).stdout
+    # The node cannot learn of this, so it must acknowledge no more writes to the old table.
+    healthy.query("TRUNCATE k.rows")
+    with pytest.raises(RuntimeError):
+        through.query(WRITES[0].format(0))
+
+
+def test_another_replica_counts_for_a_damaged_file_or_a_full_disk(new_node):
+    nodes = start(new_node, 3)
+    bad = nodes[2]
+    connect(bad).query(INCREMENT.format(0), ALL)
+    assert bad.terminate() == 0
+    (file,) = bad.data.glob("data/k/counts-*/*.sst")
+    whole = file.read_bytes()
+    for total, contents, settings in (2, whole[:60], ""), (3, whole, "disk_reserve: 1024GiB\n"):
+        file.write_bytes(contents)
+        bad.start(settings)
+        await_all(nodes)
+        wait_for(lambda settings=settings: not settings or "\ntholos_disk_full 1" in get(bad, "metrics"), "a full disk")
+        connect(bad).query(INCREMENT.format(0), QUORUM)
+        bad.kill()
+        assert connect(nodes[0]).numbers("SELECT n FROM k.counts", QUORUM) == [total]
+
+
+def test_the_journal_drops_overwritten_rows_and_keeps_late_ones(new_node):
+    voter, other = start(new_node, 2)
+    assert other.terminate() == 0
+    connect(voter).query("TRUNCATE k.rows")
+    assert voter.terminate() == 0
+    connection = connect(other.start("hinted_handoff_enabled: false\n"))
+    statement = connection.prepare("INSERT INTO k.rows (k, v, body) VALUES (?, ?, ?)")
+    # The 12 MB of rows are more than one step of a compaction takes.
+    for version, key in itertools.product(range(6), range(120)):
+        values = (key.to_bytes(4, "big"), version.to_bytes(4, "big"), b"x" * 100_000)
+        connection.call(frame(EXECUTE, statement + b"\0\1\1\0\3" + b"".join(map(sized, values))))
+
+    def is_small():
+        with contextlib.suppress(FileNotFoundError):
+            return 12e6 < sum(file.stat().st_size for file in other.data.glob("cluster/writes-*")) < 30e6
+
+    wait_for(is_small, "a compacted journal")
+    voter.start()
+    wait_for(lambda: not list(other.data.glob("cluster/writes-*")), "the journal's replay")
+    await_all([voter, other])
+    assert connection.numbers("SELECT v FROM k.rows", ALL) == [5] * 120

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Bytes
+import Environment
+import Model
+import Storage
+import Testing
+
+@testable import ModelTest
+@testable import Node
+
+@Suite struct JournalCompactionTests {
+    private let table: TableSchema = TestTables.table("one", number: 1)
+
+    private func definition(_ table: TableSchema) -> KeptHint {
+        var writer = ByteWriter()
+        table.encode(to: &writer)
+        return KeptHint(since: WriteJournal.definitionTime, mutation: writer.array, place: 0)
+    }
+
+    /// Timestamps follow the arrivals only roughly.
+    private func write(to table: TableSchema, at arrival: Int64, _ random: inout SplitMix64) -> KeptHint {
+        let partition = TestTables.partition("p\(random.next() % 3)")
+        let key = TestTables.row(partition, Int(random.next() % 2))
+        let time = arrival + Int64(random.next() % 30)
+        let deletion = Deletion(timestamp: time, localTime: 1)
+        var mutation = TestMutation(partition)
+        mutation.begin(table)
+        switch random.next() % 8 {
+        case 0: mutation.add(partition + [Key.partitionDeletion], TestValue.partitionDeletion(deletion))
+        case 1: mutation.add(key, TestValue.row(deletion: deletion))
+        case 2, 3: mutation.add(key, TestValue.row(base: time, cells: [.init(column: 4, timestamp: time, value: [UInt8(arrival)])]))
+        default: mutation.add(key, TestValue.insert([UInt8(arrival)], at: time))
+        }
+        return KeptHint(since: arrival, mutation: mutation.bytes, place: 0)
+    }
+
+    /// The timestamp of each deletion, liveness and cell that nothing hides.
+    private func replay(_ mutations: [[UInt8]]) throws -> Set<String> {
+        var values: [[UInt8]: [UInt8]] = [:]
+        for mutation in mutations {
+            try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
+                var merged = ByteWriter()
+                let old = values[key.array] ?? value.array
+                try old.withView { (old) throws(MalformedBytes) in try RowMerge.merge(old, value, into: &merged) }
+                values[key.array] = merged.array
+            }
+        }
+        var facts: Set<String> = []
+        for (key, value) in values {
+            let deletionKey = key.withView { $0.prefix(Key.partitionLength(of: $0)).array } + [Key.partitionDeletion]
+            let horizon = try values[deletionKey]?.withView { try EntryHeader.readPartitionDeletion($0).timestamp } ?? 0
+            facts.insert("\(deletionKey) \(horizon)")
+            guard key != deletionKey else { continue }
+            try value.withView { view in
+                var row = try RowFragment(view)
+                var parts = [("deleted", row.deletion?.timestamp ?? 0), ("live", row.liveness?.timestamp ?? 0)]
+                while let cell = try row.nextCell() { parts.append(("\(cell.column) \(cell.value.array)", cell.timestamp)) }
+                for (name, time) in parts where time > horizon { facts.insert("\(key) \(name) \(time)") }
+            }
+        }
+        return facts
+    }
+
+    @Test(arguments: 1...10 as ClosedRange<UInt64>) func aReplayFromAnyTimeGivesTheSameRows(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        let writes = (1...100).map { write(to: table, at: $0, &random) }.shuffled(using: &random)
+        let step = JournalCompaction(group: .init(files: [], splitsPartitions: seed % 3 == 0), isWhole: seed % 2 == 0)
+        let outputs = try step.outputs(of: [writes[..<50], writes[50...]].map { [definition(table)] + $0 })
+        #expect(outputs.allSatisfy { $0.records[0].time == WriteJournal.definitionTime })
+        let kept = outputs.flatMap(\.records)
+        #expect(kept.count < 50)
+        for time in stride(from: Int64(0), to: 100, by: 7) {
+            let expected = try replay(writes.filter { $0.since > time }.map(\.mutation))
+            #expect(try replay(kept.filter { $0.time > time }.map(\.body)) == expected, "after \(time)")
+        }
+    }
+
+    @Test func incrementsKeepTheirOrderAndTheFirstArrivalOfTheirFile() throws {
+        var random = SplitMix64(seed: 1)
+        let counts = TestTables.table("counts", number: 2).changing(
+            columns: table.columns.filter(\.isInKey) + [ColumnSchema(id: 3, name: "n", type: .counter, kind: .regular)]
+        )
+        let increments = (2...40).map { write(to: counts, at: $0, &random) }
+        let file = [definition(table), write(to: table, at: 1, &random), definition(counts)] + increments
+        let output = try #require(try JournalCompaction(group: .init(files: []), isWhole: false).outputs(of: [file]).last)
+        #expect(output.digit == nil && output.records[0].time == 1)
+        #expect(output.records.dropFirst().map(\.body) == file.dropFirst(2).map(\.mutation))
+    }
+}
