@@ -394,8 +394,14 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     private func catchUp(
         with epoch: UInt64,
         of address: NodeAddress,
-        _ body: @escaping @Sendable (Bool) -> Void
+        _ done: @escaping @Sendable (Bool) -> Void
     ) {
+        let once = Once(done)
+        let body = { @Sendable (isAtEpoch: Bool) in once.call(isAtEpoch) }
+        // The disk may hold up the control executor, and its timers with it.
+        let isStalled = node.diskWatch.isControlStalled
+        node.shards[0].executor.schedule(after: Self.catchUpMax + (isStalled ? 0 : coordinator.options.writeTimeout)) { body(false) }
+        guard !isStalled else { return }
         control.execute { [self] in
             if coordinator.serves(epoch) { return body(true) }
             let number = adoption.requests.add(epoch, body)
