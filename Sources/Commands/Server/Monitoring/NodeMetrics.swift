@@ -26,7 +26,7 @@ struct NodeMetrics {
     static func text(_ context: AdminContext) async -> [UInt8] {
         var metrics: NodeMetrics = NodeMetrics(context: context, state: await NodeCondition(context))
         metrics.addNode()
-        metrics.addFeatureLevel(await FeatureLevelFacts(context.node))
+        if !metrics.state.isStalled { metrics.addFeatureLevel(await FeatureLevelFacts(context.node)) }
         metrics.addRequests(await context.latencies.totals())
         metrics.addLimits()
         metrics.addCertificates()
