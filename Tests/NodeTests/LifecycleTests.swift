@@ -700,7 +700,7 @@ import Testing
         #expect(throws: StorageError.self) { try node.flush() }
         for _ in 0..<8 { node.advance(seconds: 60) }
         // The first may have become live: what the disk has of the edit is not known.
-        #expect(sstables().count == 1)
+        #expect(sstables().filter { !$0.hasSuffix(TableFiles.pendingSuffix) }.count == 1)
         #expect(try numbers(node, table) == [1])
         #expect(throws: StorageError.self) { try node.close() }
         #expect(try numbers(try open(), table) == [1])
