@@ -9,8 +9,6 @@ internal import ToolSupport
 
 /// The database that `tholos export` reads: a folder opened in this process, or a node.
 final class ExportSource {
-    private static let attemptsMax: Int = 5
-
     private let command: ExportCommand
     private var connection: DatabaseConnection?
     private var documentClient: DocumentClient?
@@ -26,10 +24,7 @@ final class ExportSource {
                 throw Interruption.bySignal.isRequested ? .interrupted : .failure(problem)
             }
             let parameters = QueryParameters(consistency: level, pageSize: Int32(clamping: size), pagingState: state)
-            guard case .rows(let rows) = try await Self.fetch(text, parameters, from: connection) else {
-                throw .failure("the statement returned no result set")
-            }
-            return rows
+            do throws(ClientError) { return try await connection.page(text, parameters) } catch { throw Self.failure(error) }
         }
     }
 
@@ -48,34 +43,6 @@ final class ExportSource {
         }
         connection = opened
         return opened
-    }
-
-    /// Retries a page that failed for a passing reason, such as a replica that has died and is not yet known to be down.
-    private static func fetch(
-        _ text: String,
-        _ parameters: QueryParameters,
-        from connection: DatabaseConnection
-    ) async throws(ExportError) -> StatementResult {
-        var attempt = 1
-        while true {
-            do throws(ClientError) {
-                return try await connection.query(text, parameters, isIdempotent: true)
-            } catch {
-                guard isTransient(error), attempt < attemptsMax, !Task.isCancelled, !Interruption.bySignal.isRequested else {
-                    throw failure(error)
-                }
-            }
-            // tidy: sleep: a command-line tool, outside of the simulator
-            try? await Task.sleep(for: .milliseconds(500 * attempt))
-            attempt += 1
-        }
-    }
-
-    private static func isTransient(_ error: ClientError) -> Bool {
-        switch (error.kind, error.serverError?.kind) {
-        case (.timeout, _), (.connection, _), (_, .readTimeout), (_, .overloaded): true
-        default: false
-        }
     }
 
     private static func failure(_ error: ClientError) -> ExportError {

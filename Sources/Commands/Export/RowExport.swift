@@ -4,6 +4,7 @@ internal import Bytes
 package import CQLProtocol
 internal import Model
 internal import Parquet
+internal import ToolSupport
 
 /// A part of the output.
 package struct ExportChunk: Sendable {

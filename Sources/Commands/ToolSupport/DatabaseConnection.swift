@@ -41,6 +41,31 @@ package enum DatabaseConnection: Sendable {
         }
     }
 
+    /// Reads a page, and retries after a passing failure, such as a replica that has died and is not yet known to be down.
+    package func page(_ text: String, _ parameters: QueryParameters) async throws(ClientError) -> RowsResult {
+        var attempt = 1
+        while true {
+            do throws(ClientError) {
+                if case .rows(let rows) = try await query(text, parameters, isIdempotent: true) { return rows }
+                throw ClientError(.protocolViolation, "the statement returned no result set")
+            } catch {
+                guard Self.isTransient(error), attempt < 5, !Task.isCancelled, !Interruption.bySignal.isRequested else {
+                    throw error
+                }
+            }
+            // tidy: sleep: a command-line tool, outside of the simulator
+            try? await Task.sleep(for: .milliseconds(500 * attempt))
+            attempt += 1
+        }
+    }
+
+    private static func isTransient(_ error: ClientError) -> Bool {
+        switch (error.kind, error.serverError?.kind) {
+        case (.timeout, _), (.connection, _), (_, .readTimeout), (_, .overloaded): true
+        default: false
+        }
+    }
+
     /// Returns a function that executes a write, which must be idempotent.
     package func prepare(_ text: String) async throws(ClientError) -> Execute {
         guard case .cluster(let client) = self else { return { (values) throws(ClientError) in _ = try await query(text, values) } }

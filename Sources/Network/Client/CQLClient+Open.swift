@@ -34,7 +34,9 @@ extension CQLClient {
                 on: group.next()
             )
         } catch {
-            guard version == .v5, error.message.contains("unsupported protocol version") else {
+            // Cassandra 3.11 knows version 5 as a beta.
+            let isRefused = error.message.contains("unsupported protocol version") || error.message.contains("USE_BETA")
+            guard version == .v5, isRefused else {
                 throw error
             }
             return try await open(host, settings, .v4, group)
