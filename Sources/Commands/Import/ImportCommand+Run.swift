@@ -15,6 +15,7 @@ extension ImportCommand {
     /// Imports and returns the process's exit code.
     private func start() async -> Int32 {
         do throws(ImportError) {
+            if let code = try await moveFromCassandra(words: CommandLine.arguments, Self.output(isQuiet: quiet)) { return code }
             if let code = try await migrate(words: CommandLine.arguments, output: Self.output(isQuiet: quiet)) { return code }
             let options = try self.options()
             if embedded != nil, port != nil || documentPort != nil {

@@ -26,7 +26,8 @@ extension ImportCommand {
             mongoimport's typed headers and mongodump's .bson files. A document whose _id is taken is rejected; see --mode.
 
             With --format cassandra the files are folders of Cassandra's SSTables, such as snapshots. They are verified, \
-            then loaded into an existing table with their timestamps, TTLs, tombstones and counters.
+            then loaded into an existing table with their timestamps, TTLs, tombstones and counters. Without a table, all \
+            snapshots in the folders are loaded, and missing tables are created.
 
             A folder or archive of mongodump, as the only argument, is restored with its indexes, views and users. --from \
             copies those from a running MongoDB, and keeps its position in mongodb.import-state.
@@ -42,6 +43,8 @@ extension ImportCommand {
               tholos import --create --key id shop.sales 's3://lake/sales/**/*.parquet'
               tholos import --embedded db --documents shop.orders orders.json
               tholos import --format cassandra shop.orders orders-1f0c/snapshots/move
+              tholos import --host db1 node1/shop node2/shop node3/shop
+              tholos import --host db1 --from cassandra://cassandra1/shop --verify
               tholos import --host db1 dump/
               tholos import --host db1 --from mongodb://mongo1,mongo2 --follow
 

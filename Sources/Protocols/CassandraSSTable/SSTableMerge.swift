@@ -16,6 +16,10 @@ package final class SSTableMerge {
         package var rows: Int = 0
         package var partitionDeletions: Int = 0
         package var rangeDeletions: Int = 0
+        /// The rows that a SELECT returns.
+        package var liveRows: Int = 0
+        /// Expired rows included.
+        package var deletedRows: Int = 0
 
         package init() {}
     }
@@ -32,6 +36,10 @@ package final class SSTableMerge {
     private var merged: ByteWriter = ByteWriter()
     private var scratch: ByteWriter = ByteWriter()
     private var counterValue: ByteWriter = ByteWriter()
+    /// The time that decides whether a row counts as expired, in seconds since 1970.
+    package var now: Int64 = 0
+    /// Whether the partition's only live row so far is the static one.
+    private var hasOnlyStaticRow: Bool = false
 
     /// - Parameters:
     ///   - scanners: ones that have read no entry yet.
@@ -89,6 +97,7 @@ package final class SSTableMerge {
 
     private func beginPartition(_ key: ByteView, _ emit: (ByteView, ByteView) -> Void) {
         counts.partitions += 1
+        hasOnlyStaticRow = false
         partitionDeletion = group.reduce(nil) { Deletion.stronger($0, $1.deletion) }
         guard let partitionDeletion else { return }
         counts.partitionDeletions += 1
@@ -124,8 +133,22 @@ package final class SSTableMerge {
             row = scratch.view
         }
         guard !RowMerge.isEmpty(row) else { return }
-        counts.rows += 1
+        try count(row, isStatic: key[Key.partitionLength(of: key)] == Key.staticRow)
         emit(key, row)
+    }
+
+    private func count(_ row: ByteView, isStatic: Bool) throws(MalformedBytes) {
+        counts.rows += 1
+        var fragment = try RowFragment(row)
+        var isLive = fragment.liveness?.isLive(at: now) == true
+        while !isLive, let cell = try fragment.nextCell() { isLive = cell.isLive(at: now) }
+        if isLive {
+            // A SELECT joins the static row with the others.
+            if !hasOnlyStaticRow { counts.liveRows += 1 }
+            hasOnlyStaticRow = isStatic
+        } else if !isStatic {
+            counts.deletedRows += 1
+        }
     }
 
     private func advance(_ scanner: SSTableScanner) throws(CassandraError) {

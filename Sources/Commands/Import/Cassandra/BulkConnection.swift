@@ -1,35 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Assembly
 internal import Bytes
 internal import CQLProtocol
 internal import Client
 internal import Environment
 internal import Model
 internal import Storage
-internal import TextFormat
 internal import ToolSupport
 
 /// Sends `BULK` statements (`BulkStatement`) for one table to an embedded database or a cluster.
 struct BulkConnection: Sendable {
     typealias Insert = @Sendable (_ mutation: [UInt8]) async throws(ImportError) -> Void
 
+    private static let otherServer: ImportError = .usage(
+        "the node cannot load Cassandra's SSTables; it must run this version of Tholos"
+    )
+
     /// Opens and closes the database.
-    private let target: any ImportTarget
-    private let connection: DatabaseConnection
-    private let table: TableName
+    let target: any ImportTarget
+    let connection: DatabaseConnection
+    var table: TableName
     private let environment: Environment
 
     init(to table: TableName, embedded: String?, node: ClientSettings, environment: Environment) async throws(ImportError) {
         self.table = table
         self.environment = environment
         if let embedded {
-            guard EmbeddedDatabase.exists(in: embedded) else {
-                throw .usage(
-                    "there is no database in \(embedded); create the table first, with "
-                        + "`tholos shell --embedded \(ShellWords.joined([embedded]))`"
-                )
-            }
             let opened = try await EmbeddedImportTarget(folder: embedded, environment: environment)
             (target, connection) = (opened, .embedded(opened.embedded))
         } else {
@@ -42,13 +38,20 @@ struct BulkConnection: Sendable {
 
     func close() async throws(ImportError) { try await target.close() }
 
+    /// Refuses a server that does not know `BULK` statements, whether or not the table exists.
+    func requireTholos() async throws(ImportError) {
+        do { _ = try await connection.query("BULK DESCRIBE \(table.cql)") } catch {
+            if case .syntax? = error.serverError?.kind { throw Self.otherServer }
+        }
+    }
+
     func schema() async throws(ImportError) -> TableSchema {
         let result: StatementResult
         do throws(ClientError) {
             result = try await connection.query("BULK DESCRIBE \(table.cql)")
         } catch {
             switch error.serverError?.kind {
-            case .syntax?: throw .usage("the node cannot load Cassandra's SSTables; it must run this version of Tholos")
+            case .syntax?: throw Self.otherServer
             case .invalid? where error.message.contains("does not exist"):
                 throw .usage("the table \(table) does not exist; create it first, as Cassandra's DESCRIBE shows it")
             case .invalid?, .unauthorized?: throw .usage("cannot import into \(table): \(error.message)")

@@ -26,11 +26,16 @@ struct CassandraCheckpoint {
         (counts.partitions, counts.rows) = (numbers[1], numbers[2])
         (counts.partitionDeletions, counts.rangeDeletions) = (numbers[3], numbers[4])
         offsets = Array(numbers.dropFirst(5))
+        // Releases before 0.5.0 neither write nor read these words.
+        let named = lines[1].firstMatch(of: #/live=(\d+) deleted=(\d+)/#)
+        counts.liveRows = named.flatMap { Int($0.1) } ?? counts.rows
+        counts.deletedRows = named.flatMap { Int($0.2) } ?? 0
     }
 
     var text: String {
         let numbers = [fingerprint, counts.partitions, counts.rows, counts.partitionDeletions, counts.rangeDeletions] + offsets
-        let body = Self.title + numbers.map(String.init).joined(separator: " ")
+        let words = numbers.map(String.init) + ["live=\(counts.liveRows)", "deleted=\(counts.deletedRows)"]
+        let body = Self.title + words.joined(separator: " ")
         return "\(body)\n\(Self.hash(body))\n"
     }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Assembly
 internal import Bytes
 internal import CassandraSSTable
 internal import Client
@@ -16,7 +17,7 @@ internal import ToolSupport
 struct CassandraImport {
     private static let batchBytes: Int = 256 << 10
     private static let checkpointInterval: UInt64 = 1_000_000_000
-    private static let ringWarning: String =
+    static let ringWarning: String =
         "SSTables do not show the ring. Rows are missing unless you name the folders of all nodes, and deleted rows return unless "
         + "`nodetool cleanup` has run since the ring last changed"
 
@@ -24,17 +25,21 @@ struct CassandraImport {
     let environment: Environment
     let output: ImportOutput
     let interruption: Interruption
+    /// If so, the state file stays at the end, so that an import of several tables does not load this one again when it resumes.
+    var isOneOfSeveral: Bool = false
 
     private var now: UInt64 { environment.clock.monotonicNanoseconds() }
-    private var stateFile: SmallFile { SmallFile(path: options.state, fileSystem: environment.fileSystem) }
+    var stateFile: SmallFile { SmallFile(path: options.state, fileSystem: environment.fileSystem) }
 
     func run(embedded: String?, host: String, port: Int, security: ConnectionSecurity) async throws(ImportError) {
         try refuseOtherOptions()
-        let finder = try reading { () throws(CassandraError) in try SSTableFinder(options.files, fileSystem: environment.fileSystem)
+        let finder = try findSSTables()
+        if let embedded, !EmbeddedDatabase.exists(in: embedded) {
+            throw .usage(
+                "there is no database in \(embedded); create the table first, with "
+                    + "`tholos shell --embedded \(ShellWords.joined([embedded]))`"
+            )
         }
-        // A shell pattern such as move/* names the manifest instead of its folder.
-        let listed = options.files.filter { FilePath.name(of: $0) == "manifest.json" }.map { FilePath.parent(of: $0) ?? "." }
-        for folder in finder.namedFolders + listed { try SnapshotFolder.checkManifest(in: folder, environment.fileSystem) }
         let connection = try await BulkConnection(
             to: options.table,
             embedded: embedded,
@@ -48,6 +53,15 @@ struct CassandraImport {
             throw error
         }
         try await connection.close()
+    }
+
+    func findSSTables() throws(ImportError) -> SSTableFinder {
+        let finder = try reading { () throws(CassandraError) in try SSTableFinder(options.files, fileSystem: environment.fileSystem)
+        }
+        // A shell pattern such as move/* names the manifest instead of its folder.
+        let listed = options.files.filter { FilePath.name(of: $0) == "manifest.json" }.map { FilePath.parent(of: $0) ?? "." }
+        for folder in finder.namedFolders + listed { try SnapshotFolder.checkManifest(in: folder, environment.fileSystem) }
+        return finder
     }
 
     /// An option that is silently ignored, such as --ttl, would leave other data than the user expects.
@@ -65,7 +79,7 @@ struct CassandraImport {
         )
     }
 
-    private func run(_ finder: SSTableFinder, _ connection: BulkConnection) async throws(ImportError) {
+    func run(_ finder: SSTableFinder, _ connection: BulkConnection) async throws(ImportError) {
         let start = now
         var destination = LoadDestination(table: try await connection.schema(), ignoresUnknown: options.ignoreUnknown)
         // The node refuses too, but only after all files are verified, and not in a dry run.
@@ -98,11 +112,13 @@ struct CassandraImport {
             output.line("Resuming after \(Text.count(saved.counts.rows, "row")); --fresh starts over")
         } else {
             try verify(finder.sstables, destination, size: size)
-            (Set(keyWarnings.compactMap(\.self)).sorted() + catchUp.warnings + [Self.ringWarning]).forEach(output.warn)
+            (Set(keyWarnings.compactMap(\.self)).sorted() + catchUp.warnings).forEach(output.warn)
+            if !isOneOfSeveral { output.warn(Self.ringWarning) }
         }
         let merge = try reading { () throws(CassandraError) in
             try SSTableMerge(scanners, table: destination.table, from: checkpoint.offsets, counts: checkpoint.counts)
         }
+        merge.now = environment.clock.secondsSinceEpoch()
         guard !options.dryRun else {
             return output.line("Dry run: the SSTables are intact and match \(options.table); nothing was written")
         }
@@ -116,12 +132,13 @@ struct CassandraImport {
                     + "import, or the values of dropped columns return: \(error)"
             )
         }
-        try? stateFile.remove()
+        if isOneOfSeveral { save(merge, in: checkpoint) } else { try? stateFile.remove() }
         let counts = merge.counts
         let seconds = Int((now - start + 999_999_999) / 1_000_000_000)
         output.line(
-            "Imported \(Text.count(counts.rows, "row")) in \(Text.count(counts.partitions, "partition")) into \(options.table), "
-                + "with \(Text.count(counts.partitionDeletions, "partition deletion")) and "
+            "Imported \(Text.count(counts.liveRows, "row")) in \(Text.count(counts.partitions, "partition")) into "
+                + "\(options.table), with \(Text.count(counts.deletedRows, "deleted or expired row")), "
+                + "\(Text.count(counts.partitionDeletions, "partition deletion")) and "
                 + "\(Text.count(counts.rangeDeletions, "range deletion")), in \(Progress.duration(seconds))"
         )
     }
@@ -141,6 +158,14 @@ struct CassandraImport {
         if let saved = CassandraCheckpoint(text: text), saved.fingerprint == current.fingerprint { return saved }
         output.line("Starting over: the files or the table have changed since \(options.state) was written")
         return nil
+    }
+
+    private func save(_ merge: SSTableMerge, in start: CassandraCheckpoint) {
+        var checkpoint = start
+        checkpoint.offsets = merge.checkpoint
+        checkpoint.counts = merge.counts
+        // An import from a read-only folder still works, without resumption.
+        try? stateFile.write(Array(checkpoint.text.utf8))
     }
 
     private func verify(_ sstables: [SSTableDescriptor], _ destination: LoadDestination, size: Int) throws(ImportError) {
@@ -200,11 +225,8 @@ struct CassandraImport {
         var progress = Progress(output, now: now, totalBytes: size, startBytes: merge.bytesRead, startRows: merge.counts.rows)
         defer { progress.clear() }
         var limiter = RateLimiter(rowsPerSecond: options.writes.rate, environment: environment)
-        var checkpoint = start
         while !merge.isAtEnd {
-            (checkpoint.offsets, checkpoint.counts) = (merge.checkpoint, merge.counts)
-            // An import from a read-only folder still works, without resumption.
-            try? stateFile.write(Array(checkpoint.text.utf8))
+            save(merge, in: start)
             let deadline = now + Self.checkpointInterval
             do {
                 // The group ends when all its writes are acknowledged, which the next checkpoint needs.

@@ -62,7 +62,7 @@ struct SnapshotFolder {
     }
 
     /// A missing file reads as empty.
-    private static func read(_ path: String, _ fileSystem: any FileSystem) throws(ImportError) -> String {
+    static func read(_ path: String, _ fileSystem: any FileSystem) throws(ImportError) -> String {
         do throws(FileError) {
             return String(decoding: try SmallFile(path: path, fileSystem: fileSystem).read(limit: 16 << 20) ?? [], as: UTF8.self)
         } catch {

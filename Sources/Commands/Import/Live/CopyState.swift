@@ -46,8 +46,7 @@ final class CopyState {
             throw ImportError.usage("\(path) is not the state of a copy; remove it, or name another file with --resume")
         }
         let bytes: [UInt8] = try input.head(migration.environment, size: input.identity?.size ?? 0)
-        let body: [UInt8] = Array(bytes.dropFirst(Self.title.count).dropLast(8))
-        let saved: Document? = Self.checksum(body) == Array(bytes.suffix(8)) ? body.withView { try? Document(validating: $0) } : nil
+        let saved: Document? = Self.document(in: bytes.dropFirst(Self.title.count))
         guard let saved, saved["source"] == .string(source) else {
             if migration.command.fresh { return }
             let reason: String = saved?["source"]?.asString.map { "belongs to a copy of \($0)" } ?? "is damaged"
@@ -100,6 +99,12 @@ final class CopyState {
                     + "or add --fresh to replace the copied collections, with all that was written to them"
             )
         }
+    }
+
+    /// Reads a document that is followed by its checksum; nil if it is damaged.
+    static func document(in bytes: ArraySlice<UInt8>) -> Document? {
+        let body = Array(bytes.dropLast(8))
+        return checksum(body) == Array(bytes.suffix(8)) ? body.withView { try? Document(validating: $0) } : nil
     }
 
     static func checksum(_ bytes: [UInt8]) -> [UInt8] {

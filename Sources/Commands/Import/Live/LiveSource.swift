@@ -32,14 +32,7 @@ final class LiveSource {
     }
 
     private init(_ migration: Migration) throws(ImportError) {
-        var password: String?
-        if let path = migration.arguments.fromPasswordFile {
-            let bytes: [UInt8] = try InputBytes(path: path, environment: migration.environment, interruption: .bySignal).head(
-                migration.environment
-            )
-            password = String(decoding: bytes.prefix { $0 != 0x0A && $0 != 0x0D }, as: UTF8.self)
-        }
-        client = try SourceClient(address: migration.arguments.from ?? "", password: password)
+        client = try SourceClient(address: migration.arguments.from ?? "", password: migration.sourcePassword())
         self.migration = migration
     }
 

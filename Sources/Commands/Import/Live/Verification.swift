@@ -7,14 +7,15 @@ internal import ToolSupport
 final class Verification {
     private let source: LiveSource
     private let migration: Migration
-    private var differences: [String: Int] = [:]
+    private let report: DifferenceReport
     private var documentCount: Int = 0
     private var target: any DocumentEndpoint { migration.target }
 
-    /// For each collection; further differences are only counted.
-    private static let shownCountMax: Int = 20
-
-    init(_ source: LiveSource, _ migration: Migration) { (self.source, self.migration) = (source, migration) }
+    init(_ source: LiveSource, _ migration: Migration) {
+        self.source = source
+        self.migration = migration
+        report = DifferenceReport(migration)
+    }
 
     func run() async throws -> Int32 {
         var definitions: [CollectionDefinition] = try await source.definitions()
@@ -38,12 +39,8 @@ final class Verification {
         for entry in accounts.entries { try await compare(account: entry, role: expected.roles[Accounts.label(of: entry)]) }
         let extras: [String] = try await extras(besides: databases, accounts)
         if !extras.isEmpty { migration.say("warning: only in the target, and not compared: \(extras.joined(separator: ", "))") }
-        let count: Int = differences.values.reduce(0, +)
         let compared: String = "\(Migration.count(definitions.count, "collection")), \(Migration.count(documentCount, "document"))"
-        migration.say(
-            "compared \(compared), \(accounts.summary): \(count == 0 ? "no differences" : Migration.count(count, "difference"))"
-        )
-        return count == 0 ? ImportExit.complete : ImportExit.someRejected
+        return report.finish(compared: "\(compared), \(accounts.summary)")
     }
 
     /// The target may have databases and users of its own, so these do not count as differences.
@@ -62,13 +59,7 @@ final class Verification {
         return extras + labels.subtracting(accounts.entries.map(Accounts.label)).sorted()
     }
 
-    private func note(_ subject: some CustomStringConvertible, _ text: @autoclosure () -> String) {
-        let count: Int = differences[subject.description, default: 0]
-        differences[subject.description] = count + 1
-        if count <= Self.shownCountMax {
-            migration.say("\(subject): \(count < Self.shownCountMax ? text() : "further differences are only counted")")
-        }
-    }
+    private func note(_ subject: some CustomStringConvertible, _ text: @autoclosure () -> String) { report.note(subject, text()) }
 
     private func compare(_ definition: CollectionDefinition) async throws {
         let name: CollectionName = definition.name
@@ -84,7 +75,7 @@ final class Verification {
             note(name, "the index \(ExtendedJSON.text(.document(index))) is only in the target")
         }
         if !definition.isView, !present.isView { try await compareDocuments(of: name) }
-        guard definition.isCapped, differences[name.description] == nil else { return }
+        guard definition.isCapped, report.counts[name.description] == nil else { return }
         let original: [UInt8] = try await orderChecksum(of: name, in: source.client)
         if try await orderChecksum(of: name, in: target) != original { note(name, "the documents are in another order") }
     }

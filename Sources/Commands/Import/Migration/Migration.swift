@@ -64,6 +64,13 @@ final class Migration {
         while let connection = connections.popLast() { try await connection.close() }
     }
 
+    /// The first line of `--from-password-file`.
+    func sourcePassword() throws(ImportError) -> String? {
+        guard let path = arguments.fromPasswordFile else { return nil }
+        let bytes = try InputBytes(path: path, environment: environment, interruption: .bySignal).head(environment)
+        return String(decoding: bytes.prefix { $0 != 0x0A && $0 != 0x0D }, as: UTF8.self)
+    }
+
     func writer(for name: CollectionName, connection: Int = 0) -> BatchWriter {
         BatchWriter(endpoint: connections[connection], name: name, timer: environment.background)
     }

@@ -5,11 +5,17 @@ internal import ClientOptions
 internal import Environment
 internal import ToolSupport
 
-/// The arguments for a dump or a running MongoDB.
+/// The arguments for a dump or a running server.
 struct MigrationArguments: ParsableArguments {
-    static let title: String = "Moving from MongoDB"
+    static let title: String = "Moving from MongoDB or Cassandra"
 
-    @Option(help: ArgumentHelp("Copy the running MongoDB at this address, or only the database that it names.", valueName: "uri"))
+    @Option(
+        help: ArgumentHelp(
+            "Copy the running MongoDB at this address, or only the database that it names. With --verify also "
+                + "cassandra://USER@HOST:PORT/KEYSPACE.",
+            valueName: "uri"
+        )
+    )
     var from: String?
 
     @Option(
@@ -24,7 +30,7 @@ struct MigrationArguments: ParsableArguments {
     @Flag(help: "Compare both sides instead of copying, or with --follow at its end. Exits with 1 if they differ.")
     var verify: Bool = false
 
-    @Option(help: ArgumentHelp("Leave out a DATABASE or DATABASE.COLLECTION; may be repeated.", valueName: "name"))
+    @Option(help: ArgumentHelp("Leave out a DATABASE, DATABASE.COLLECTION or KEYSPACE.TABLE; may be repeated.", valueName: "name"))
     var exclude: [String] = []
 
     @Flag(help: "Leave out users and roles.")
@@ -37,7 +43,7 @@ struct MigrationArguments: ParsableArguments {
 extension ImportCommand {
     private static let dumpOptions: Set<Substring> = ["--exclude", "--no-users", "--skip-unsupported"]
     private static let copyOptions: Set<Substring> = ["--from", "--from-password-file", "--follow", "--verify"]
-    private static let targetOptions: Set<Substring> = [
+    static let targetOptions: Set<Substring> = [
         "--embedded", "--host", "--document-port", "--documents", "--quiet", "--user", "--username", "--password-file", "--tls",
         "--ssl", "--tls-authority", "--tls-certificate", "--tls-key", "--tls-server-name",
     ]

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Client
+internal import ClientOptions
+internal import Environment
+internal import ToolSupport
+
+extension ImportCommand {
+    private static let moveOptions: Set<Substring> = targetOptions.subtracting(["--documents", "--document-port"])
+        .union(["--port", "--consistency", "--rate", "--resume", "--fresh", "--exclude", "--in-flight"])
+
+    /// Compares a running Cassandra or loads whole keyspaces, and returns the exit code; nil if the arguments ask for neither.
+    ///
+    /// `words` is the command line, which tells the options that were given from their defaults.
+    func moveFromCassandra(words: [String], _ output: ImportOutput) async throws(ImportError) -> Int32? {
+        let given = words.prefix { $0 != "--" }.filter { $0.hasPrefix("--") }.map { $0.prefix { $0 != "=" } }
+        do {
+            if let from = migration.from {
+                return from.hasPrefix(CassandraAddress.scheme) ? try await verify(from, given: given, output) : nil
+            }
+            guard namesSnapshots else { return nil }
+            let own: Set<Substring> = ["--format", "--create", "--replication", "--ignore-unknown", "--dry-run", "--batch-rows"]
+            let options = try options(for: "snapshots of Cassandra", given: given, own: own)
+            let node = try targetSettings()
+            Interruption.catchSignals()
+            return try await KeyspaceImport(options: options, environment: .system(), output: output)
+                .run(excluding: migration.exclude, embedded: embedded, node: node)
+        } catch {
+            throw error as? ImportError ?? .failure("\(error)")
+        }
+    }
+
+    /// Before further arguments, `shop.events` is a table even if a folder has that name.
+    private var namesSnapshots: Bool {
+        let fileSystem = POSIXFileSystem()
+        guard !documents, files.isEmpty || TableName(table) == nil, (try? fileSystem.kind(table)) == .directory else {
+            return false
+        }
+        if let format = reading.format { return format == .cassandra }
+        return ([table] + files).contains {
+            (try? SnapshotTable.folders(in: $0, fileSystem))?.contains(where: \.hasSSTables) == true
+        }
+    }
+
+    private func verify(_ from: String, given: [Substring], _ output: ImportOutput) async throws -> Int32 {
+        guard migration.verify else {
+            throw ImportError.usage(
+                "--from cassandra:// only compares, and needs --verify; to copy, name the folders of a snapshot"
+            )
+        }
+        guard table.isEmpty else {
+            throw ImportError.usage("--from takes no table and no files; end its address with /KEYSPACE or /KEYSPACE.TABLE")
+        }
+        let own: Set<Substring> = ["--from", "--from-password-file", "--verify", "--no-users", "--skip-unsupported"]
+        var options = try options(for: "--from cassandra://", given: given, own: own)
+        if !given.contains("--in-flight") { options.batchesInFlight = CassandraVerification.defaultParallelism }
+        let job = Migration(self, environment: .system(), output: output)
+        let address = try CassandraAddress(from, password: job.sourcePassword())
+        return try await CassandraVerification.run(from: address, to: targetSettings(), options, job)
+    }
+
+    /// The options, with all arguments as `files` and a placeholder as `table`.
+    private func options(for mode: String, given: [Substring], own: Set<Substring>) throws(ImportError) -> ImportOptions {
+        if let option = given.first(where: { !own.contains($0) && !Self.moveOptions.contains($0) }) {
+            throw .usage("\(option) does not apply to \(mode)")
+        }
+        guard embedded == nil || port == nil else { throw .usage("--embedded and --port exclude each other") }
+        var command = self
+        command.files = [table] + files
+        command.table = "each.one"
+        command.reading.format = .cassandra
+        return try command.options()
+    }
+
+    private func targetSettings() throws(ImportError) -> ClientSettings {
+        guard embedded == nil else { return ClientSettings() }
+        let node = try address(forDocuments: false)
+        do { return ClientSettings(hosts: [node.host], port: node.port, security: try security.load()) } catch {
+            throw .usage(error.message)
+        }
+    }
+}

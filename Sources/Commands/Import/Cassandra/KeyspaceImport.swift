@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Assembly
+internal import CQLProtocol
+internal import Client
+internal import Environment
+internal import Model
+internal import TextFormat
+internal import ToolSupport
+
+/// Loads all tables in the snapshot folders of Cassandra's nodes, after creating those that are missing.
+struct KeyspaceImport {
+    let options: ImportOptions
+    let environment: Environment
+    let output: ImportOutput
+
+    /// Returns the exit code.
+    func run(excluding excluded: [String], embedded: String?, node: ClientSettings) async throws -> Int32 {
+        let tables = try SnapshotTable.find(in: options.files, excluding: excluded, environment.fileSystem)
+        output.warn(CassandraImport.ringWarning)
+        let nodeCount = tables.map { $0.folders.count(where: \.isSnapshot) }.max() ?? 0
+        for table in tables where table.folders.count < nodeCount && !table.isView {
+            output.warn("\(table.name) has \(Text.count(table.folders.count, "folder")), but another table has \(nodeCount)")
+        }
+        if options.dryRun, let embedded, !EmbeddedDatabase.exists(in: embedded) { return try await load(tables, through: nil) }
+        let connection = try await BulkConnection(to: options.table, embedded: embedded, node: node, environment: environment)
+        let code: Int32
+        do {
+            code = try await load(tables, through: connection)
+        } catch {
+            try? await connection.close()
+            throw error
+        }
+        try await connection.close()
+        return code
+    }
+
+    /// Without a connection, it is a dry run for a database that does not exist yet.
+    private func load(_ found: [SnapshotTable], through bulk: BulkConnection?) async throws -> Int32 {
+        // Cassandra has the same default port, and must not get the tables.
+        try await bulk?.requireTholos()
+        let views = try await names("SELECT keyspace_name, view_name FROM system_schema.views", bulk)
+        let existing = try await names("SELECT keyspace_name, table_name FROM system_schema.tables", bulk)
+        for view in found where view.isView || views.contains(view.name) {
+            let advice = views.contains(view.name) ? "" : "; create it as in \(FilePath.join(view.folders[0].path, "schema.cql"))"
+            output.line("Skipping the view \(view.name), which gets its rows from its table\(advice)")
+        }
+        let tables = found.filter { !$0.isView && !views.contains($0.name) }
+        var code = ImportExit.complete
+        for (name, statements) in try tables.filter({ !existing.contains($0.name) }).map({ ($0.name, try $0.statements()) }) {
+            guard let bulk, !options.dryRun else {
+                output.line("Dry run: \(name) would be created; its SSTables are not checked")
+                continue
+            }
+            try await create(name, statements.table, bulk)
+            for index in statements.indexes {
+                do { _ = try await bulk.connection.query(index) } catch {
+                    output.warn("\(name) lacks an index, because `\(index)` failed: \(error.message)")
+                    code = ImportExit.someRejected
+                }
+            }
+        }
+        guard var bulk else { return code }
+        for table in tables where !options.dryRun || existing.contains(table.name) {
+            bulk.table = table.name
+            let job = job(for: table)
+            if job.options.files.isEmpty {
+                output.line("Skipping \(table.name), which is empty")
+                if await bulk.hasRows() { job.output.warn("the snapshot is empty, but the table has rows; TRUNCATE removes them") }
+            } else {
+                output.line("Table \(table.name):")
+                try await job.run(job.findSSTables(), bulk)
+            }
+        }
+        for table in tables where !options.dryRun { try? job(for: table).stateFile.remove() }
+        return code
+    }
+
+    private func job(for table: SnapshotTable) -> CassandraImport {
+        var own = options
+        own.table = table.name
+        own.files = table.folders.filter(\.hasSSTables).map(\.path)
+        own.statePath = options.statePath.map { "\($0).\(table.name)" }
+        var named = output
+        named.warn = { [output, name = table.name] in output.warn("\(name): \($0)") }
+        return CassandraImport(options: own, environment: environment, output: named, interruption: .bySignal, isOneOfSeveral: true)
+    }
+
+    private func names(_ query: String, _ bulk: BulkConnection?) async throws -> Set<TableName> {
+        let rows = try await bulk?.connection.page(query, QueryParameters()).arrays ?? []
+        let texts = rows.map { $0.map { String(decoding: $0 ?? [], as: UTF8.self) } }
+        return Set(texts.map { TableName(keyspace: $0.first ?? "", table: $0.last ?? "") })
+    }
+
+    private func create(_ name: TableName, _ statements: [String], _ bulk: BulkConnection) async throws {
+        if try await !bulk.target.hasKeyspace(name.keyspace) {
+            let statement = options.writes.replication.createStatement(
+                keyspace: name.keyspace,
+                nodes: try await bulk.target.nodes()
+            )
+            try await bulk.target.createKeyspace(name.keyspace, statement: statement)
+            output.line(statement)
+        }
+        for statement in statements {
+            let plain = statement.replacing(#/\n\s*AND cdc = true/#, with: "")
+            do { _ = try await bulk.connection.query(plain) } catch {
+                throw ImportError.failure("cannot create \(name): \(error.message)\nCreate it yourself, or --exclude it.")
+            }
+            if plain != statement { output.warn("after the last import, run `ALTER TABLE \(name.cql) WITH cdc = true`") }
+        }
+        output.line("Created \(name)")
+    }
+}

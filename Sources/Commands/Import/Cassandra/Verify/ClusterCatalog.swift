@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CQLProtocol
+internal import Model
+internal import ToolSupport
+
+/// The schema, roles and grants of a cluster, in words that are the same for Tholos and for Cassandra 3.11 to 5.0.
+///
+/// Replication and the options that only tune a table are left out, since a move usually changes them.
+struct ClusterCatalog {
+    /// The definitions of each subject's parts, such as `["shop.events": ["the column k": "int (partition key 1)"]]`.
+    typealias Definitions = [String: [String: String]]
+
+    struct Column {
+        enum Kind: String {
+            case partitionKey = "partition_key"
+            case clustering, `static`, regular
+        }
+
+        let name: String
+        let type: CQLType
+        let kind: Kind
+        let isDescending: Bool
+        let definition: String
+
+        var isKey: Bool { kind == .partitionKey || kind == .clustering }
+    }
+
+    static let password: String = "the password"
+
+    let majorVersion: Int
+    private(set) var schema: Definitions = [:]
+    private(set) var roles: Definitions = [:]
+    /// The columns of each table, beginning with the primary key in its order. Views are not among them.
+    private(set) var tables: [TableName: [Column]] = [:]
+    private(set) var tableIDs: [String] = []
+    private(set) var maskedColumns: [String] = []
+    private let cluster: ComparedCluster
+    /// Is asked with an empty table name for what belongs to a whole keyspace.
+    private let includes: (TableName) -> Bool
+
+    init(of cluster: ComparedCluster, includes: @escaping (TableName) -> Bool) async throws(ImportError) {
+        self.cluster = cluster
+        self.includes = includes
+        let local = try await cluster.records(of: "system.local").first
+        majorVersion = local.flatMap { Int($0["release_version"].prefix { $0 != "." }) } ?? 0
+        if let partitioner = local?["partitioner"], !partitioner.hasSuffix("Murmur3Partitioner") {
+            throw .usage("\(cluster.name) has \(partitioner), but --verify needs the token order of Murmur3Partitioner")
+        }
+        try await readTables()
+        for (name, type) in try await records("types", by: "") {
+            let fields = zip(type.texts("field_names"), type.texts("field_types")).map { "\($0) \(Self.standardType($1))" }
+            schema["type \(name)\(type["type_name"])"] = ["the definition": "(\(fields.joined(separator: ", ")))"]
+        }
+        for (name, index) in try await records("indexes") {
+            let options = index.texts("options")
+            let pairs = stride(from: 1, to: options.count, by: 2).filter { options[$0 - 1] != "class_name" }
+            let definition = pairs.map { "\(options[$0 - 1]) = \(options[$0])" }.joined(separator: ", ")
+            schema[name.description]?["the index \(index["index_name"])"] = "(\(definition))"
+        }
+        for (name, mask) in majorVersion >= 5 ? try await records("column_masks") : [] {
+            let arguments = mask.texts("function_argument_values").joined(separator: ", ")
+            schema[name.description]?["the mask of \(mask["column_name"])"] = "\(mask["function_name"])(\(arguments))"
+            maskedColumns.append("\(name).\(mask["column_name"])")
+        }
+    }
+
+    /// Adds what Tholos cannot hold.
+    mutating func readUnsupported() async throws(ImportError) {
+        for kind in ["function", "aggregate", "trigger"] {
+            for (name, record) in try await records(kind + "s") {
+                schema["\(kind) \(name.keyspace).\(record[kind + "_name"])"] = [:]
+            }
+        }
+    }
+
+    mutating func readRoles(at level: Consistency) async throws(ImportError) {
+        // Each cluster makes its own first superuser.
+        for role in try await cluster.records(of: "system_auth.roles", at: level) where role["role"] != "cassandra" {
+            var parts = ["LOGIN": "\(role["can_login"] == "true")", "SUPERUSER": "\(role["is_superuser"] == "true")"]
+            if !role["salted_hash"].isEmpty { parts[Self.password] = role["salted_hash"] }
+            for group in role.texts("member_of") { parts["the membership in \(group)"] = "" }
+            roles["role \(role["role"])"] = parts
+        }
+        for grant in try await cluster.records(of: "system_auth.role_permissions", at: level) {
+            let subject = "role \(grant["role"])"
+            let path = grant["resource"].split(separator: "/").map(String.init)
+            // A superuser needs no grants, but collects them for whatever it creates.
+            guard roles[subject]?["SUPERUSER"] == "false" else { continue }
+            if path.count > 1, ["data", "functions"].contains(path[0]), !SnapshotTable.systemKeyspaces.contains(path[1]) {
+                guard includes(TableName(keyspace: path[1], table: path.count > 2 && path[2] != "*" ? path[2] : "")) else {
+                    continue
+                }
+            }
+            for permission in grant.texts("permissions") {
+                roles[subject]?["the grant of \(permission) on \(grant["resource"])"] = ""
+            }
+        }
+        for limit in majorVersion >= 4 ? try await cluster.records(of: "system_auth.network_permissions", at: level) : [] {
+            if !limit.texts("dcs").isEmpty { roles["role \(limit["role"])"]?["ACCESS TO DATACENTERS"] = limit["dcs"] }
+        }
+    }
+
+    private func records(
+        _ table: String,
+        by key: String = "table_name"
+    ) async throws(ImportError) -> [(TableName, ComparedCluster.Record)] {
+        try await cluster.records(of: "system_schema.\(table)").map {
+            (TableName(keyspace: $0["keyspace_name"], table: $0[key]), $0)
+        }
+        .filter { includes($0.0) }
+    }
+
+    private mutating func readTables() async throws(ImportError) {
+        let listed = Dictionary(grouping: try await records("columns"), by: \.0).mapValues { $0.map(\.1) }
+        for (name, table) in try await records("tables") {
+            let columns = try await columns(of: name, listed: listed[name] ?? [])
+            tables[name] = columns
+            tableIDs.append(table["id"])
+            schema[name.description] = ["default_time_to_live": table["default_time_to_live"]]
+            for column in columns { schema[name.description]?["the column \(column.name)"] = column.definition }
+        }
+        for (name, view) in try await records("views", by: "view_name") {
+            let conditions = view["where_clause"].filter { $0 != "\"" }.split(separator: " AND ").sorted().joined(
+                separator: " AND "
+            )
+            schema[name.description] = ["the view": "FROM \(view["base_table_name"]) WHERE \(conditions)"]
+            for column in listed[name] ?? [] {
+                schema[name.description]?["the column \(column["column_name"])"] = Self.definition(column, kind: column["kind"])
+            }
+        }
+    }
+
+    /// `system_schema` also lists the hidden columns of compact tables, so the result of a SELECT decides which exist.
+    private func columns(of table: TableName, listed: [ComparedCluster.Record]) async throws(ImportError) -> [Column] {
+        let key = listed.filter { $0["kind"] == "partition_key" }.sorted { Int($0["position"]) ?? 0 < Int($1["position"]) ?? 0 }
+        let token = "token(\(key.map { CQLIdentifier.quoted($0["column_name"]) }.joined(separator: ", ")))"
+        let query = "SELECT * FROM \(table.cql) WHERE \(token) >= 0 AND \(token) <= 0 LIMIT 1"
+        let records = Dictionary(listed.map { ($0["column_name"], $0) }) { $1 }
+        let visible = try await cluster.page(query, QueryParameters(consistency: cluster.consistency)).metadata.columns.columns
+        let isClustered = visible.contains { records[$0.name]?["kind"] == "clustering" }
+        return visible.compactMap { column in
+            guard let record = records[column.name], record["type"] != "empty" else { return nil }
+            let kind = record["kind"] == "static" && !isClustered ? .regular : Column.Kind(rawValue: record["kind"]) ?? .regular
+            return Column(
+                name: column.name,
+                type: column.type,
+                kind: kind,
+                isDescending: record["clustering_order"] == "desc",
+                definition: Self.definition(record, kind: kind.rawValue)
+            )
+        }
+    }
+
+    private static func definition(_ column: ComparedCluster.Record, kind: String) -> String {
+        let type = standardType(column["type"])
+        let position = (Int(column["position"]) ?? 0) + 1
+        switch Column.Kind(rawValue: kind) {
+        case .partitionKey: return "\(type) (partition key \(position))"
+        case .clustering: return "\(type) (clustering column \(position), \(column["clustering_order"]))"
+        case .static: return "\(type) static"
+        default: return type
+        }
+    }
+
+    /// Replaces custom types by those that the import loads them into.
+    private static func standardType(_ text: String) -> String {
+        guard text.contains("'") else { return text }
+        return text.replacing(#/'[^']*'/#) {
+            $0.output.hasSuffix(".DateType'") ? "timestamp" : $0.output.hasSuffix(".LexicalUUIDType'") ? "uuid" : "blob"
+        }
+    }
+}
+
+extension DifferenceReport {
+    func compare(_ source: ClusterCatalog.Definitions, _ target: ClusterCatalog.Definitions) {
+        for subject in Set(source.keys).union(target.keys).sorted() {
+            guard let original = source[subject], let copy = target[subject] else {
+                note(subject, source[subject] == nil ? "only in the target" : "missing in the target")
+                continue
+            }
+            for part in Set(original.keys).union(copy.keys).sorted() where original[part] != copy[part] {
+                switch (original[part], copy[part]) {
+                case (nil, _): note(subject, "\(part) is only in the target")
+                case (_, nil): note(subject, "\(part) is missing in the target")
+                case _ where part == ClusterCatalog.password: note(subject, "the password was set separately, and may differ")
+                case (let first?, let second?): note(subject, "\(part) is \(first) in the source, and \(second) in the target")
+                }
+            }
+        }
+    }
+}

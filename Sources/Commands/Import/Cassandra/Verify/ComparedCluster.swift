@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import CQLProtocol
+internal import Client
+internal import Environment
+internal import Model
+internal import ToolSupport
+
+/// The source or the target of a verification. It only reads.
+struct ComparedCluster: Sendable {
+    /// A row of a system table.
+    struct Record {
+        fileprivate let cells: [String: (type: CQLType, value: [UInt8]?)]
+
+        /// Empty for null.
+        subscript(column: String) -> String {
+            guard let (type, value) = cells[column], let value else { return "" }
+            return type == .text ? String(decoding: value, as: UTF8.self) : value.withView(type.literal)
+        }
+
+        /// The elements of a collection of texts; a map's keys and values alternate.
+        func texts(_ column: String) -> [String] {
+            guard let value = cells[column]?.value, value.count >= 4 else { return [] }
+            return value.withView { view in
+                var reader = ElementReader(tuple: view.dropFirst(4))
+                var texts: [String] = []
+                while let text = reader.nextField() { texts.append(String(cql: text)) }
+                return texts
+            }
+        }
+    }
+
+    /// "the source" or "the target".
+    let name: String
+    let connection: DatabaseConnection
+    let consistency: Consistency
+    let clock: any Clock
+
+    var nodeIDs: Set<NodeID> { if case .cluster(let client) = connection { client.nodeIDs } else { [] } }
+
+    func page(_ text: String, _ parameters: QueryParameters) async throws(ImportError) -> RowsResult {
+        guard !Interruption.bySignal.isRequested else { throw .interrupted("stopped; the same command resumes") }
+        do { return try await connection.page(text, parameters) } catch {
+            let table = text.firstMatch(of: #/ FROM (\S+)/#)?.1 ?? ""
+            let advice = table.hasPrefix("system_auth.") ? "; --no-users leaves out roles and grants" : ""
+            throw .failure("cannot read \(table) in \(name): \(error.message)\(advice)")
+        }
+    }
+
+    /// All rows of a system table, with whatever columns this version has.
+    func records(of table: String, at level: Consistency = .one) async throws(ImportError) -> [Record] {
+        var parameters = QueryParameters(consistency: level, pageSize: 1000)
+        var records: [Record] = []
+        repeat {
+            let rows = try await page("SELECT * FROM \(table)", parameters)
+            let columns = rows.metadata.columns.columns
+            records += rows.arrays.map { row in Record(cells: Dictionary(zip(columns, row).map { ($0.name, ($0.type, $1)) }) { $1 })
+            }
+            parameters.pagingState = rows.metadata.pagingState
+        } while parameters.pagingState != nil
+        return records
+    }
+}
