@@ -334,3 +334,20 @@ def test_round_billions_are_no_addresses(load, db, remote_tools):
     load(content, "--decimal ,")
     load(content, "--decimal , --key id", table=True)
     assert stored(db) == remote_tools.query("SELECT * FROM t") == [{"id": 1, "budget": 1_200_000_000}]
+
+
+def test_a_merge_sets_names_with_a_dot_beside_paths(load, db):
+    db.c.insert_many({"_id": key, "home": home} for key, home in enumerate([{"street": "Quay", "at": {"zip": 1}}, "?", [1]]))
+    said = load("_id,A,A.1,home.at.city\n" + "".join(f"{key},1,2,$Oslo\n" for key in range(4)), "--mode merge", code=1)
+    assert "matched 2 documents and added 1" in said
+    new = {"A": 1, "A.1": 2, "home": {"at": {"city": "$Oslo"}}}
+    assert stored(db) == [new | {"home": {"street": "Quay", "at": {"zip": 1, "city": "$Oslo"}}}, new, {"home": [1]}, new]
+
+
+def test_a_version_overwrites_no_stored_number_but_an_amount_does(load, db):
+    db.c.insert_one({"_id": 1.1, "v": "old"})
+    for others in ["", "1.11,x\n", "2.9,x\n"]:
+        assert "may or may not be" in load(f"_id,v\n1.10,new\n{others}", "--mode upsert", code=1)
+        assert db.c.find_one(1.1)["v"] == "old"
+    load("_id,v\n1.10,new\n24.99,x\n", "--mode upsert")
+    assert db.c.find_one(1.1)["v"] == "new"

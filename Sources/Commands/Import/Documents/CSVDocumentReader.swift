@@ -25,6 +25,7 @@ final class CSVDocumentReader: DocumentReader {
     private let nulls: NullValues
     private let format: ValueFormat
     private let quoting: NullQuoting?
+    private let overwrites: Bool
     private var columns: [CSVColumn]
     private var members: [Member] = []
     private var nameWarnings: [String] = []
@@ -42,6 +43,7 @@ final class CSVDocumentReader: DocumentReader {
         let format = try ValueFormat(options)
         self.format = format
         quoting = file.nullQuoting
+        overwrites = options.mode != .insert
         columns = try header.indices.map { (index) throws(ImportError) in
             try CSVColumn(header[index], index: index, options: options, format: format)
         }
@@ -220,7 +222,8 @@ final class CSVDocumentReader: DocumentReader {
                 let other = columns[index].otherValue(of: field, besides: own)
             else { continue }
             let isRespelled = columns[index].isRespelled(field, as: other)
-            record.otherKeys.append(.init(path: path, own: own, value: other, isRespelled: isRespelled))
+            let isDoubtful = overwrites && columns[index].mayBeVersion(field, as: own)
+            record.otherKeys.append(.init(path: path, own: own, value: other, isRespelled: isRespelled, isOwnRespelled: isDoubtful))
         }
         return record
     }

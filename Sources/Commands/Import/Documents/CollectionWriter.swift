@@ -17,7 +17,7 @@ struct CollectionWriter: Sendable {
     static let documentErrors: Set<ErrorCode> = [
         .badValue, .typeMismatch, .overflow, .invalidBSON, .dollarPrefixedFieldName, .invalidIdField, .notSingleValueField,
         .invalidDBRef, .emptyFieldName, .dottedFieldName, .documentValidationFailure, .cannotIndexParallelArrays, .objectTooLarge,
-        .duplicateKey, .keyTooLong, .immutableField, .pathNotViable, .conflictingUpdateOperators, 16746, 16755, 17419,
+        .duplicateKey, .keyTooLong, .immutableField, .pathNotViable, .conflictingUpdateOperators, 16746, 16755, 17419, 40400,
     ]
 
     /// What tells the collection from an earlier one of its name; nil if it does not exist.
@@ -82,7 +82,9 @@ struct CollectionWriter: Sendable {
     ///
     /// The writes are ordered, so the last record with a key wins and a batch can be repeated. A document without those fields
     /// must have an `_id`.
-    func upsert(_ records: inout [DocumentRecord], fields: [String], merged: MergedFields?) async throws(ImportError) {
+    ///
+    /// - Returns: how many records matched a stored document.
+    func upsert(_ records: inout [DocumentRecord], fields: [String], merged: MergedFields?) async throws(ImportError) -> Int {
         var pending: ArraySlice<(index: Int, update: Document)> = []
         for index in records.indices {
             guard case .success(let document) = records[index].content else { continue }
@@ -99,9 +101,12 @@ struct CollectionWriter: Sendable {
             "$db": .string(name.keyspace),
         ]
         var prepared: Int?
+        var matched = 0
         while !pending.isEmpty {
-            let failures = ServerFailure.ofWrites(in: try await run(command, updates: pending.map(\.update)))
-            guard let failure = failures.first(where: { $0.index == nil }) ?? failures.first else { return }
+            let reply = try await run(command, updates: pending.map(\.update))
+            matched += Int(reply["n"]?.asExactInt64 ?? 0) - (reply["upserted"]?.asArray?.count ?? 0)
+            let failures = ServerFailure.ofWrites(in: reply)
+            guard let failure = failures.first(where: { $0.index == nil }) ?? failures.first else { break }
             guard let index = failure.index, (0..<pending.count).contains(index), Self.documentErrors.contains(failure.code) else {
                 throw self.failure(failure.description)
             }
@@ -114,6 +119,7 @@ struct CollectionWriter: Sendable {
             }
             records[pending.removeFirst().index].reject(failure.description)
         }
+        return matched
     }
 
     /// Whether a stored document matches. It throws if the search takes too long.

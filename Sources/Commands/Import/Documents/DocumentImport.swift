@@ -22,6 +22,7 @@ final class DocumentImport {
         let consumed: Int
         /// Whether no earlier run has come beyond it.
         var isNew = false
+        var matchedCount: Int = 0
     }
 
     private let job: ImportJob
@@ -35,6 +36,7 @@ final class DocumentImport {
     private var mayBeStored: Bool
     private let rules: FieldRules
     private var hasMadeIDs: Bool = false
+    private var matchedCount: Int = 0
     private var hasMissedKey: Bool = false
     private var shownWarnings: Set<String> = []
     private var missedKeyParts: Set<String> = []
@@ -87,6 +89,10 @@ final class DocumentImport {
         if writer != nil, run.hasMadeIDs, run.hasAdvised, run.done.written > 0, !job.options.drop {
             let remedy = isNew ? "add --drop" : "first delete its documents"
             run.say("to repeat this import with other options, \(remedy); otherwise those without _id are stored twice")
+        }
+        if writer != nil, job.options.mode != .insert {
+            let added = run.done.written - start.written - run.matchedCount
+            run.say("matched \(Text.count(run.matchedCount, "document")) and added \(added.grouped)")
         }
         return try run.ledger.finish(at: run.done, from: start)
     }
@@ -327,7 +333,7 @@ final class DocumentImport {
                 if mode == .insert {
                     batch.isNew = try await writer?.insert(&batch.records, mayBeStored: mayBeStored) ?? true
                 } else {
-                    try await writer?.upsert(&batch.records, fields: fields, merged: merged)
+                    batch.matchedCount = try await writer?.upsert(&batch.records, fields: fields, merged: merged) ?? 0
                 }
                 return .success(batch)
             } catch {
@@ -342,6 +348,7 @@ final class DocumentImport {
         inFlight = nil
         let batch = try await task.value.get()
         if batch.isNew { mayBeStored = false }
+        matchedCount += batch.matchedCount
         var end = batch.end
         (end.written, end.rejected) = (done.written, done.rejected)
         end.read -= batch.records.count

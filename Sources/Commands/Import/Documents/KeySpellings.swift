@@ -14,6 +14,9 @@ struct KeySpellings {
         /// The decimal places without trailing zeros.
         let neededPlaces: Int
 
+        /// The digits after the point, if there are two.
+        var hundredths: Double? { places == 2 ? (abs(number).truncatingRemainder(dividingBy: 1) * 100).rounded() : nil }
+
         /// Returns nil for a number with an exponent.
         init?(_ field: ByteView, number: Double, decimal: UInt8?) {
             guard !FieldParser.hasExponent(field) else { return nil }
@@ -23,7 +26,7 @@ struct KeySpellings {
         }
     }
 
-    /// This bounds the memory for the samples of many files.
+    /// This bounds the memory for large samples.
     private static let countMax: Int = 1 << 20
 
     /// The first key that a number would write in another way, with its line.
@@ -33,6 +36,9 @@ struct KeySpellings {
     private var places: [Double: Int] = [:]
     /// The fewest decimal places, by whether a number is whole.
     private var placesMin: [Bool: Int] = [:]
+    private var firstWholePart: Double?
+    /// Whether the keys differ before the point, or one is like `7.05`, which versions seldom are.
+    private var variesLikeAmounts: Bool = false
 
     var needsStrings: Bool { respelled != nil && hasCodes }
     var arePaddedNumbers: Bool { respelled != nil && !hasCodes }
@@ -47,6 +53,8 @@ struct KeySpellings {
             return
         }
         remember(key.number, places: key.places)
+        firstWholePart = firstWholePart ?? key.number.rounded(.towardZero)
+        if firstWholePart != key.number.rounded(.towardZero) || key.hundredths ?? 10 < 10 { variesLikeAmounts = true }
         placesMin[key.neededPlaces == 0] = min(key.places, placesMin[key.neededPlaces == 0] ?? .max)
     }
 
@@ -55,7 +63,7 @@ struct KeySpellings {
         respelled = respelled ?? other.respelled
         if other.hasCodes { hasCodes = true }
         placesMin.merge(other.placesMin, uniquingKeysWith: min)
-        guard places.count < Self.countMax else { return }
+        if other.variesLikeAmounts { variesLikeAmounts = true }
         for (number, count) in other.places { remember(number, places: count) }
     }
 
@@ -65,7 +73,16 @@ struct KeySpellings {
         return key.places == places[key.number] ?? max(padding, key.neededPlaces)
     }
 
+    /// Whether a key such as `1.10` may be a version, and so another key than a stored 1.1.
+    ///
+    /// The stored number has lost its spelling. Versions seldom count to 50, and a program that pads amounts pads them all.
+    func mayBeVersion(_ key: Key) -> Bool {
+        guard key.neededPlaces == 1, let hundredths = key.hundredths, hundredths < 50 else { return false }
+        return !variesLikeAmounts || placesMin[false] != 2
+    }
+
     private mutating func remember(_ number: Double, places count: Int) {
+        guard places.count < Self.countMax || places[number] != nil else { return }
         if places.updateValue(count, forKey: number) ?? count != count { hasCodes = true }
     }
 }

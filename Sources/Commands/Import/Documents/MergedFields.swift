@@ -19,12 +19,31 @@ struct MergedFields: Sendable {
 
     /// The update that sets a record's fields.
     func update(for document: Document) -> Value {
-        let changes = parents.isEmpty ? document : Document(fields(of: document, prefix: ""))
         // `$set` would read a name such as pandas' `Amount.1` as a path.
-        guard !dotted.isEmpty, document.contains(where: { dotted.contains($0.name) }), changes.map(\.name) == document.map(\.name)
-        else { return ["$set": .document(changes)] }
-        let merged: Value = ["$mergeObjects": ["$$ROOT", ["$literal": .document(document)]]]
-        return [["$replaceWith": merged]]
+        if !dotted.isEmpty, document.contains(where: { dotted.contains($0.name) }) {
+            return [["$replaceWith": merging(document, into: "$$ROOT", prefix: "")]]
+        }
+        return ["$set": .document(parents.isEmpty ? document : Document(fields(of: document, prefix: "")))]
+    }
+
+    /// The expression for a stored document with these fields set. As with `$set`, a stored array on the way is an error.
+    private func merging(_ document: Document, into stored: Value, prefix: String) -> Value {
+        let changes = document.map { field -> Value in
+            let path = prefix + field.name
+            guard let inner = partial(field.value, at: path) else {
+                return ["$literal": .document(Document([(field.name, field.value)]))]
+            }
+            let old = Value.string("$" + path)
+            let isKept: Value = ["$in": [["$type": old], ["object", "array"]]]
+            return .document(Document([(field.name, merging(inner, into: ["$cond": [isKept, old, .null]], prefix: path + "."))]))
+        }
+        return ["$mergeObjects": .array([stored] + changes)]
+    }
+
+    /// The embedded document at a path, if its fields are set one by one. A path cannot name those of a DBRef, or one with a dot.
+    private func partial(_ value: Value, at path: String) -> Document? {
+        guard parents.contains(path), !path.hasPrefix("$"), let inner = value.asDocument, inner.first != nil else { return nil }
+        return inner.contains { $0.name.hasPrefix("$") || $0.name.contains(".") } ? nil : inner
     }
 
     /// Updates that put an empty document in the place of each stored null or scalar that an update descends into.
@@ -40,10 +59,7 @@ struct MergedFields: Sendable {
     private func fields(of document: Document, prefix: String) -> [(String, Value)] {
         document.flatMap { field -> [(String, Value)] in
             let path = prefix + field.name
-            // A path cannot name the fields of a DBRef, or one with a dot.
-            guard parents.contains(path), let inner = field.value.asDocument, inner.first != nil,
-                !inner.contains(where: { $0.name.hasPrefix("$") || $0.name.contains(".") })
-            else { return [(path, field.value)] }
+            guard let inner = partial(field.value, at: path) else { return [(path, field.value)] }
             return fields(of: inner, prefix: path + ".")
         }
     }
