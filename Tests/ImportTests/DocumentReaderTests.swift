@@ -80,7 +80,7 @@ import Testing
         #expect(found.dropFirst() == ["!2", "{}", "!4"] && first.array[0] == UInt8(ascii: "{"))
     }
 
-    @Test(arguments: ["a,a\n1,2\n", "a.b,a.b\n1,2\n", "name,b\0\n", "a,,\n1,2,3\n"])
+    @Test(arguments: ["a.int32(),a\n1,2\n", "name,b\0\n"])
     func anAmbiguousHeaderIsRefused(text: String) {
         #expect(throws: ImportError.self) { try read(Array(text.utf8), as: "a.csv") }
     }

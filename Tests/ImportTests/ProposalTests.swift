@@ -179,8 +179,9 @@ struct ProposalTests {
     @Test("No table is created for a header that names a column twice")
     func repeatedNames() async throws {
         let fixture = Fixture()
-        try fixture.write("in.csv", "id,a,a\n1,x,y\n")
+        try fixture.write("in.csv", "1,x,y\n")
         var options = fixture.options("in.csv")
+        options.columns = ["id", "a", "a"]
         options.create = true
         options.key = "id"
         let error = await fixture.failure(options)

@@ -42,7 +42,7 @@ def test_csv_from_standard_input_keeps_its_values(tools):
 
 
 def test_a_bad_header_is_refused_before_anything_is_created(tools):
-    assert "repeats" in tools.load("-", input="a;a\n1;2\n", code=2).stderr
+    assert "repeats" in tools.load("-", input="a;a.int32()\n1;2\n", code=2).stderr
     assert tools.query("show collections") == []
     assert "read 0 " in tools.load("-").stdout
 

@@ -202,9 +202,9 @@ def test_rows_keep_their_numbers_when_resumed_or_rejected(load, remote_tools, co
     assert rows(remote_tools) == ["1,a", "2,ë", "3,a"]
 
 
-def test_the_advice_for_a_repeated_name_skips_the_header(load, remote_tools):
+def test_columns_replace_a_header_with_a_repeated_name(load, remote_tools):
     content = "# people\nname,city,city\nAnn,Leeds,York\n"
-    assert "--skip 2" in load(content, "--key name", code=2, table=True)
+    assert "city_1 text" in load(content, "--key name --dry-run", table=True)
     load(content, "--key name --columns name,city,city2 --skip 2", table=True)
     assert rows(remote_tools) == ["Ann,Leeds,York"]
     assert "exists with the key name" in load("name,city\nBo,Hull\n", "--key city", table=True)
@@ -351,3 +351,11 @@ def test_a_version_overwrites_no_stored_number_but_an_amount_does(load, db):
         assert db.c.find_one(1.1)["v"] == "old"
     load("_id,v\n1.10,new\n24.99,x\n", "--mode upsert")
     assert db.c.find_one(1.1)["v"] == "new"
+
+
+def test_repeated_and_empty_names_are_numbered(load, db, remote_tools):
+    content = "id,score,score,score_1,,\n1,2,3,4,5,6\n"
+    for said in (load(content), load(content, "--key id", table=True)):
+        assert re.search("numbered: score_2.*field5, field6", said, re.DOTALL)
+    expected = [{"id": 1, "score": 2, "score_2": 3, "score_1": 4, "field5": 5, "field6": 6}]
+    assert stored(db) == remote_tools.query("SELECT * FROM t") == expected

@@ -13,6 +13,8 @@ final class CSVDocumentReader: DocumentReader {
         let name: String
         var column: Int?
         var members: [Member] = []
+        /// The indices of `members` by the bytes of their names.
+        var places: [[UInt8]: Int] = [:]
     }
 
     /// What the samples of several files say about their columns, by name.
@@ -27,7 +29,7 @@ final class CSVDocumentReader: DocumentReader {
     private let quoting: NullQuoting?
     private let overwrites: Bool
     private var columns: [CSVColumn]
-    private var members: [Member] = []
+    private var root: Member = Member(name: "")
     private var nameWarnings: [String] = []
     /// The columns for `DocumentRecord.otherKeys`. Unless `mayDiffer`, they are needed only for respelled keys.
     private var keyColumns: [(index: Int, mayDiffer: Bool)] = []
@@ -62,12 +64,8 @@ final class CSVDocumentReader: DocumentReader {
             }
         }
         // One such column is the index that data frames write.
-        guard columns.count(where: { $0.isUnnamed && $0.hasValues }) < 2 else {
-            throw .usage(
-                "\(file.path): several columns have no name in the first row. If it is a title, skip the lines above the header "
-                    + "with --skip; if it is the header, \(file.renamingAdvice)"
-            )
-        }
+        let unnamed = columns.filter { $0.isUnnamed && $0.hasValues }.map(\.name)
+        if unnamed.count > 1 { nameWarnings.append("\(file.path): \(HeaderNames.note(on: unnamed))") }
         reader = try file.records(job.environment, at: position)
         for (index, column) in columns.enumerated() {
             guard let name = column.path else { continue }
@@ -83,7 +81,7 @@ final class CSVDocumentReader: DocumentReader {
                 }
                 nameWarnings.append("the dot in \(ExtendedJSON.quoted(name)) \(effect); \(option) gives a plain field")
             }
-            guard Self.add(isPath ? path[...] : [name], column: index, to: &members) else {
+            guard Self.add(isPath ? path[...] : [name], column: index, to: &root) else {
                 throw .usage(
                     "\(file.path): the field \(ExtendedJSON.quoted(name)) repeats another one; \(file.renamingAdvice)"
                 )
@@ -118,13 +116,11 @@ final class CSVDocumentReader: DocumentReader {
     }
 
     /// False if the path is taken.
-    private static func add(_ path: ArraySlice<String>, column: Int, to members: inout [Member]) -> Bool {
-        guard let name = path.first else { return false }
-        let found = members.firstIndex { $0.name.utf8.elementsEqual(name.utf8) }
-        if found == nil { members.append(Member(name: name)) }
-        let index = found ?? members.count - 1
-        guard path.count > 1 else { return exchange(&members[index].column, with: column) == nil }
-        return add(path.dropFirst(), column: column, to: &members[index].members)
+    private static func add(_ path: ArraySlice<String>, column: Int, to parent: inout Member) -> Bool {
+        guard let name = path.first else { return exchange(&parent.column, with: column) == nil }
+        let index = parent.places[Array(name.utf8)] ?? parent.members.count
+        if parent.places.updateValue(index, forKey: Array(name.utf8)) == nil { parent.members.append(Member(name: name)) }
+        return add(path.dropFirst(), column: column, to: &parent.members[index])
     }
 
     var offset: Int { reader.offset }
@@ -210,7 +206,7 @@ final class CSVDocumentReader: DocumentReader {
         case .record:
             content = Result { () throws(DocumentError) in
                 var builder = DocumentBuilder(capacity: 512)
-                try append(members, to: &builder)
+                try append(root.members, to: &builder)
                 return builder.finish()
             }
         }

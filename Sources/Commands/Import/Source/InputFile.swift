@@ -221,7 +221,10 @@ struct InputFile {
                 let names = reader.fields.pointee.texts.map(\.trimmed)
                 // Only empty names are dropped: the detector may have seen only the beginning of a long header.
                 let count = max(dialect.cleanup?.fieldCount ?? names.count, (names.lastIndex { !$0.isEmpty } ?? 0) + 1)
-                header = Array(names.prefix(count))
+                let numbered = HeaderNames.numbered(Array(names.prefix(count)), options: job.options)
+                let changed = zip(names, numbered).filter { $0 != $1 }.map(\.1)
+                if !changed.isEmpty { notes.append("warning: " + HeaderNames.note(on: changed)) }
+                header = numbered
             } else if let given = header, outcome == .record {
                 compare(reader.fields.pointee.texts, with: given, obeying: job.options.obeyedHeader)
             }
