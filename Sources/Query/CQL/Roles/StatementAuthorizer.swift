@@ -95,6 +95,12 @@ struct StatementAuthorizer {
     /// The role `readWrite` has ALTER for the sake of indexes, which must not let it uncover masked values.
     private func authorize(_ alter: AlterTableStatement) throws(AccessDenied) {
         try require(.alter, on: table(alter.table))
+        if let name = alter.replacedName {
+            // The rows become readable under the grants of the other name.
+            try require([.select, .drop], on: table(alter.table))
+            try require(.create, on: allTables(around: alter.table))
+            try require([.modify, .drop], on: keyspace(of: alter.table).map { .table(keyspace: $0, name: name) })
+        }
         let uncovered: [Identifier] =
             switch alter.change {
             case .mask(let column, _, _): [column]
