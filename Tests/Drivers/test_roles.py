@@ -400,3 +400,21 @@ def test_a_cluster_agrees_on_roles_at_once(tmp_path):
             ]
     finally:
         nodes.close()
+
+
+def test_a_replacement_needs_rights_on_both_tables_and_keeps_the_grants(root, user):
+    root.execute("CREATE TABLE k.former (p int PRIMARY KEY)")
+    root.execute("CREATE TABLE k.staged (p text PRIMARY KEY)")
+    root.execute("INSERT INTO k.staged (p) VALUES ('new')")
+    root.execute("GRANT SELECT ON k.former TO nobody")
+    refuse(root, "ALTER TABLE k.staged WITH replaces = 't'", error=InvalidRequest, words="materialized view")
+    refuse(root, "ALTER TABLE k.staged WITH replaces = 'x'", error=InvalidRequest, words="transactional_mode")
+    replace = "ALTER TABLE k.staged WITH replaces = 'former'"
+    staged = [f"{permission} ON k.staged" for permission in ("ALTER", "SELECT", "DROP")]
+    for grant in [*staged, "CREATE ON KEYSPACE k", "MODIFY ON k.former", "DROP ON k.former"]:
+        refuse(user, replace, words=grant.split()[0])
+        refuse(user, replace + " AND read_repair_chance = 0", words=grant.split()[0])
+        root.execute(f"GRANT {grant} TO nobody")
+    user.execute(replace)
+    assert rows(user, "SELECT * FROM k.former") == [("new",)]
+    user.execute("DROP TABLE k.former")

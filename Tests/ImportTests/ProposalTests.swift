@@ -176,6 +176,18 @@ struct ProposalTests {
         }
     }
 
+    @Test func valuesAfterTheSampleWidenOnlyTheTypesThatWouldRejectThem() async throws {
+        let fixture = Fixture()
+        try fixture.write("in.csv", "id,a,b\n1,1,1\n2,2,2\n3,0.5,3.0\n")
+        var options = fixture.options("in.csv")
+        options.create = true
+        options.key = "id"
+        options.sampleRecords = 2
+        #expect(try await fixture.run(options).written == 3)
+        let table = try await fixture.target.table(options.table)
+        #expect(table?.columns.map(\.type.description) == ["int", "double", "int"])
+    }
+
     @Test("No table is created for a header that names a column twice")
     func repeatedNames() async throws {
         let fixture = Fixture()

@@ -43,6 +43,12 @@ package struct ImportCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The primary key of the table to create, as CQL writes it: '((a, b), c)'.", valueName: "key"))
     package var key: String?
 
+    @Option(name: .shortAndLong, help: "The keyspace of tables that are named after their files. (default: test)")
+    package var keyspace: String?
+
+    @Flag(help: "Create the table or collection anew. The old one stays until the new one is complete.")
+    package var replace: Bool = false
+
     @Flag(help: "Skip fields that have no column in the table.")
     package var ignoreUnknown = false
 
@@ -75,8 +81,13 @@ package struct ImportCommand: AsyncParsableCommand {
     )
     package var rejects: String?
 
-    @Option(help: "Stop when more records than this are rejected.")
-    package var maxRejects: Int = 1000
+    @Option(
+        name: .customLong("max-rejects"),
+        help: "Stop when more records than this are rejected; with --replace, one is too many unless this is given. (default: 1000)"
+    )
+    var chosenMaxRejects: Int?
+
+    package var maxRejects: Int { chosenMaxRejects ?? 1000 }
 
     @Option(
         help: ArgumentHelp(
@@ -102,7 +113,7 @@ package struct ImportCommand: AsyncParsableCommand {
     @Option(help: "Batches written concurrently.")
     package var inFlight: Int = ImportOptions.defaultBatchesInFlight
 
-    @Argument(help: ArgumentHelp("The table, or with --documents the collection. Alone: a dump.", valueName: "keyspace.table"))
+    @Argument(help: ArgumentHelp("The table, or with --documents the collection. Omit it to name each after its file.", valueName: "keyspace.table"))
     package var table: String = ""
 
     @Argument(
@@ -134,13 +145,19 @@ package struct ImportCommand: AsyncParsableCommand {
         try setDocumentOptions(&options)
         try reading.apply(to: &options)
         options.ignoreUnknown = ignoreUnknown
-        options.create = create
+        options.create = create || replace
+        options.replaces = replace
+        guard !replace || (!drop && options.mode == .insert && resume == nil && reading.format != .cassandra) else {
+            throw .usage("--replace excludes --drop, --mode, --upsert-fields, --resume and --format cassandra")
+        }
+        guard keyspace == nil else { throw .usage("--keyspace is for files without a table's name; \(table) names its own") }
         options.key = key
         options.rejectsPath = rejects
+        options.hasChosenMaxRejects = chosenMaxRejects != nil
         guard maxRejects >= 0 else { throw .usage("--max-rejects: expected 0 or more, got \(maxRejects)") }
         options.maxRejects = maxRejects
         options.statePath = resume
-        options.fresh = fresh
+        options.fresh = fresh || replace
         options.dryRun = dryRun
         options.quiet = quiet
         guard (1...65_536).contains(batchRows) else {
@@ -182,7 +199,7 @@ package struct ImportCommand: AsyncParsableCommand {
             if reading.format == .bson { throw .usage("--format bson needs --documents") }
             guard documentPort == nil else { throw .usage("--document-port needs --documents") }
             guard !drop, mode == nil, upsertFields == nil else {
-                throw .usage("--drop, --mode and --upsert-fields need --documents")
+                throw .usage("--drop, --mode and --upsert-fields need --documents" + (drop ? "; --replace replaces a table" : ""))
             }
             return
         }

@@ -51,6 +51,7 @@ extension ImportCommand {
                 throw error
             }
             try await target?.close()
+            if options.replaces { try await job.attempting { try await documents?.close() } }
             return summary.exitCode
         } catch {
             ImportCommand.write("tholos import: \(TerminalText.escaped(error.description, keepingLayout: true))\n", to: STDERR_FILENO)
@@ -58,14 +59,14 @@ extension ImportCommand {
         }
     }
 
-    private func loadSecurity(_ options: ImportOptions) throws(ImportError) -> ConnectionSecurity {
+    func loadSecurity(_ options: ImportOptions) throws(ImportError) -> ConnectionSecurity {
         let isOffline = options.dryRun && options.format != .cassandra && (host == nil || options.isDocuments)
         guard embedded == nil, !isOffline else { return ConnectionSecurity() }
         do { return try security.load() } catch { throw .usage(error.message) }
     }
 
     /// Opens the database that the arguments name; nil in a dry run without one.
-    private func connect(
+    func connect(
         _ options: ImportOptions,
         _ security: ConnectionSecurity,
         _ environment: Environment
@@ -81,7 +82,7 @@ extension ImportCommand {
     }
 
     /// Nil for rows, and in a dry run.
-    private func connectForDocuments(
+    func connectForDocuments(
         _ options: ImportOptions,
         _ security: ConnectionSecurity,
         _ environment: Environment

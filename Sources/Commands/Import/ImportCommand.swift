@@ -7,6 +7,9 @@ extension ImportCommand {
         commandName: "import",
         abstract: "Load CSV, TSV, JSON or Parquet files into a table, or those and BSON files into a collection.",
         discussion: """
+            Without KEYSPACE.TABLE, each file becomes a new table of its name, or a collection if it has nested values or no \
+            unique key. --replace loads it again.
+
             Fields go into the columns of the same names. --create with --key creates the table; --dry-run shows the \
             proposed table and the keys that fit the data.
 
@@ -33,6 +36,7 @@ extension ImportCommand {
             copies those from a running MongoDB, and keeps its position in mongodb.import-state.
 
             EXAMPLES
+              tholos import --embedded db airports.csv
               tholos import --embedded db --create \\
                   --key '((origin, year, month), day, sched_dep_time, carrier, flight)' \\
                   demo.flights flights.csv.gz

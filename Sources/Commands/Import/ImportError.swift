@@ -15,6 +15,15 @@ package enum ImportError: Error, Equatable, CustomStringConvertible {
         }
     }
 
+    /// The same error with one more line.
+    func adding(_ line: String) -> ImportError {
+        switch self {
+        case .usage(let text): .usage(text + "\n" + line)
+        case .failure(let text): .failure(text + "\n" + line)
+        case .interrupted(let text): .interrupted(text + "\n" + line)
+        }
+    }
+
     /// The exit code of the process: see `ImportExit`.
     package var exitCode: Int32 {
         switch self {

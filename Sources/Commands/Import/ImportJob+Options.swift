@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 extension ImportJob {
-    /// Warns of a probable mistake in the options. With `--drop` it is refused, since it could cost the stored documents.
+    /// Warns of a probable mistake in the options. With `--drop` or `--replace` it is refused, since it could cost the stored data.
     func warn(_ problem: String) throws(ImportError) {
-        if options.drop { throw .usage(problem) }
+        if options.drop || options.replaces { throw .usage(problem) }
         output.line("warning: \(problem)")
     }
 

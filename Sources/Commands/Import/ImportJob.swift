@@ -7,13 +7,13 @@ package import ToolSupport
 
 /// One run of `tholos import`, from the arguments to the final count.
 package struct ImportJob: Sendable {
-    package let options: ImportOptions
+    package internal(set) var options: ImportOptions
     package let environment: Environment
     /// Where the rows go; nil in a dry run without a database.
     package let target: (any ImportTarget)?
     /// Where documents go instead; nil for rows, and in a dry run.
-    package let documents: (any DocumentEndpoint)?
-    package let output: ImportOutput
+    package internal(set) var documents: (any DocumentEndpoint)?
+    package internal(set) var output: ImportOutput
     package let interruption: Interruption
 
     package init(
@@ -57,19 +57,30 @@ package struct ImportJob: Sendable {
         guard options.dryRun || target != nil || documents != nil else {
             throw .usage("there is no database to write to")
         }
-        let files = try await openFiles()
+        return try await run(try await openFiles(), sample: nil)
+    }
+
+    /// - Parameter sample: that of the files, if it has been taken.
+    func run(_ files: [InputFile], sample: Sample?) async throws(ImportError) -> Summary {
         try checkOptions(against: files)
         // A dry run has a reject file of its own.
         let isLocked = !options.dryRun && !RejectFile.isDevice(options.rejects)
         let lock = isLocked ? try ImportLock(of: options.rejects, fileSystem: environment.fileSystem) : nil
         defer { lock?.release() }
+        if options.replaces, !options.dryRun, try await exists() { return try await replace(with: files, sample: sample) }
+        return try await load(files, sample: sample)
+    }
+
+    /// Writes the records, while the caller holds the lock.
+    func load(_ files: [InputFile], sample: Sample?) async throws(ImportError) -> Summary {
         if options.isDocuments { return try await DocumentImport.run(self, files: files) }
         let format = try ValueFormat(options)
         let existing = try await existingTable()
         let position = try resumePosition(files, into: existing)
+        if options.isAutomatic, existing != nil, position == ImportPosition() { throw nameIsTaken }
         if let existing { try checkOptions(against: existing) }
         let table: ImportTable
-        if let existing { table = existing } else { table = try await newTable(files, format: format) }
+        if let existing { table = existing } else { table = try await newTable(files, sample: sample, format: format) }
         let columns = try importedColumns(table, files)
         if existing != nil, position.read == 0, let number = files[0].rowNumber, number.value == 1 {
             output.line(
@@ -124,8 +135,9 @@ package struct ImportJob: Sendable {
 
     // MARK: The table
 
-    private func existingTable() async throws(ImportError) -> ImportTable? {
-        guard let target else { return nil }
+    /// The stored table that the rows go into.
+    func existingTable() async throws(ImportError) -> ImportTable? {
+        guard let target, !options.replaces else { return nil }
         return try await attempting { try await target.table(options.table) }
     }
 
@@ -158,8 +170,10 @@ package struct ImportJob: Sendable {
     }
 
     /// The table to create, or in a dry run to imagine.
-    private func newTable(_ files: [InputFile], format: ValueFormat) async throws(ImportError) -> ImportTable {
-        let sample = try Sample(files, job: self, format: format)
+    private func newTable(_ files: [InputFile], sample taken: Sample?, format: ValueFormat) async throws(ImportError) -> ImportTable {
+        var sample = if let taken { taken } else { try Sample(files, job: self, format: format) }
+        let hasKey = options.key != nil || options.rowNumber != nil
+        if taken == nil, options.dryRun || (options.create && hasKey) { try sample.widenTypes(files, job: self) }
         if files[0].header == nil, sample.columns.isEmpty { throw .usage("\(files[0].path) has no JSON object to propose a table from") }
         let proposal = try TableProposal(sample, options: options)
         // Fields that have no column of their own are refused before there is a table.
@@ -194,7 +208,7 @@ package struct ImportJob: Sendable {
                 try await target.createKeyspace(name.keyspace, statement: statement)
             }
             output.line(proposal.text)
-            proposal.changedTypes.forEach(output.warn)
+            if !options.isAutomatic { proposal.changedTypes.forEach(output.warn) }
             try await target.createTable(proposal.table)
             guard let table = try await target.table(name) else {
                 throw ImportError.failure("\(target.name) does not have the table just created")

@@ -108,6 +108,14 @@ package struct ImportOptions: Equatable, Sendable {
     package var sampleRecords = 100_000
     /// Whether to suppress the progress line.
     package var quiet = false
+    /// Whether a stored table or collection of that name is replaced, once the new one is complete.
+    var replaces: Bool = false
+    /// Whether `maxRejects` is the user's choice.
+    var hasChosenMaxRejects: Bool = false
+    /// Whether the import chose the name. It then writes only to what it has created, and infers types from all records.
+    var isAutomatic: Bool = false
+    /// Whether a header's name such as `Avg. Temp` is one field of a document.
+    var keepsDottedNames: Bool = false
 
     package init(table: TableName, files: [String]) {
         self.table = table
@@ -148,6 +156,8 @@ package struct ImportOptions: Equatable, Sendable {
         ]
         var types = fieldTypes.map { "\($0.name)=\($0.type)" }
         if readsLegacyRegexes { types.append("legacy-regex") }
+        if keepsDottedNames { types.append("dotted-names") }
+        if isAutomatic { types.append("automatic") }
         if padsShortRows { types.append("pad-rows") }
         return (parts + types + later.compactMap { $0 } + values.fingerprint + writes.fingerprint).joined(separator: ";").replacing("\n", with: " ")
     }

@@ -60,6 +60,12 @@ extension ImportTarget {
     package var warning: String? { nil }
 }
 
+/// A target that takes CQL.
+protocol SchemaTarget: ImportTarget {
+    /// Runs a statement that changes the schema.
+    func execute(_ statement: String) async throws
+}
+
 /// A table that rows are imported into.
 package struct ImportTable: Equatable, Sendable {
     package let name: TableName

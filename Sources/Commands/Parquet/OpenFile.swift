@@ -36,7 +36,7 @@ package final class OpenFile {
     package var size: Int { max(lseek(descriptor, 0, SEEK_END), 0) }
 
     /// Returns fewer bytes at the end of the file.
-    func read(_ range: Range<Int>) throws(ParquetError) -> [UInt8] {
+    package func read(_ range: Range<Int>) throws(ParquetError) -> [UInt8] {
         var count = 0
         let bytes = [UInt8](unsafeUninitializedCapacity: range.count) { buffer, filled in
             count = pread(descriptor, buffer.baseAddress, range.count, range.lowerBound)

@@ -297,8 +297,8 @@ def test_the_commands_print_what_the_pages_show(reader, scene):
 
 @pytest.mark.parametrize("page", SHELL_PAGES)
 def test_the_shell_prints_what_the_page_shows(reader, page):
-    """The reader has typed the README's first example, and goes on in its keyspace."""
-    reader.run(steps("README.md")[0])
+    """The reader has typed the README's session in the shell, and goes on in its keyspace."""
+    reader.run(steps("README.md")[2])
     reader.follow(page)
 
 

@@ -53,9 +53,10 @@ final class CSVDocumentReader: DocumentReader {
         if file.documentTypes.count == columns.count {
             for index in columns.indices { columns[index].inherited = file.documentTypes[index] }
         }
-        var numbered = NumberedNames(columns.map(\.path))
-        let sampleEnd = sample.offset + (infersTypes ? Self.sampleSizeMax : 4096)
+        var numbered = NumberedNames(columns.map(\.path), keepsDottedNames: options.keepsDottedNames)
+        let sampleEnd = infersTypes && options.isAutomatic ? Int.max : sample.offset + (infersTypes ? Self.sampleSizeMax : 4096)
         while sample.offset < sampleEnd, case let outcome = try sample.next(), outcome != .end {
+            if job.interruption.isRequested { throw .interrupted("stopped") }
             guard outcome == .record, sample.fields.pointee.count == columns.count else { continue }
             numbered.sample(sample.fields.pointee, nulls: nulls)
             for index in columns.indices {

@@ -30,6 +30,11 @@ struct CollectionWriter: Sendable {
 
     func drop() async throws(ImportError) { _ = try await run(["drop": .string(name.table)], allowing: .namespaceNotFound) }
 
+    /// Takes the place of another collection in one step.
+    func rename(to new: TableName) async throws(ImportError) {
+        _ = try await run(["renameCollection": .string("\(name)"), "to": .string("\(new)"), "dropTarget": true, "$db": "admin"])
+    }
+
     func close() async throws(ImportError) {
         do { try await endpoint.close() } catch { throw failure(error.message) }
     }

@@ -54,6 +54,7 @@ final class DocumentImport {
             into: identity.map { ImportTable(name: job.options.table, columns: [], identity: $0) }
         )
         let isResumed = start != ImportPosition()
+        if job.options.isAutomatic, identity != nil, !isResumed { throw job.nameIsTaken }
         let (pipes, types) = try check(files, job, isResumed: isResumed)
         if job.options.batchesInFlight > 1, job.options.batchesInFlight != ImportOptions.defaultBatchesInFlight {
             job.output.line("warning: --in-flight is for tables; documents are written one batch at a time, to keep their order")
@@ -86,7 +87,9 @@ final class DocumentImport {
                 run.say("warning: \(option): no document has the field \(ExtendedJSON.quoted(path))")
             }
         }
-        if writer != nil, run.hasMadeIDs, run.hasAdvised, run.done.written > 0, !job.options.drop {
+        if writer != nil, run.hasMadeIDs, run.hasAdvised, run.done.written > 0, !job.options.drop, !job.options.replaces,
+            !job.options.isAutomatic
+        {
             let remedy = isNew ? "add --drop" : "first delete its documents"
             run.say("to repeat this import with other options, \(remedy); otherwise those without _id are stored twice")
         }

@@ -11,11 +11,15 @@ struct NumberedNames {
     /// The numbered columns, by the column that has their name without a number.
     private var undecided: [Int: [Int]] = [:]
 
-    init(_ names: [String?]) {
+    /// - Parameter keepsDottedNames: whether `Avg. Temp` is no path either, nor is `price.usd` beside a scalar in `price`.
+    init(_ names: [String?], keepsDottedNames: Bool) {
         let indices = Dictionary(zip(names, 0...)) { first, _ in first }
         for case (let index, let name?) in names.enumerated() {
             let parts = name.split(separator: ".")
-            guard parts.count == 2, UInt(parts[1]) != nil, let first = indices[String(parts[0])] else { continue }
+            if keepsDottedNames, parts.count > 1, name.contains(" ") { plain.insert(index) }
+            guard parts.count == 2, keepsDottedNames || UInt(parts[1]) != nil, let first = indices[String(parts[0])] else {
+                continue
+            }
             undecided[first, default: []].append(index)
         }
     }

@@ -49,6 +49,9 @@ struct DumpFolder: Dump {
         }
     }
 
+    /// Whether a path has files of a dump, or cannot be examined.
+    static func mayBe(at path: String, _ fileSystem: any FileSystem) -> Bool { (try? files(at: path, fileSystem))?.isEmpty != true }
+
     /// Keeps an import of files into one collection from merging a dump's collections, or silently losing their indexes.
     static func checkImport(
         of paths: [String],

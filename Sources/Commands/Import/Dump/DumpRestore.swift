@@ -13,10 +13,10 @@ final class DumpRestore {
     private var refusedCount: Int = 0
 
     static func open(_ path: String, _ environment: Environment) throws -> any Dump {
-        let advice: String = "name a table and the files to import, a dump of mongodump, or --from; - is standard input"
+        let advice: String = "name the files to import, a dump of mongodump, or --from; a pipe or - needs KEYSPACE.TABLE before it"
         guard !path.isEmpty else { throw ImportError.usage(advice) }
         let kind: FileKind? = try environment.fileSystem.kind(path)
-        guard kind != nil || path == "-" else { throw ImportError.usage("there is no dump \(path); \(advice)") }
+        guard kind != nil || path == "-" else { throw ImportError.usage("there is no file or folder \(path); \(advice)") }
         if kind != .directory {
             let bytes: InputBytes = try DumpReader.bytes(at: path, environment)
             if try bytes.head(environment).starts(with: BSONDumpReader.archiveMagic) { return try DumpArchive(bytes, environment) }

@@ -11,7 +11,7 @@ internal import Synchronization
 package import ToolSupport
 
 /// The engine inside this process: rows become mutations of its shards, without CQL between.
-package final class EmbeddedImportTarget: ImportTarget {
+package final class EmbeddedImportTarget: ImportTarget, SchemaTarget {
     package let name: String
     let embedded: EmbeddedDatabase
     private var node: Node { embedded.database.node }
@@ -74,7 +74,7 @@ package final class EmbeddedImportTarget: ImportTarget {
         for statement in table.typeStatements + [table.createStatement] { try await execute(statement) }
     }
 
-    private func execute(_ statement: String) async throws {
+    func execute(_ statement: String) async throws {
         _ = try await DatabaseConnection.embedded(embedded).query(statement)
     }
 

@@ -48,16 +48,15 @@ extension ImportCommand {
         "--ssl", "--tls-authority", "--tls-certificate", "--tls-key", "--tls-server-name",
     ]
 
-    /// Restores a dump or copies a server, and returns the exit code; nil if the arguments ask for an import of files.
+    /// Imports files under their own names, a dump or a server, and returns the exit code; nil if the arguments name a table.
     ///
     /// - Parameter words: the command line, which tells the options that were given from their defaults.
     func migrate(words: [String], output: ImportOutput) async throws(ImportError) -> Int32? {
+        if let code = try await AutomaticImport(self, environment: .system(), output: output)?.run() { return code }
         let given: [Substring] = words.prefix { $0 != "--" }.filter { $0.hasPrefix("--") }.map { $0.prefix { $0 != "=" } }
         guard LocalPath.problem(with: table) == nil else { throw .usage("to copy a server, pass its address as --from") }
         guard migration.from != nil || files.isEmpty else {
-            if let option = given.first(where: Self.dumpOptions.union(Self.copyOptions).contains) {
-                throw .usage("\(option) is not for an import of files into one table or collection")
-            }
+            try refuseMigrationOptions(words: words)
             if documents { try DumpFolder.checkImport(of: files, into: table, fileSystem: POSIXFileSystem(), output: output) }
             return nil
         }
@@ -75,7 +74,14 @@ extension ImportCommand {
         }
     }
 
+    func refuseMigrationOptions(words: [String]) throws(ImportError) {
+        let given = words.prefix { $0 != "--" }.map { $0.prefix { $0 != "=" } }
+        guard let option = given.first(where: Self.dumpOptions.union(Self.copyOptions).contains) else { return }
+        throw .usage("\(option) is not for an import of files into one table or collection")
+    }
+
     private func checkMigration(_ given: [Substring]) throws(ImportError) {
+        guard keyspace == nil else { throw .usage("--keyspace is only for files that are named without a table") }
         let (mode, own): (String, Set<Substring>) =
             if migration.from == nil {
                 ("a dump", ["--drop", "--dry-run"])

@@ -18,17 +18,18 @@ struct KeyFinder {
     private static let suggestionCountMax = 4
     /// So many partitions spread the rows over the shards of a cluster.
     private static let partitionCountMin = 256
-    /// How many hashes may be looked at; bounds the time to about a second.
-    private static let workMax = 60_000_000
+    /// How many hashes may be looked at; the default bounds the time to about a second.
+    private let workMax: Int
 
     private let sample: Sample
     private let candidates: [Int]
-    private let distinct: [Int]
+    let distinct: [Int]
     private var table: [UInt64]
     private var work = 0
 
     /// - Parameter candidates: the sample's columns that may be part of a key.
-    init(_ sample: Sample, candidates: [Int]) {
+    init(_ sample: Sample, candidates: [Int], workMax: Int = 60_000_000) {
+        self.workMax = workMax
         self.candidates = candidates
         self.sample = sample
         distinct = sample.columns.map { Set($0.hashes).count }
@@ -55,13 +56,13 @@ struct KeyFinder {
         from: Int,
         into found: inout [[Int]]
     ) {
-        guard found.count < KeyFinder.suggestionCountMax, work < KeyFinder.workMax else { return }
+        guard found.count < KeyFinder.suggestionCountMax, work < workMax else { return }
         if chosen.count == size {
             if isUnique(chosen) { found.append(chosen) }
             return
         }
         guard from < candidates.count else { return }
-        for index in from..<candidates.count where found.count < KeyFinder.suggestionCountMax && work < KeyFinder.workMax {
+        for index in from..<candidates.count where found.count < KeyFinder.suggestionCountMax && work < workMax {
             // Combinations count too: a wide table has billions.
             work += 32
             search(
@@ -78,7 +79,7 @@ struct KeyFinder {
         var combinations = 1.0
         for column in columns { combinations *= Double(distinct[column]) }
         guard combinations >= Double(sample.recordCount) else { return false }
-        for index in table.indices { table[index] = 0 }
+        table.withUnsafeMutableBytes { _ = $0.initializeMemory(as: UInt8.self, repeating: 0) }
         work += table.count / 8
         let mask = table.count - 1
         for record in 0..<sample.recordCount {

@@ -17,6 +17,8 @@ struct Sample {
         /// What holds its values in all Parquet files, and how many of those were sampled.
         var declared: ParquetType.Field?
         var declaredCount: Int = 0
+        /// How many of the inference's values stand after the sample.
+        var laterCount: Int = 0
 
         init(name: String, format: ValueFormat) {
             self.name = name
@@ -41,6 +43,8 @@ struct Sample {
     private var firstFileNulls: [(asText: Int, asOther: Int)]?
     /// The bytes of the records.
     private var size: Int = 0
+    /// For each file, the offset behind its sampled records; nil if they are all.
+    private var ends: [Int?] = []
 
     /// A sample holds at most this many bytes of records.
     private static let sizeMax = 64 << 20
@@ -53,12 +57,12 @@ struct Sample {
         renames = job.options.values.fieldColumns
         for file in files {
             if job.interruption.isRequested { throw .interrupted("stopped") }
-            try add(file, job: job, fileCount: files.count)
+            ends.append(try add(file, job: job, fileCount: files.count))
             if firstFileNulls == nil { firstFileNulls = columns.indices.map { (nullCount($0, as: .text), nullCount($0, as: .int)) } }
         }
     }
 
-    private mutating func add(_ file: InputFile, job: ImportJob, fileCount: Int) throws(ImportError) {
+    private mutating func add(_ file: InputFile, job: ImportJob, fileCount: Int) throws(ImportError) -> Int? {
         func limit(_ total: Int, used: Int) -> Int { max(total, used + max(total / fileCount, 1)) }
         // Parquet declares its types, so with a key that is given, the sample only shows gross mistakes.
         let isSettled = file.parquetFields != nil && job.options.key != nil
@@ -83,8 +87,9 @@ struct Sample {
                     columns[place].declaredCount -= 1
                 }
             }
-            return
+            return 0
         }
+        defer { for index in columns.indices { pad(index) } }
         // Each earlier record, also a malformed one, had at least one byte, so no row number repeats.
         let reader = try file.records(job.environment, again: true, at: ImportPosition(read: size))
         let isJSON = file.header == nil
@@ -92,7 +97,7 @@ struct Sample {
         var offset = reader.offset
         while recordCount < countMax, size <= sizeMax, recordCount * columns.count < cellCountMax {
             let outcome = try reader.next()
-            if outcome == .end { break }
+            if outcome == .end { return nil }
             size += reader.offset - offset
             offset = reader.offset
             guard outcome == .record, file.header == nil || reader.fields.pointee.count == places.count else { continue }
@@ -104,21 +109,118 @@ struct Sample {
             }
             recordCount += 1
         }
-        for index in columns.indices { pad(index) }
+        return offset
+    }
+
+    /// Reads the rest of the files that can be read twice, and widens the types that would reject a value there.
+    ///
+    /// The other types stay, since programs rely on the tables that earlier releases made of such files.
+    mutating func widenTypes(_ files: [InputFile], job: ImportJob) throws(ImportError) {
+        var whole = self
+        var widened: Set<Int> = []
+        for (index, file) in files.enumerated() where ends[index] != nil && !file.isPipe && file.parquetFields == nil {
+            do throws(ImportError) {
+                try whole.scan(file, at: index, job: job, widened: &widened, from: self) { _, _ in true }
+            } catch {
+                // Damage stops the import when it gets there; the records before it are written.
+                guard case .failure = error else { throw error }
+            }
+        }
+        for index in widened { columns[index] = whole.columns[index] }
+    }
+
+    /// Reads all records of a file, and infers the types from those after the sample too.
+    ///
+    /// `visit` gets each record and the columns of its fields, or nil for a malformed one. It returns whether to go on.
+    mutating func scan(_ file: InputFile, at index: Int, job: ImportJob, visit: (RecordReader, [Int]?) -> Bool) throws(ImportError) {
+        var widened: Set<Int> = []
+        try scan(file, at: index, job: job, widened: &widened, from: nil, visit: visit)
+    }
+
+    /// Adds to `widened` the columns with a value that their type in `sampled` rejects. Without it, new fields get columns.
+    private mutating func scan(
+        _ file: InputFile,
+        at index: Int,
+        job: ImportJob,
+        widened: inout Set<Int>,
+        from sampled: Sample?,
+        visit: (RecordReader, [Int]?) -> Bool
+    ) throws(ImportError) {
+        let reader = try file.records(job.environment, again: true)
+        let quoting = file.nullQuoting
+        let converters = sampled?.columns.map { ValueConverter($0.inference.type, format: format) }
+        let inferredCount = file.parquetFields == nil ? Int.max : (file.rowNumber == nil ? 0 : 1) + file.folderFields.count
+        let end = ends[index] ?? .max
+        let isJSON = file.header == nil
+        // Most values repeat in their column, and then say nothing new about its type.
+        var recent = [UInt64](repeating: 0, count: 1 << 16)
+        var scratch = ByteWriter()
+        var places: [Int] = []
+        var taken: Set<Int> = []
+        // Text holds every value, so only the other columns are watched.
+        var watched: [(slot: Int, place: Int)] = []
+        while case let outcome = try reader.next(), outcome != .end {
+            if job.interruption.isRequested { throw .interrupted("stopped") }
+            while case let names = file.header ?? reader.names, places.count < names.count {
+                let name = names[places.count]
+                let place = sampled == nil ? place(of: name, taken: &taken) : knownPlace(of: name, taken: taken)
+                if let place {
+                    taken.insert(place)
+                    let isOpen = columns[place].inference.valueCount == 0 || columns[place].inference.type != .text
+                    if isOpen, places.count < inferredCount { watched.append((places.count, place)) }
+                }
+                places.append(place ?? -1)
+            }
+            let fields = reader.fields
+            let isRecord = outcome == .record && (isJSON || fields.pointee.count == places.count)
+            guard visit(reader, isRecord ? places : nil) else { return }
+            guard isRecord, reader.offset > end else { continue }
+            for (slot, place) in watched {
+                let kind = fields.pointee.kind(slot)
+                guard kind != .absent, kind != .null else { continue }
+                let view = fields.pointee.view(slot)
+                let isString = isJSON && fields.pointee.isQuoted(slot)
+                let hash = Checksum.xxh3(view, seed: UInt64(truncatingIfNeeded: slot * 2 + (isString ? 1 : 0)))
+                let entry = Int(truncatingIfNeeded: hash) & (recent.count - 1)
+                guard recent[entry] != hash, !isNull(reader, slot, quoting) else { continue }
+                recent[entry] = hash
+                _ = columns[place].inference.observe(view, kind: kind, isString: isString, line: reader.recordLine)
+                columns[place].laterCount += 1
+                scratch.removeAll()
+                if converters?[place].convert(view, kind: kind, into: &scratch).isValid == false { widened.insert(place) }
+            }
+        }
+        ends[index] = nil
+    }
+
+    /// Whether a field's text stands for null in a column that is not text.
+    private func isNull(_ reader: RecordReader, _ slot: Int, _ quoting: NullQuoting?) -> Bool {
+        let fields = reader.fields
+        return fields.pointee.kind(slot) != .composite
+            && format.nulls.contains(fields.pointee.view(slot), isQuoted: fields.pointee.isQuoted(slot), isText: false)
+            && quoting?.isValue(slot, in: fields.pointee, format.nulls) != true
+    }
+
+    private func plainName(of field: String) -> String {
+        let target = renames[field] ?? field
+        return FieldName.plain(target) ?? FieldName.folded(target)
+    }
+
+    private func knownPlace(of name: String, taken: Set<Int>) -> Int? {
+        let near = renames[name] ?? name == "-" ? nil : byPlainName[plainName(of: name)]
+        return [byName[name], near].compactMap { $0 }.first { !taken.contains($0) }
     }
 
     /// The column for a field of the current file: that of an earlier file with the same name or nearly so, or a new one.
     ///
     /// - Parameter taken: the columns of the file's other fields.
     private mutating func place(of name: String, taken: inout Set<Int>) -> Int {
-        let target = renames[name] ?? name
-        let plain = FieldName.plain(target) ?? FieldName.folded(target)
-        let earlier = [byName[name], target == "-" ? nil : byPlainName[plain]].compactMap { $0 }.first { !taken.contains($0) }
+        let earlier = knownPlace(of: name, taken: taken)
         let place = earlier ?? columns.count
         if earlier == nil {
             columns.append(Column(name: name, format: format))
             byName[name] = place
-            byPlainName[plain] = place
+            byPlainName[plainName(of: name)] = place
         }
         pad(place)
         taken.insert(place)
@@ -143,9 +245,7 @@ struct Sample {
         guard kind != .absent, kind != .null else { return 0 }
         let view = reader.fields.pointee.view(slot)
         let isQuoted = reader.fields.pointee.isQuoted(slot)
-        if kind != .composite, format.nulls.contains(view, isQuoted: isQuoted, isText: false),
-            quoting?.isValue(slot, in: reader.fields.pointee, format.nulls) != true
-        {
+        if isNull(reader, slot, quoting) {
             guard !format.nulls.contains(view, isQuoted: isQuoted, isText: true) else { return 0 }
             columns[index].textCount += 1
             return Checksum.xxh3(view) | 1
@@ -160,7 +260,7 @@ struct Sample {
     /// How many records have no value for a column of a type.
     func nullCount(_ column: Int, as type: CQLType) -> Int {
         let isText = type == .text || type == .ascii
-        return recordCount - columns[column].inference.valueCount - columns[column].declaredCount
+        return recordCount - columns[column].inference.valueCount + columns[column].laterCount - columns[column].declaredCount
             - (isText ? columns[column].textCount : 0)
     }
 

@@ -252,6 +252,8 @@ struct TypeInference {
     /// Whether it has doubles such as 1.9 and 1.10. A program that pads numbers pads them all, so these are versions or codes.
     var hasNumericCodes: Bool { type == .double && (placesMin < paddedPlacesMax || hasBareExponent) }
 
+    var hasComposites: Bool { has(.composite) }
+
     private func has(_ form: Form) -> Bool { seen & form.bit != 0 }
 
     private func count(of forms: Int) -> Int { Form.allCases.reduce(0) { $0 + (forms & $1.bit == 0 ? 0 : counts[$1.rawValue]) } }

@@ -50,6 +50,9 @@ package struct ReadArguments: ParsableArguments {
     @Flag(help: "With --documents, read {$regex, $options} in JSON as a regular expression.")
     var legacyRegex: Bool = false
 
+    @Flag(help: "Read a header such as Avg. Temp as one name of a document, not as a path. (default: if no collection is named)")
+    var dottedNames: Bool = false
+
     @Option(
         help: ArgumentHelp(
             "The text encoding, such as windows-1252 or utf-16. (default: UTF-8; UTF-16 is detected)",
@@ -103,6 +106,7 @@ package struct ReadArguments: ParsableArguments {
         options.skipLines = skip
         options.trims = trim
         options.padsShortRows = padRows
+        options.keepsDottedNames = dottedNames
         options.takesRawFiles = rawFiles
         options.readsLegacyRegexes = legacyRegex
         if let encoding { _ = try TranscodingSource(BytesSource([]), encoding: TranscodingSource.name(of: encoding)) }

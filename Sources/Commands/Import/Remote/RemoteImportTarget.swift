@@ -9,7 +9,7 @@ internal import Synchronization
 package import ToolSupport
 
 /// A node or its cluster, through the CQL driver: rows go in unlogged batches to the nodes and shards that own them.
-package final class RemoteImportTarget: ImportTarget {
+package final class RemoteImportTarget: ImportTarget, SchemaTarget {
     /// The metric counts only on a vector of floats.
     private typealias Index = (column: String, part: IndexPart, metric: VectorMetric?)
 
@@ -161,9 +161,9 @@ package final class RemoteImportTarget: ImportTarget {
 
     package func nodes() async throws -> [NodeLocation] { client.nodeLocations }
 
-    package func createKeyspace(_ name: String, statement: String) async throws {
-        _ = try await client.query(statement)
-    }
+    func execute(_ statement: String) async throws { _ = try await client.query(statement) }
+
+    package func createKeyspace(_ name: String, statement: String) async throws { try await execute(statement) }
 
     package func createTable(_ table: ImportTable) async throws {
         for statement in table.typeStatements + [table.createStatement] { _ = try await client.query(statement) }

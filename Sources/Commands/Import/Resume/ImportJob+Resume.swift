@@ -6,7 +6,7 @@ internal import TextFormat
 
 extension ImportJob {
     var stateArguments: String {
-        if let documents {
+        if let documents, options.isDocuments {
             return "the collection \(options.table) in \(documents.place); \(options.fingerprint)".replacing("\n", with: " ")
         }
         return "\(options.table) in \(target?.name ?? "nothing"); \(options.fingerprint)"

@@ -137,6 +137,7 @@ final class ImportLedger {
         .failure(
             "\(count.grouped) records are rejected, more than --max-rejects \(job.options.maxRejects) allows; the first are in "
                 + rejectsPath
+                + (job.options.isAutomatic && !job.options.replaces ? "; --replace starts over with other options" : "")
         )
     }
 
@@ -195,8 +196,8 @@ final class ImportLedger {
         )
         if done.rejected > 0, rejects != nil {
             job.output.line("rejected records, with reasons: \(rejectsPath)")
-            if !job.options.dryRun {
-                let exception = job.options.drop ? ", but without --drop" : ""
+            if !job.options.dryRun, !job.options.isAutomatic {
+                let exception = job.options.drop ? ", but without --drop" : job.options.replaces ? ", but without --replace" : ""
                 job.output.line("to load them, correct its record column and import it with the same options" + exception)
             }
         }

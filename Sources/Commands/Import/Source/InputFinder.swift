@@ -15,8 +15,8 @@ struct InputFinder {
     private let tables: TableFormatFinder
     private let copies: ParquetCopies = ParquetCopies()
 
-    private static let dataEndings: Set<Substring> = ["csv", "tsv", "tab", "psv", "json", "ndjson", "jsonl", "bson"]
-    private static let parquetEndings: Set<Substring> = ["parquet", "parq", "pq"]
+    static let dataEndings: Set<Substring> = ["csv", "tsv", "tab", "psv", "json", "ndjson", "jsonl", "bson"]
+    static let parquetEndings: Set<Substring> = ["parquet", "parq", "pq"]
     /// What macOS, Hadoop and Spark leave beside data.
     private static let markers: Set<Substring> = ["__MACOSX", "_SUCCESS", "_temporary", "_metadata", "_common_metadata"]
     private static let packingDepthMax: Int = 3
@@ -275,6 +275,6 @@ struct InputFinder {
 extension ImportJob {
     /// The files of the import, in order.
     func openFiles() async throws(ImportError) -> [InputFile] {
-        try InputFinder(self, table: try await attempting { try await target?.table(options.table) }).files()
+        try InputFinder(self, table: try await existingTable()).files()
     }
 }

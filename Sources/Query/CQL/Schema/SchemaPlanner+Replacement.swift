@@ -4,10 +4,10 @@ internal import CQLProtocol
 internal import Model
 
 extension AlterTableStatement {
-    /// The name in `WITH replaces = 'NAME'`, if that is the whole change.
+    /// The name in `WITH replaces = 'NAME'`. Other options do not hide it, since some are removed after the authorization.
     var replacedName: String? {
-        guard case .setProperties(let list) = change, list.count == 1 else { return nil }
-        return try? PropertyList(list).string("replaces")
+        guard case .setProperties(let list) = change else { return nil }
+        return try? PropertyList(list.filter { $0.name.name == "replaces" }).string("replaces")
     }
 }
 

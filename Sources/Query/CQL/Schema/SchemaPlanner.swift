@@ -107,7 +107,10 @@ package struct SchemaPlanner {
         guard table.view == nil else {
             throw .invalid("Cannot use ALTER TABLE on a materialized view; use ALTER MATERIALIZED VIEW instead")
         }
-        if let name = statement.replacedName { return try replace(name, by: table) }
+        if let name = statement.replacedName, case .setProperties(let list) = statement.change {
+            guard list.count == 1 else { throw .invalid("The option 'replaces' must stand alone; set the others first") }
+            return try replace(name, by: table)
+        }
         let types = UserTypes(of: table.keyspace, in: schema)
         let altered = try TableAlteration(table, now: now, types: types, hasViews: schema.hasViews(of: table)).apply(statement.change)
         let masked = try MaskPlanner(altered ?? table, types).apply(statement.change, before: table, newID)

@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Client
+internal import ClientOptions
+internal import Environment
+import Glibc
+internal import Model
+internal import ToolSupport
+
+/// `tholos import FILE…`: each data set becomes a new table or collection that is named after it.
+final class AutomaticImport {
+    /// The shell's default database.
+    private static let defaultKeyspace: String = "test"
+    /// The user cannot know whether a file becomes a table, so `--type` takes the names of both languages.
+    private static let typeNames: [(table: String, collection: String)] = [
+        ("text", "string"), ("bigint", "long"), ("boolean", "bool"),
+    ]
+
+    private let command: ImportCommand
+    private let environment: Environment
+    private let output: ImportOutput
+    private let keyspace: String
+    private var target: (any ImportTarget)?
+    private var documents: (any DocumentEndpoint)?
+    /// The files of the arguments, opened as documents.
+    private var documentFiles: [String: [InputFile]] = [:]
+
+    /// Returns nil if the first argument is the name of a table or a dump.
+    init?(_ command: ImportCommand, environment: Environment, output: ImportOutput) throws(ImportError) {
+        guard command.migration.from == nil, command.reading.format != .cassandra, try Self.namesFiles(command, environment) else {
+            return nil
+        }
+        // As in earlier releases, these options create the table `csv` in the keyspace `a` for `a.csv b.csv`.
+        if Self.mayNameTable(command), command.create || command.documents {
+            output.warn("\(command.table) is taken as the name to import into; with --keyspace it is a file")
+            return nil
+        }
+        let text = command.keyspace ?? Self.defaultKeyspace
+        guard let name = TableName(text + ".t") else { throw .usage("--keyspace: expected a name such as shop, got \"\(text)\"") }
+        keyspace = name.keyspace
+        self.command = command
+        self.environment = environment
+        self.output = output
+    }
+
+    private static func namesFiles(_ command: ImportCommand, _ environment: Environment) throws(ImportError) -> Bool {
+        let path = command.table
+        if InputStore.isInS3(path) { return true }
+        // A pipe may bring a dump, and must not be opened twice.
+        var status = stat()
+        guard stat(path, &status) == 0 else {
+            return InputStore.isPattern(path) && LocalPath.problem(with: path) == nil && !mayNameTable(command)
+        }
+        if mayNameTable(command) { return DataSet.isFileName(path) && !command.files.contains(path) }
+        guard command.files.isEmpty else { return true }
+        if DumpFolder.mayBe(at: path, environment.fileSystem) { return false }
+        guard status.st_mode & S_IFMT == S_IFREG else { return status.st_mode & S_IFMT == S_IFDIR }
+        return try !DumpReader.bytes(at: path, environment).head(environment).starts(with: BSONDumpReader.archiveMagic)
+    }
+
+    private static func mayNameTable(_ command: ImportCommand) -> Bool {
+        guard !command.files.isEmpty, command.keyspace == nil else { return false }
+        let database = command.table.prefix { $0 != "." }
+        guard command.documents else { return TableName(command.table) != nil }
+        return !database.isEmpty && database != command.table && !database.contains("/")
+    }
+
+    /// Returns the exit code, or nil if the first argument turns out to be the name of a stored table.
+    func run() async throws(ImportError) -> Int32? {
+        let code: Int32?
+        do throws(ImportError) {
+            code = try await importAll()
+        } catch {
+            try? await close()
+            throw error
+        }
+        try await close()
+        return code
+    }
+
+    private func importAll() async throws(ImportError) -> Int32? {
+        try command.refuseMigrationOptions(words: CommandLine.arguments)
+        guard !command.drop, command.mode == nil, command.upsertFields == nil else {
+            throw .usage("--drop, --mode and --upsert-fields need --documents DATABASE.COLLECTION; --replace needs no name")
+        }
+        try await connect()
+        if Self.mayNameTable(command), let name = TableName(command.table) {
+            var job = try job(for: command.table, asDocuments: false)
+            job.options.table = name
+            if try await job.exists() { return nil }
+        }
+        let sets = try dataSets()
+        var codes: [Int32] = []
+        for set in sets {
+            do throws(ImportError) {
+                codes.append(try await load(set))
+            } catch {
+                guard case .usage = error, sets.count > 1 else { throw error }
+                output.warn("\(set.path) is skipped: \(error)")
+                codes.append(error.exitCode)
+            }
+        }
+        return Set(codes).count == 1 ? codes[0] : ImportExit.someRejected
+    }
+
+    private func connect() async throws(ImportError) {
+        let options = try job(for: command.table, asDocuments: false).options
+        let security = try command.loadSecurity(options)
+        Interruption.catchSignals()
+        // A node may serve documents to a user who has not named its CQL port.
+        if !command.documents || command.embedded != nil { target = try await command.connect(options, security, environment) }
+        guard !options.dryRun else { return }
+        let node = try command.address(forDocuments: command.documents)
+        if let embedded = target as? EmbeddedImportTarget {
+            documents = BorrowedEndpoint(embedded.documents)
+        } else if let port = documentPort(beside: node.port) {
+            documents = DocumentClient(host: node.host, port: port, timeoutSeconds: 120, security: security)
+        }
+    }
+
+    /// Nil beside an unusual CQL port, since another server may listen on the default one.
+    private func documentPort(beside port: Int) -> Int? {
+        command.documents ? port : command.documentPort.map(Int.init) ?? (port == 9042 ? DocumentClient.defaultPort : nil)
+    }
+
+    private func close() async throws(ImportError) {
+        try? await documents?.close()
+        try await target?.close()
+    }
+
+    private func dataSets() throws(ImportError) -> [DataSet] {
+        var sets: [DataSet] = []
+        for argument in [command.table] + command.files {
+            let files = try InputFinder(try job(for: argument, asDocuments: command.documents), table: nil).files()
+            if let file = files.first(where: { $0.isPipe || $0.isRejectFile }) {
+                throw .usage("\(file.path) is a \(file.isPipe ? "pipe" : "reject file"); name its KEYSPACE.TABLE before it")
+            }
+            if command.documents { documentFiles[argument] = files }
+            sets += DataSet.all(of: files, argument: argument)
+        }
+        var paths: [String: String] = [:]
+        for set in sets {
+            guard let other = paths.updateValue(set.path, forKey: set.name) else { continue }
+            throw .usage("\(other) and \(set.path) would both be \(keyspace).\(set.name); import one with another --keyspace")
+        }
+        guard sets.count == 1 || (command.resume == nil && command.rejects.map(RejectFile.isDevice) != false) else {
+            throw .usage("--rejects and --resume are for one table, but the files make \(sets.count)")
+        }
+        return sets
+    }
+
+    private func job(for argument: String, named name: String = "t", asDocuments: Bool) throws(ImportError) -> ImportJob {
+        var named = command
+        let table = TableName(keyspace: keyspace, table: name)
+        named.table = asDocuments ? table.description : table.cql
+        named.files = [argument]
+        named.keyspace = nil
+        named.documents = asDocuments
+        if !asDocuments { named.documentPort = nil }
+        if !command.documents { named.port = asDocuments ? nil : command.port }
+        named.types = command.types.map { text in
+            let pairs = Self.typeNames.map { asDocuments ? ($0.table, $0.collection) : ($0.collection, $0.table) }
+            return pairs.first { text.hasSuffix("=" + $0.0) }.map { String(text.dropLast($0.0.count)) + $0.1 } ?? text
+        }
+        var options = try named.options()
+        options.create = true
+        options.isAutomatic = true
+        options.keepsDottedNames = true
+        return ImportJob(
+            options: options,
+            environment: environment,
+            target: target,
+            documents: documents.map(BorrowedEndpoint.init),
+            output: output,
+            interruption: .bySignal
+        )
+    }
+
+    private func load(_ set: DataSet) async throws(ImportError) -> Int32 {
+        var job = try job(for: set.argument, named: set.name, asDocuments: command.documents)
+        let mayResume = !command.fresh && (try? environment.fileSystem.kind(job.options.state)) != nil
+        if !command.replace, !mayResume, try await job.exists() { throw job.nameIsTaken }
+        var choice = command.documents ? nil : try TableChoice(set.files, job: job)
+        let summary: ImportJob.Summary
+        switch try choice?.decide() ?? .collection(reason: "--documents is given") {
+        case .table(let key, let sample):
+            let columns = FieldName.list(key.columns)
+            output.line("\(set.path) becomes the table \(job.options.table); its key (\(columns)) is unique in all records")
+            job.options.key = key.cql
+            summary = try await job.run(set.files, sample: sample)
+        case .collection(let reason):
+            output.line("\(set.path) becomes the collection \(job.options.table), because \(reason)")
+            guard documents != nil || command.dryRun else { throw .usage("a collection needs the node's --document-port") }
+            job = try self.job(for: set.argument, named: set.name, asDocuments: true)
+            summary = try await job.run(try reopen(set, for: job), sample: nil)
+        }
+        guard !command.dryRun else { return summary.exitCode }
+        if summary.rejected > 0 { output.line("to load them, correct the file or the options, and add --replace") }
+        output.line("to look at it: " + (try shellCommand(for: job.options)))
+        return summary.exitCode
+    }
+
+    /// Parquet and some CSV files are read in another way for documents.
+    private func reopen(_ set: DataSet, for job: ImportJob) throws(ImportError) -> [InputFile] {
+        if documentFiles[set.argument] == nil {
+            var silent = job
+            silent.output = ImportOutput(isTerminal: false, line: { _ in }, progress: { _ in })
+            documentFiles[set.argument] = try InputFinder(silent, table: nil).files()
+        }
+        let paths = Set(set.files.map(\.path))
+        let files = documentFiles[set.argument, default: []].filter { paths.contains($0.path) }
+        guard files.count == set.files.count else { throw .usage("the files of \(set.path) have changed; run the import again") }
+        for note in Set(files.flatMap(\.notes)).subtracting(set.files.flatMap(\.notes)).sorted() {
+            output.line("\(set.path): \(note)")
+        }
+        return files
+    }
+
+    private func shellCommand(for options: ImportOptions) throws(ImportError) -> String {
+        var words = ["tholos", "shell"]
+        if let folder = command.embedded {
+            words += ["--embedded", folder]
+        } else if command.documents {
+            let node = try command.address(forDocuments: true)
+            words.append("mongodb://" + ConnectionSecurity.place(node.host, node.port))
+        } else {
+            let node = try command.address(forDocuments: false)
+            words += [node.host, "\(node.port)"]
+            if let port = command.documentPort { words += ["--document-port", "\(port)"] }
+        }
+        if let user = command.security.user { words += ["--user", user] }
+        if command.security.usesTLS { words.append("--tls") }
+        if let authority = command.security.tlsAuthority { words += ["--tls-authority", authority] }
+        let name = options.table
+        // A name such as `stats` is also a method of `db`.
+        let find = "use \(CQLIdentifier.quotedIfNeeded(keyspace)); db.getCollection(\"\(name.table)\").find().limit(10)"
+        words += ["-e", options.isDocuments ? find : "SELECT * FROM \(name.cql) LIMIT 10"]
+        return words.map { $0.allSatisfy { $0.isLetter || $0.isNumber || "-./:".contains($0) } ? $0 : TableProposal.argument($0) }
+            .joined(separator: " ")
+    }
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Client
+internal import Environment
+internal import Model
+internal import ToolSupport
+
+/// `--replace`: the records go into a staging table or collection, which then takes the old one's name.
+extension ImportJob {
+    var nameIsTaken: ImportError {
+        .usage("\(options.table) exists; --replace replaces it. To add to it, name it before the file")
+    }
+
+    /// Whether a table or collection has the name.
+    func exists() async throws(ImportError) -> Bool {
+        if let target { return try await attempting { try await target.table(options.table) } != nil }
+        return try await collection(options.table)?.identity() != nil
+    }
+
+    func replace(with files: [InputFile], sample: Sample?) async throws(ImportError) -> Summary {
+        let name = options.table
+        if let file = files.first(where: \.isRejectFile) {
+            throw .usage("\(file.path) is a reject file, so --replace would delete the records of the first import; omit --replace")
+        }
+        let wasCollection = try await checkReplaceable()
+        let job = stagingJob()
+        let staging = job.options.table
+        output.line("loading \(staging), which replaces \(name) when it is complete")
+        let summary: Summary
+        do throws(ImportError) {
+            summary = try await job.load(files, sample: sample)
+            guard summary.written > 0 else { throw .usage("the input has no records") }
+        } catch {
+            try? await drop(staging, isCollection: options.isDocuments)
+            throw error.adding("\(name) is unchanged")
+        }
+        do throws(ImportError) {
+            if wasCollection != options.isDocuments { try await drop(name, isCollection: wasCollection) }
+            if options.isDocuments { try await collection(staging)?.rename(to: name) } else { try await rename(staging) }
+        } catch {
+            throw error.adding("if \(name) was not replaced, the new \(options.unit) are in \(staging)")
+        }
+        // An interrupted import into the old one cannot be resumed any more.
+        try? SmallFile(path: options.state, fileSystem: environment.fileSystem).remove()
+        output.line("replaced \(name); its indexes and options are not carried over")
+        return summary
+    }
+
+    private func stagingJob() -> ImportJob {
+        var job = self
+        let stem = (FieldName.plain(options.table.table) ?? "new").prefix(24)
+        let suffix = String(environment.random.next() >> 24, radix: 16)
+        job.options.table = TableName(keyspace: options.table.keyspace, table: "\(stem)_import_\(suffix)")
+        job.options.rejectsPath = options.rejects
+        job.options.isResumable = false
+        if !options.hasChosenMaxRejects { job.options.maxRejects = 0 }
+        job.documents = documents.map(BorrowedEndpoint.init)
+        return job
+    }
+
+    /// Lets the database refuse before the files are loaded, and returns whether the old one is a collection.
+    private func checkReplaceable() async throws(ImportError) -> Bool {
+        guard target != nil else { return true }
+        do {
+            try await rename(options.table)
+            return false
+        } catch {
+            // CQL lists a collection like a table, so only the refusal tells.
+            if error.description.contains("is a document collection"), documents != nil { return true }
+            let isOld = error.description.contains("Unknown property")
+            throw .usage("--replace: " + (isOld ? "the node is older than Tholos 0.5.0; drop the table instead" : "\(error)"))
+        }
+    }
+
+    private func rename(_ table: TableName) async throws(ImportError) {
+        try await execute("ALTER TABLE \(table.cql) WITH replaces = \(CQLIdentifier.stringLiteral(options.table.table))")
+    }
+
+    private func drop(_ name: TableName, isCollection: Bool) async throws(ImportError) {
+        if isCollection { try await collection(name)?.drop() } else { try await execute("DROP TABLE IF EXISTS \(name.cql)") }
+    }
+
+    private func execute(_ statement: String) async throws(ImportError) {
+        guard let target = target as? any SchemaTarget else { throw .usage("there is no database to replace a table in") }
+        try await attempting { try await target.execute(statement) }
+    }
+
+    private func collection(_ name: TableName) -> CollectionWriter? { documents.map { CollectionWriter(endpoint: $0, name: name) } }
+}

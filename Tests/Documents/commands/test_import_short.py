@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`tholos import FILE` without a table's name, and `--replace`."""
+
+import shlex
+
+import pytest
+from nodes import BINARY
+
+# As many records as the short command samples.
+SAMPLE = "".join(f"{number},1\n" for number in range(10_000))
+
+
+def write(folder, files):
+    for name, content in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(content)
+
+
+@pytest.fixture
+def load(table_tools, node):
+    """Writes files, imports through the node, and returns the output. `@` stands for the keyspace."""
+
+    def run(arguments, files=None, code=0):
+        write(table_tools.folder, files or {})
+        words = shlex.split((arguments if "@" in arguments else f"-k @ {arguments}").replace("@", table_tools.database))
+        place = ["--host", "127.0.0.1"] if "@" in arguments and "--documents" not in words else table_tools.import_place
+        done = table_tools.run([BINARY, "import", *place, "--port", str(node.cql_port), *words], code=code)
+        return done.stdout + done.stderr
+
+    return run
+
+
+def stored(collection):
+    return sorted(collection.find({}, {"_id": 0}), key=str)
+
+
+def test_the_printed_commands_show_the_files(remote_tools):
+    write(remote_tools.folder, {"towns.csv": "code,name\nO,Oslo\nB,Bern\n", "stats.json": '{"at": {"town": "Oslo"}}'})
+    for options in ([], ["--replace"]):
+        said = remote_tools.run([BINARY, "import", "--embedded", "my db", *options, "towns.csv", "stats.json"]).stdout
+        assert "the table test.towns; its key (code)" in said and "the collection test.stats" in said
+    table, collection = [shlex.split(line)[5:] for line in said.splitlines() if line.startswith("to look at it: tholos")]
+    assert all("Oslo" in remote_tools.run([BINARY, *words]).stdout for words in (table, collection))
+
+
+@pytest.mark.parametrize(
+    ("content", "expected"),
+    [
+        pytest.param(f"id,v\n{SAMPLE}7,1\n", "the collection", id="late repeat"),
+        pytest.param(f"id,v\n{SAMPLE},1\n", "the collection", id="late null"),
+        pytest.param(f"id,v\n{SAMPLE}7,2\n", "its key (id, v)", id="sorted file"),
+        pytest.param(f"id,v\n{SAMPLE}07,1\n", "id text", id="late code"),
+        pytest.param(f"id,v\n{SAMPLE}x,1\nx,1\n", "the collection", id="repeat in a wider type"),
+        pytest.param(f"id,v\n{SAMPLE}-1,0.5\n", "v double", id="late fraction"),
+        ("at,v\n2024-03-05T10:00:00Z,1\n2024-03-05T11:00:00.0001+01:00,1\n", "the collection"),
+        ('{"id": 1, "v": 1}\n{"id": 2, "v": "1"}', "several types"),
+        ('{"id": 1, "v": 1}\n{"w": "x", "id": 2}', "its key (id)"),
+        ("{id: 1}", "the collection"),
+    ],
+)
+def test_all_records_decide_the_key_and_the_types(remote_tools, content, expected):
+    write(remote_tools.folder, {"in": content})
+    assert expected in remote_tools.run([BINARY, "import", "--dry-run", "--embedded", "db", "in"]).stdout
+    assert not (remote_tools.folder / "db").exists()
+
+
+def test_a_folder_gives_a_table_for_each_file_or_set_of_parts(load, db):
+    names = ["cats.csv", "My Dogs.csv", "log/1.csv", "log/2.csv", "sales/year=1/a.csv", "sales/year=2/b.csv"]
+    load("in", {f"in/{name}": "id,v\n1,a\n2,a\n" for name in names})
+    counts = {"cats": 2, "my_dogs": 2, "log": 4, "sales": 4}
+    assert load("in", code=2).count("exists; --replace") == 4
+    load("in", {"in/new.csv": "id\n1\n"}, code=1)
+    assert {name: db[name].count_documents({}) for name in db.list_collection_names()} == counts | {"new": 1}
+    assert "would both be" in load("--replace in/cats.csv cats.json", {"cats.json": "{}"}, code=2)
+
+
+def test_dots_in_ordinary_names_make_no_paths(load, db):
+    load("t.csv", {"t.csv": "Avg. Temp,sum,sum.usd,at.town\n" + "1,2,3,Oslo\n" * 2})
+    assert stored(db.t) == [{"Avg. Temp": 1, "sum": 2, "sum.usd": 3, "at": {"town": "Oslo"}}] * 2
+    load("--documents --dotted-names @.u t.csv")
+    assert stored(db.u) == stored(db.t)
+    assert "--key sum repeats" in load("--replace --key sum t.csv", code=2)
+
+
+@pytest.mark.parametrize("last", ["2,b", "1,a"])
+def test_a_stopped_import_resumes(load, db, last):
+    load("--max-rejects 0 --batch-rows 1 t.csv", {"t.csv": f"id,v\n1,a\n3,c\n9,x,y\n{last}\n"}, code=3)
+    assert "resuming" in load("t.csv", code=1)
+    assert db.t.count_documents({}) == 3
+
+
+def test_the_old_one_stays_until_its_replacement_is_complete(load, db):
+    load("t.csv", {"t.csv": "id,v\n1,a\n"})
+    # Each kind replaces each kind: a repeated id makes a collection.
+    for value, ids in enumerate([(1, 2), (3, 3), (4, 4), ("a", "b")]):
+        before = stored(db.t)
+        content = "id,v\n" + "".join(f"{key},{value}\n" for key in ids)
+        assert "is unchanged" in load("--replace t.csv", {"t.csv": content + "9,x,y\n"}, code=3)
+        assert stored(db.t) == before
+        load("--replace --max-rejects 1 t.csv", code=1)
+        assert [each["v"] for each in stored(db.t)] == [value] * 2
+    load("--replace t.csv", {"t.csv": "id,v\n"}, code=2)
+    assert db.list_collection_names() == ["t"] and db.t.count_documents({}) == 2
+
+
+def test_a_named_table_is_replaced_unless_that_uncovers_values(load, db, table_tools):
+    for content in ("id,v\n1,1\n", "id,v\n2,0.5\n"):
+        load("--replace --key id @.t t.csv", {"t.csv": content})
+        load("--replace --documents @.c t.csv")
+    assert table_tools.query("SELECT * FROM t") == stored(db.c) == [{"id": 2, "v": 0.5}]
+    table_tools.query("ALTER TABLE t ALTER v MASKED WITH DEFAULT")
+    assert "column masks" in load("--replace t.csv", code=2)
+
+
+def test_a_table_that_is_named_like_a_file_keeps_its_meaning(load, db):
+    load("--create --key id @.csv a.csv", {f"{db.name}.csv": "id\n0\n", "a.csv": "id\n1\n"})
+    load("@.csv a.csv", {"a.csv": "id\n2\n"})
+    assert db.csv.count_documents({}) == 2
