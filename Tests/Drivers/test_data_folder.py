@@ -114,7 +114,7 @@ def test_a_shortened_cluster_log_deletes_no_table(fresh_node, is_recorded):
 
 @pytest.mark.parametrize("is_recorded", [True, False])
 def test_the_advice_can_be_pasted_into_a_shell(folder, is_recorded):
-    folder = folder.rename(folder.with_name(f"it's $my {folder.name}"))
+    folder = folder.rename(folder.with_name(f"it's $my data {is_recorded}"))
     if not is_recorded:
         (folder / "stopped").unlink()
     (log,) = folder.glob("manifest/MANIFEST-*")
