@@ -344,6 +344,19 @@ def test_a_range_is_deleted_whole_or_not_at_all(lab, kind):
     assert lab.run(f"SELECT p, c FROM {table}") == [(0, 1), (0, 2)]
 
 
+@pytest.mark.parametrize("count", [1, 1025])
+def test_the_highest_timestamp_does_not_affect_a_transaction_beside_it(lab, count):
+    table = lab.table(f"beside_{count}")
+    future = int(time.time() + DAY) * 1_000_000
+    lab.run(f"UPDATE {table} USING TIMESTAMP {future} SET w = 1 WHERE p = 0 AND c = 0")
+    lab.run(f"UPDATE {table} USING TIMESTAMP {2**63 - 1} SET v = 1 WHERE p = 0 AND c = 0")
+    lab.run(f"UPDATE {table} SET w = 1 WHERE p = 0 AND c = -1")
+    lab.run(f"ALTER TABLE {table} WITH transactional_mode = 'full'")
+    update = f"UPDATE {table} SET w = 2 WHERE p = 0 AND c IN ({', '.join(map(str, range(count)))})"
+    lab.run(f"BEGIN TRANSACTION {update}; DELETE FROM {table} WHERE p = 0 AND c < 0; COMMIT TRANSACTION")
+    assert lab.run(f"SELECT c, v, w FROM {table} WHERE p = 0 AND c <= 0") == [(0, 1, 2)]
+
+
 def test_a_conditional_batch_and_a_transaction_replace_rows_from_the_future(lab):
     table = lab.table("replaced")
     scopes = ["", "AND c >= 0", "", "AND c >= 0", "AND c IN (1, 2)"]

@@ -28,7 +28,7 @@ package struct Overwritten {
     /// Whether such a cell or tombstone would undo a change of the mutation.
     package private(set) var hidesWrite: Bool = false
     /// The ranges with a value that has the largest timestamp, and so would survive their deletion.
-    private(set) var permanentRanges: [KeyBounds] = []
+    private var permanentRanges: [KeyBounds] = []
 
     /// - Parameter ranges: looked at instead of the ranges that the mutation deletes.
     package init(
@@ -76,7 +76,7 @@ package struct Overwritten {
     }
 
     /// Whether two lists of ranges within one partition have a key in common.
-    static func overlap(_ some: [KeyBounds], _ others: [KeyBounds]) -> Bool {
+    private static func overlap(_ some: [KeyBounds], _ others: [KeyBounds]) -> Bool {
         some.contains { range in
             others.contains { $0.lower.lexicographicallyPrecedes(range.upper) && range.lower.lexicographicallyPrecedes($0.upper) }
         }

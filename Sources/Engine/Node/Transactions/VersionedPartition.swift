@@ -25,12 +25,6 @@ package struct VersionedPartition: Sendable {
         /// The rows of `keys`, if they were asked for.
         package var fragments: [[UInt8]: [UInt8]] = [:]
         fileprivate var memory: [MemoryReservation] = []
-        fileprivate var permanentRanges: [KeyBounds] = []
-
-        /// Whether a value with the largest timestamp would survive a mutation's deletion of its range.
-        package func survives(_ mutation: [UInt8], of table: TableSchema) -> Bool {
-            Overwritten.overlap(permanentRanges, Overwritten.ranges(deletedBy: mutation, of: table))
-        }
     }
 
     package enum IntentChange: Sendable { case keep, announce, withdraw }
@@ -183,7 +177,6 @@ extension VersionedPartition.State {
             latestOverwritten = stored.latest
             hasLargestTimestamp = stored.hasLargestTimestamp
             hidesWrite = stored.hidesWrite
-            permanentRanges = stored.permanentRanges
             unreadRanges = stored.unreadRanges
         } catch {
             throw .storage(error)
@@ -327,7 +320,7 @@ extension StorageProxy {
             state = try await states(of: [partition], for: seniority, yields: false)[0]
             timestamp = max(timestamp, state.timestamp)
             first.hasLargestTimestamp = first.hasLargestTimestamp || state.hasLargestTimestamp
-            first.permanentRanges += state.permanentRanges
+            first.hidesWrite = first.hidesWrite || state.hidesWrite
         }
     }
 

@@ -135,11 +135,14 @@ struct TransactionExecution: Sendable {
         let now: Int32 = body.nowInSeconds ?? Int32(truncatingIfNeeded: processor.clock.now() / 1_000_000)
         let reads: TransactionBody.Reads = try await read(now: now)
         defer { withExtendedLifetime(reads) {} }
-        let evaluated: TransactionBody.Evaluated
-        do throws(CQLError) {
-            evaluated = try await compute { [partitions, states, timestamps] () throws(CQLError) in
+        func evaluate(at timestamps: [Int64]) async throws(CQLError) -> TransactionBody.Evaluated {
+            try await compute { [partitions, states] () throws(CQLError) in
                 try body.evaluate(reads, partitions, states, timestamps: timestamps, now: now)
             }
+        }
+        var evaluated: TransactionBody.Evaluated
+        do throws(CQLError) {
+            evaluated = try await evaluate(at: timestamps)
         } catch {
             // Rows from different times can cause errors that no serial order would.
             guard await isUnchanged(targets, since: states) else { return nil }
@@ -150,13 +153,13 @@ struct TransactionExecution: Sendable {
         }
         do throws(ProxyError) {
             for index in states.indices where states[index].hasLargestTimestamp {
-                let table = partitions[index].table
-                if states[index].survives(evaluated.mutations[index], of: table) { throw .caller(CQLError.hiddenWrite(to: table)) }
-                try await requireVisible(evaluated.mutations[index], in: partitions[index])
+                let least = try await visibleTimestamp(for: evaluated.mutations[index], in: partitions[index])
+                timestamps[index] = max(timestamps[index], least)
             }
         } catch {
             return try retry(after: error)
         }
+        if states.contains(where: \.hasLargestTimestamp) { evaluated = try await evaluate(at: timestamps) }
         let reservation: MemoryReservation? = try memory.reserve(rows: evaluated.mutations.reduce(0) { $0 + 3 * $1.count })
         defer { withExtendedLifetime(reservation) {} }
         guard !isOver else { return nil }
@@ -164,18 +167,28 @@ struct TransactionExecution: Sendable {
         return try await commit(parts, home: targets[0].table.keyspace, evaluated.outcome)
     }
 
-    /// Reads the written rows, of which an attempt otherwise knows only the latest timestamp.
-    private func requireVisible(_ mutation: [UInt8], in partition: TransactionBody.Partition) async throws(ProxyError) {
+    /// A timestamp with which all of a mutation takes effect. It throws if there is none.
+    ///
+    /// An attempt otherwise knows only the latest timestamp of a row or partition, and the largest one masks the others.
+    private func visibleTimestamp(for mutation: [UInt8], in partition: TransactionBody.Partition) async throws(ProxyError) -> Int64
+    {
         let table = partition.table
-        let rows = Overwritten.rows(writtenBy: mutation, of: table)
+        var rows = Overwritten.rows(writtenBy: mutation, of: table)[...]
+        var ranges = Overwritten.ranges(deletedBy: mutation, of: table)[...]
         let step = PartitionWrite.rowsMax(of: table)
-        for start in stride(from: 0, to: rows.count, by: step) {
-            let keys = Array(rows[start...].prefix(step))
+        var timestamp = Int64.min
+        while !rows.isEmpty || !ranges.isEmpty {
+            let keys = Array(rows.prefix(step))
             var target = try VersionedPartition(table, partition.key.partition, reading: keys, in: processor.node.schema)
             target.plannedMutation = mutation
-            let states = try await proxy.states(of: [target], for: seniority, yields: false)
-            if states[0].hidesWrite { throw .caller(CQLError.hiddenWrite(to: table)) }
+            target.writtenRanges = Array(ranges.prefix(step - keys.count))
+            rows.removeFirst(keys.count)
+            ranges.removeFirst(target.writtenRanges.count)
+            var state = try await proxy.states(of: [target], for: seniority, yields: false)[0]
+            timestamp = max(timestamp, try await proxy.timestamp(forWriting: target, after: &state, for: seniority))
+            if state.hidesWrite { throw .caller(CQLError.hiddenWrite(to: table)) }
         }
+        return timestamp
     }
 
     private func commit(_ parts: [GroupPart], home: String, _ outcome: StatementOutcome) async throws(CQLError) -> StatementOutcome?
