@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Environment
+internal import Model
 
 /// Turns one file's records into batches of rows.
 final class FileImport {
@@ -9,8 +10,8 @@ final class FileImport {
     enum Progress: Equatable {
         /// There is more.
         case more
-        /// The batch is one record that the database may find too large, and there may be more.
-        case largeRecord
+        /// The batch is one record that the database may refuse, and there may be more.
+        case doubtfulRecord
         /// The file is at its end.
         case end
         /// More records are rejected than allowed.
@@ -21,6 +22,8 @@ final class FileImport {
     private static let batchSizeMax = 4 << 20
     /// An element of two bytes in a file takes up to 50 as a cell, so a record above this size may exceed the limit of a write.
     private static let largeRecordSize: Int = 256 << 10
+    /// A record above this size may have too long a key in a view. It leaves room for numbers, which can grow when they are encoded.
+    private static let longKeySize: Int = 60_000
 
     private let file: InputFile
     private let options: ImportOptions
@@ -33,6 +36,7 @@ final class FileImport {
     /// Whether the fields of `--map` are checked at the end, because only then are all names of the file known.
     private let checksNames: Bool
     private let hasCollections: Bool
+    private let hasViews: Bool
     /// Where the reader's record begins, if it waits for a batch of its own.
     private var heldRecord: (offset: Int, line: Int)?
 
@@ -55,6 +59,7 @@ final class FileImport {
         self.repeats = repeats
         keyCells = columns.indices.filter { columns[$0].role.isKey }
         hasCollections = columns.contains { $0.type.isCollection && $0.type.isMultiCell }
+        hasViews = table.hasViews
         checksNames = file.header == nil && !file.isRejectFile && position.offset == 0
         reader = try file.records(job.environment, at: position)
         mapper = try RowMapper(file, job: job, table: table, columns: columns, ledger: ledger)
@@ -79,8 +84,8 @@ final class FileImport {
                 progress = .end
                 break
             }
-            let isLarge = hasCollections && outcome == .record && reader.record.count > Self.largeRecordSize
-            if isLarge, batch.rowCount > 0 {
+            let isDoubtful = outcome == .record && mayBeRefused(reader.record)
+            if isDoubtful, batch.rowCount > 0 {
                 heldRecord = start
                 break
             }
@@ -90,7 +95,7 @@ final class FileImport {
                 progress = try reject(because: reason, &position)
             } else {
                 position.written += 1
-                if isLarge { progress = .largeRecord }
+                if isDoubtful { progress = .doubtfulRecord }
                 if row < batch.rowCount { ledger.repeatedKeys?.add(keyHash(batch, row), at: "\(file.path):\(reader.recordLine)") }
             }
         }
@@ -107,8 +112,21 @@ final class FileImport {
         return progress
     }
 
+    private func mayBeRefused(_ record: ByteView) -> Bool {
+        if hasCollections && record.count > Self.largeRecordSize || hasViews && record.count > Self.longKeySize { return true }
+        // Encoded surrogates need a feature level.
+        return record.firstInvalidUTF8Index != nil && CQLType.text.validate(record) == nil
+    }
+
+    /// Rejects the doubtful record, which has counted as written.
+    func takeBack(because reason: String, _ position: inout ImportPosition) throws(ImportError) -> Progress {
+        position.written -= 1
+        repeats?.forgetLast()
+        return try reject(because: reason, &position)
+    }
+
     /// Rejects the record that was read last.
-    func reject(because reason: String, _ position: inout ImportPosition) throws(ImportError) -> Progress {
+    private func reject(because reason: String, _ position: inout ImportPosition) throws(ImportError) -> Progress {
         position.rejected += 1
         try ledger.reject(reader.record, isCut: reader.isRecordCut, at: position, line: reader.recordLine, reason: reason)
         if let rejects = ledger.rejects { position.rejectBytes = rejects.size }

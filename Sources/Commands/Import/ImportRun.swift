@@ -119,10 +119,14 @@ final class ImportRun {
             if job.interruption.isRequested { return .interrupted("stopped") }
             let batch = freeBatches.popLast() ?? RowBatch(columnCount: columns.count)
             var outcome = try reading.fill(batch, &position)
-            if outcome == .largeRecord { outcome = try await writeAlone(batch, from: reading) } else { try await write(batch, &group) }
+            if outcome == .doubtfulRecord {
+                outcome = try await writeAlone(batch, from: reading)
+            } else {
+                try await write(batch, &group)
+            }
             ledger.showProgress(written: window.position.written, rejected: position.rejected, consumed: reading.consumed)
             switch outcome {
-            case .more, .largeRecord: try ledger.saveIfDue(reached(isWriting: true))
+            case .more, .doubtfulRecord: try ledger.saveIfDue(reached(isWriting: true))
             case .end: return nil
             case .tooManyRejects: return ledger.tooManyRejects(position.rejected)
             }
@@ -147,7 +151,7 @@ final class ImportRun {
         }
     }
 
-    /// Writes a batch of one record, and rejects it if it is too large. Only the database knows its limit and the size of the cells.
+    /// Writes a batch of one record, and rejects it if the database refuses its values. Only the database knows its limits.
     private func writeAlone(_ batch: RowBatch, from reading: FileImport) async throws -> FileImport.Progress {
         var progress = FileImport.Progress.more
         if let target = job.target, !job.options.dryRun {
@@ -155,10 +159,14 @@ final class ImportRun {
             do {
                 try await target.write(batch)
             } catch {
-                // CQL has no error code of its own for a write that is too large.
-                guard "\(error)".contains(" bytes is above the ") else { throw error }
-                position.written -= 1
-                progress = try reading.reject(because: "the row is too large, since each element is a cell: \(error)", &position)
+                // CQL has no error code of its own for these.
+                var reason = "\(error)"
+                if reason.contains(" bytes is above the ") {
+                    reason = "the row is too large, since each element is a cell: " + reason
+                } else if !reason.contains("Key length of "), !reason.contains("String didn't validate") {
+                    throw error
+                }
+                progress = try reading.takeBack(because: reason, &position)
             }
         }
         settle(Written(number: window.begin(endingAt: position), batch: batch))

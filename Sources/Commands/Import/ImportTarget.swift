@@ -72,11 +72,13 @@ package struct ImportTable: Equatable, Sendable {
     package let columns: [ImportColumn]
     /// What tells it from a table that had its name before; nil when the target doesn't know.
     package let identity: String?
+    let hasViews: Bool
 
-    package init(name: TableName, columns: [ImportColumn], identity: String? = nil) {
+    package init(name: TableName, columns: [ImportColumn], identity: String? = nil, hasViews: Bool = false) {
         self.name = name
         self.columns = columns
         self.identity = identity
+        self.hasViews = hasViews
     }
 
     /// The columns of the primary key: the partition key's, then the clustering columns, in order.

@@ -6,6 +6,7 @@ import pytest
 from bson.raw_bson import RawBSONDocument
 from cassandra import InvalidRequest
 from cassandra.cluster import Cluster
+from command_line import Tools
 from nodes import BINARY
 from pymongo.errors import OperationFailure
 
@@ -132,3 +133,25 @@ def test_a_table_takes_encoded_surrogates_once_the_level_is_raised(new_node):
                     run(insert, [text if name == column else valid for name in "pcvsm"])
         node.admin("raisefeaturelevel")
         run(insert, [text] * 5)
+
+
+@pytest.mark.parametrize("is_embedded", [False, True])
+def test_an_import_rejects_only_the_rows_that_a_statement_could_not_write(new_node, tmp_path, is_embedded):
+    node = new_node(feature_level=5).start()
+    tools = Tools(tmp_path, "k", node)
+    place = ["--host", "127.0.0.1", "--port", str(node.cql_port)]
+    tools.shell(
+        "-e",
+        "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};"
+        "CREATE TABLE k.t (p int, c int, v text, s list<int> static, PRIMARY KEY (p, c));"
+        "CREATE MATERIALIZED VIEW k.v AS SELECT v, p, c FROM k.t WHERE v IS NOT NULL AND p IS NOT NULL AND c IS NOT NULL"
+        " PRIMARY KEY (v, p, c)",
+    )
+    if is_embedded:
+        node.terminate()
+        place = tools.shell_place = ["--embedded", str(node.data)]
+    values = [b"a" * 65_536, b"ok", b"\xed\xa0\xbd", b"a" * 65_535]
+    (tmp_path / "t.csv").write_bytes(b"p,c,v,s\n" + b"".join(b"0,%d,%s,[7]\n" % row for row in enumerate(values)))
+    done = tools.run([BINARY, "import", *place, "--timestamp", "1700000000000000", "k.t", "t.csv"], code=1)
+    assert "written 2 + rejected 2" in done.stdout + done.stderr
+    assert tools.query("SELECT c, s FROM t") == [{"c": 1, "s": [7]}, {"c": 3, "s": [7]}]

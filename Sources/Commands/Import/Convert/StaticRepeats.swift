@@ -17,6 +17,9 @@ final class StaticRepeats {
     /// The digests of the previous record's partition with its counters, and of its clustering.
     private var previous: (statics: UInt64, clustering: UInt64)?
     private var lists: Set<UInt64> = []
+    /// Whether the last record has kept its static cells, and the digest that it has added to `lists`.
+    private var isLastNew: Bool = false
+    private var lastLists: UInt64?
 
     /// Nil if no column needs it.
     init?(_ columns: [ImportColumn]) {
@@ -29,10 +32,18 @@ final class StaticRepeats {
 
     /// Takes the batch's last record, whose rows begin at `first`, and unsets its static cells if they are a repetition.
     func remove(from batch: RowBatch, first: Int) {
-        guard hasCounters ? repeatsCounters(batch, first) : repeatsLists(batch, first) else { return }
+        lastLists = nil
+        isLastNew = !(hasCounters ? repeatsCounters(batch, first) : repeatsLists(batch, first))
+        if isLastNew { return }
         for row in first..<batch.rowCount {
             for column in statics { batch.rows.unset(row * batch.columnCount + column) }
         }
+    }
+
+    /// Lets a later record write the static cells of the last one, which the database has refused.
+    func forgetLast() {
+        if isLastNew { previous = nil }
+        if let lastLists { lists.remove(lastLists) }
     }
 
     /// Equal increments are added again unless they look like a table's rows: neighbours with different clusterings.
@@ -56,6 +67,7 @@ final class StaticRepeats {
         guard !lists.contains(values) else { return true }
         if lists.count == Self.listCountMax { lists.removeAll(keepingCapacity: true) }
         lists.insert(values)
+        lastLists = values
         return false
     }
 

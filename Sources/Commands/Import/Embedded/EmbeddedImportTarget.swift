@@ -2,6 +2,7 @@
 
 package import Assembly
 internal import Bytes
+internal import CQL
 internal import CQLProtocol
 package import Environment
 package import Model
@@ -54,7 +55,8 @@ package final class EmbeddedImportTarget: ImportTarget, SchemaTarget {
                 return ImportColumn(name: column.name, type: column.type, role: role, indexes: indexes.map(\.part), metric: metric)
             },
             // Another one after TRUNCATE, too.
-            identity: table.storageID.description
+            identity: table.storageID.description,
+            hasViews: node.schema.keyspaces[table.keyspace]?.views(of: table).isEmpty == false
         )
     }
 
@@ -111,6 +113,7 @@ package final class EmbeddedImportTarget: ImportTarget, SchemaTarget {
         )
         var mutations = try await encode(batch, of: plan.table, with: encoder)
         guard !mutations.isEmpty else { return }
+        for (_, bytes) in mutations { try check(bytes, of: plan.table) }
         if plan.hasCounters {
             for (shard, bytes) in mutations { try await increment(bytes, on: shard) }
             return
@@ -121,6 +124,16 @@ package final class EmbeddedImportTarget: ImportTarget, SchemaTarget {
             try await store([mutations.removeLast()])
         }
         try await store(mutations)
+    }
+
+    /// Refuses the rows that a statement could not write either.
+    private func check(_ mutation: [UInt8], of table: TableSchema) throws {
+        var check = RowCheck(node)
+        var problem: String?
+        try MutationReader.forEachEntry(of: mutation) { _, key, value in
+            problem = problem ?? check.problem(key: key, value: value, of: table)
+        }
+        if let problem { throw ImportError.failure(problem) }
     }
 
     private func store(_ mutations: [(shard: Int, bytes: [UInt8])]) async throws {

@@ -63,10 +63,14 @@ package final class RemoteImportTarget: ImportTarget, SchemaTarget {
             return (column, part, texts[1] == "CUSTOM" ? VectorMetric(rawValue: texts[2].uppercased()) ?? .cosine : nil)
         }
         let types = try await types(of: name.keyspace)
+        let bases = try await rows(
+            "SELECT base_table_name FROM system_schema.views WHERE keyspace_name = " + CQLIdentifier.stringLiteral(name.keyspace)
+        )
         return ImportTable(
             name: name,
             columns: try found.map { (row) throws(ImportError) in try RemoteImportTarget.column(row, indexes, types) },
-            identity: identity.map { $0.withView { CQLType.hex($0) } }
+            identity: identity.map { $0.withView { CQLType.hex($0) } },
+            hasViews: bases.contains([Array(name.table.utf8)])
         )
     }
 

@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 internal import Cluster
-internal import Model
-internal import Node
+package import Model
+package import Node
 internal import Storage
 
 /// Finds valid rows that must not be written all the same, because a view or an earlier release would lose their data.
-struct RowCheck {
+package struct RowCheck {
     private let node: Node
     /// The level only rises, and asking for it takes a lock.
     private var allowsIllFormedText: Bool
 
-    init(_ node: Node) {
+    package init(_ node: Node) {
         self.node = node
         allowsIllFormedText = node.featureLevel >= ClusterFeature.illFormedStrings.level
     }
 
     /// Why an entry is refused; nil if it is not. All shards share the table, so the usual row does not touch it.
     @inline(__always)
-    mutating func problem(key: ByteView, value: ByteView, of table: @autoclosure () -> TableSchema) -> String? {
+    package mutating func problem(key: ByteView, value: ByteView, of table: @autoclosure () -> TableSchema) -> String? {
         if !allowsIllFormedText, let problem = textProblem(key, value, table()) { return problem }
         return ViewKeyLimit.mayApply(key: key, row: value) ? viewProblem(key, value, table()) : nil
     }
