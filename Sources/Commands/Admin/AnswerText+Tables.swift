@@ -206,10 +206,11 @@ extension AnswerText {
             + "Restored \(list(answer.tables)) in \(answer.milliseconds) ms: \(count(answer.sstables, "SSTable"))\n"
     }
 
-    static func plan(of answer: SnapshotRestored) -> String {
-        let plan = answer.plan ?? []
-        let warnings = (answer.warnings ?? []).map { "Warning: \(TerminalText.escaped($0))" }
-        return (warnings + plan.map(\.text) + plan.compactMap(\.lossText)).map { $0 + "\n" }.joined()
+    static func plan(of answer: SnapshotRestored) -> String { plan(answer.plan ?? [], warnings: answer.warnings ?? []) }
+
+    static func plan(_ plan: [PlannedRestore], warnings: [String]) -> String {
+        let lines = warnings.map { "Warning: \($0)" } + plan.map(\.text) + plan.compactMap(\.lossText)
+        return lines.map { TerminalText.escaped($0) + "\n" }.joined()
     }
 
     static func clearsnapshot(_ answer: SnapshotList) -> String {

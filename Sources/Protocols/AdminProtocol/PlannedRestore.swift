@@ -6,6 +6,9 @@ package struct PlannedRestore: Codable, Sendable, Equatable {
         case create, replace, merge
     }
 
+    /// The label of the details that a replacement takes away.
+    package static let loses: String = "loses"
+
     package let table: String
     package let action: Action
     /// A source with its time; nil for a view or role.
@@ -18,12 +21,21 @@ package struct PlannedRestore: Codable, Sendable, Equatable {
     /// Set if `lost` is the count of one node among several.
     package var isLowerBound: Bool?
 
-    package init(table: String, action: Action, data: String?, definition: String) {
+    package init(table: String, action: Action, data: String?, definition: String, details: [String]?, lost: Int? = nil) {
         self.table = table
         self.action = action
         self.data = data
         self.definition = action == .merge ? "the existing one" : definition
+        self.details = details
+        self.lost = action == .replace ? lost : nil
     }
+
+    /// One detail for each label that has items.
+    package static func details(_ lists: KeyValuePairs<String, [String]>) -> [String] {
+        lists.filter { !$1.isEmpty }.map { "\($0) \($1.joined(separator: ", "))" }
+    }
+
+    package var losesChanges: Bool { lossText != nil || (details ?? []).contains { $0.hasPrefix(Self.loses) } }
 
     package var text: String {
         let sources =

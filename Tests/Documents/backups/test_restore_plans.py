@@ -50,6 +50,29 @@ def test_every_run_counts_its_losses_and_asks_at_a_terminal(node, db, tmp_path, 
     assert at_terminal(script, b"n\n") == 0 and db.a.distinct("_id") == [0, 1, 2]
 
 
+@pytest.mark.parametrize("source", ["backup", "snapshot"])
+def test_the_plan_counts_ttls_and_old_timestamps_and_names_later_definitions(node, db, table_tools, tmp_path, source):
+    db.a.insert_one({})
+    table_tools.query("""CREATE TABLE t (k int PRIMARY KEY, v int); CREATE TABLE hits (k int PRIMARY KEY, n counter);
+        INSERT INTO t (k, v) VALUES (1, 1); UPDATE t USING TTL 900 SET v = 1 WHERE k = 2; INSERT INTO t (k) VALUES (3) USING TTL 900;
+        UPDATE hits SET n = n + 1 WHERE k = 1""")
+    admin(node, "backup", tmp_path / "b", db.name)
+    admin(node, "snapshot", "-t", "counted", db.name)
+    command = [*(["restore", tmp_path / "b"] if source == "backup" else ["restoresnapshot", "-t", "counted"]), db.name, "--replace"]
+
+    def losses():
+        return [(line["lost"], *line["details"]) for line in admin(node, *command)["plan"]]
+
+    table_tools.query("""TRUNCATE t; ALTER TABLE t ADD w int; INSERT INTO t (k, v) VALUES (1, 7) USING TIMESTAMP 5;
+        UPDATE t SET v = 1 WHERE k = 2; INSERT INTO t (k) VALUES (3)""")
+    assert losses() == [(0,), (0,), (3, "loses the column w")]
+    db.a.create_index("mail", unique=True)
+    assert at_terminal([BINARY, "admin", "--port", str(node.admin_port), *command], b"\n") == 1
+    assert losses() == [(0, "loses the index mail_1"), (0,), (0,)]
+    table_tools.query("UPDATE hits SET n = n + 1 WHERE k = 1")
+    assert losses() == [(0,), (1,), (0,)]
+
+
 def test_tables_without_cdc_are_named_and_stay_guarded(node, db, table_tools, tmp_path):
     folder = tmp_path / "b"
     db.a.insert_one({})

@@ -228,6 +228,15 @@ def test_a_user_from_an_earlier_restore_keeps_a_role_that_is_turned_back(new_sho
         assert shop.number() == "4111"
 
 
+def test_the_plan_promises_no_grant_on_a_table_that_stays_missing(new_shop):
+    shop = new_shop()
+    shop.run(CARDS, APP, "GRANT SELECT ON shop.cards TO app")
+    shop.admin("backup", shop.backup)
+    for names, gets in ([], "gets LOGIN"), (["shop"], "gets LOGIN, SELECT on <table shop.cards>"):
+        shop.run("DROP ROLE app", "DROP KEYSPACE IF EXISTS shop")
+        assert shop.admin("restore", shop.backup, "system_auth.app", *names)["accounts"][0]["details"] == [gets]
+
+
 def test_a_restore_makes_no_cycle_of_roles(new_shop):
     shop = new_shop()
     shop.run("CREATE ROLE a", "CREATE ROLE b", "GRANT a TO b")

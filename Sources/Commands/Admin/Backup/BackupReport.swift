@@ -87,11 +87,9 @@ extension Terminal {
 
     /// Prints a restore's plan on standard error. If it loses later changes, a person at the terminal must agree.
     static func confirm(_ plan: [PlannedRestore], warnings: [String]) throws(AdminFailure) {
-        let losses = plan.compactMap(\.lossText)
-        let asks = isAttended && !losses.isEmpty
-        let lines = (asks ? warnings.map { "Warning: \($0)" } : []) + plan.map(\.text) + losses
+        let asks = isAttended && plan.contains(where: \.losesChanges)
         if isSeen { write(ProgressLine.written("", width: width), toError: true) }
-        write(lines.map { TerminalText.escaped($0) + "\n" }.joined(), toError: true)
+        write(AnswerText.plan(plan, warnings: asks ? warnings : []), toError: true)
         guard asks else { return }
         write("Restore, and lose these changes? [y/N] ", toError: true)
         guard ["y", "yes"].contains(readLine()?.lowercased()) else {

@@ -162,7 +162,7 @@ struct RestoreCommand: ConnectedCommand {
         // Only a followed backup knows the grants of a time. A node without `details` would refuse the argument.
         let returnsGrants = at != nil && newName == nil && step.details != nil
         let created = selection.saved.tables.map(\.title).filter { returnsGrants && step.existing?.contains($0) == false }
-        var roles = try await restoreRoles(of: source, created: created, client, isDryRun: true)
+        var roles = try await restoreRoles(of: source, with: selection.restored, created: created, client, isDryRun: true)
         try await source.prepare(tables)
         let replaced = tables.filter { replace && step.existing?.contains(selection.source(of: $0).title) != false }
         if let backup, !allowOlder { warnings += try outline.checkLaterChanges(in: backup, replacing: replaced.map(\.title)) }
@@ -195,7 +195,7 @@ struct RestoreCommand: ConnectedCommand {
             step.warnings += loaded.warnings
             if at != nil { (report.rows, report.bytes) = (loaded.rows, loaded.bytes) }
             // Before the last step, after which a second run would find tables with data.
-            roles = try await restoreRoles(of: source, created: created, client, isDryRun: false)
+            roles = try await restoreRoles(of: source, with: selection.restored, created: created, client, isDryRun: false)
             progress.value = "Building unique indexes"
             state = "The restore may be incomplete. \(again) to complete it."
             let finished: RestoreStep = try await client.call("restorefinish", identity)
@@ -243,6 +243,7 @@ struct RestoreCommand: ConnectedCommand {
     /// - Parameter created: the tables whose saved grants existing roles get back.
     private func restoreRoles(
         of source: any RestoreSource,
+        with tables: Schema,
         created: [String],
         _ client: AdminClient,
         isDryRun: Bool
@@ -265,7 +266,7 @@ struct RestoreCommand: ConnectedCommand {
         }
         guard !saved.isEmpty else { return RestoreStep(warnings: doubts) }
         var arguments: [String: AdminRequest.Value] = ["dry_run": .flag(isDryRun)]
-        arguments["schema"] = .base64(Schema(saved.map(SchemaEdit.putRole)).encoded)
+        arguments["schema"] = .base64(Schema(tables.edits + saved.map(SchemaEdit.putRole)).encoded)
         if namesAccounts { arguments.merge(["names": .texts(chosen), "replace": .flag(replace)]) { $1 } }
         if !created.isEmpty { arguments.merge(["created": .texts(created), "grants_only": .flag(isGrantsOnly)]) { $1 } }
         var step: RestoreStep = try await client.call("restoreroles", arguments)

@@ -53,33 +53,29 @@ struct RestoreOutline {
             for case .olderRows(let time) in effects { data = "the backup as of \(time)" }
             let name = selection.source(of: saved)
             guard let table = selection.restored.table(name.keyspace, name.name) else { return [] }
-            return ([table] + selection.restored.views(of: table)).map {
-                var line = PlannedRestore(
-                    table: $0.title,
-                    action: step.existing?.contains($0.title) != true ? .create : replaces ? .replace : .merge,
-                    data: $0.view != nil || $0.isDocumentView ? nil : data,
-                    definition: effects.contains(.otherDefinition) ? Self.otherTime : data
+            return ([table] + selection.restored.views(of: table)).map { each in
+                PlannedRestore(
+                    table: each.title,
+                    action: step.existing?.contains(each.title) != true ? .create : replaces ? .replace : .merge,
+                    data: each.view != nil || each.isDocumentView ? nil : data,
+                    definition: effects.contains(.otherDefinition) ? Self.otherTime : data,
+                    details: step.details?[each.title],
+                    lost: changes.first { $0.table == each.title }.map { $0.updates + $0.deletes }
                 )
-                line.details = step.details?[line.table]
-                let found = changes.first { $0.table == line.table }
-                if line.action == .replace { line.lost = found.map { $0.updates + $0.deletes } }
-                return line
             }
         }
     }
 
     func lines(forRoles step: RestoreStep, from source: String) -> [PlannedRestore] {
         (step.roles ?? []).map { name in
-            let title = "\(RestoreSelection.accounts).\(name)"
-            var line = PlannedRestore(
-                table: title,
+            PlannedRestore(
+                table: "\(RestoreSelection.accounts).\(name)",
                 action: step.existing?.contains(name) == true ? .merge : step.lost?[name] == nil ? .create : .replace,
                 data: nil,
-                definition: source
+                definition: source,
+                details: step.details?[name],
+                lost: step.lost?[name]
             )
-            line.details = step.details?[name]
-            line.lost = step.lost?[name]
-            return line
         }
     }
 

@@ -5,7 +5,7 @@ internal import Environment
 package import Model
 package import Storage
 
-/// Counts how a table would differ from a snapshot's rows once they are merged into it.
+/// Counts how a table differs from a snapshot's rows: as it is, or once they are merged into it.
 ///
 /// It reads the snapshot only where the table has rows or tombstones, so an empty table costs little.
 package final class SnapshotComparison: @unchecked Sendable {  // Owner: the restore, on one thread at a time.
@@ -31,7 +31,7 @@ package final class SnapshotComparison: @unchecked Sendable {  // Owner: the res
     }
 
     /// Stops once a saved row differs and there is a timestamp after `limit`.
-    package func run(tokens: [TokenRange], limit: Int64) async throws {
+    package func run(tokens: [TokenRange], merging: Bool, limit: Int64 = .max) async throws {
         for range in tokens.map({ KeyBounds($0) }) {
             var next: [UInt8]? = range.lower
             while let key = next, deleted + changed == 0 || latest <= limit {
@@ -41,7 +41,7 @@ package final class SnapshotComparison: @unchecked Sendable {  // Owner: the res
                 let bounds = KeyBounds(lower: key, upper: next ?? range.upper)
                 try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<Void, any Error>) in
                     node.environment.reading.execute { [self] in
-                        continuation.resume(with: Result { try compare(page.mutation, in: bounds) })
+                        continuation.resume(with: Result { try compare(page.mutation, in: bounds, merging: merging) })
                     }
                 }
             }
@@ -61,14 +61,14 @@ package final class SnapshotComparison: @unchecked Sendable {  // Owner: the res
         }
     }
 
-    private func compare(_ mutation: [UInt8], in bounds: KeyBounds) throws {
+    private func compare(_ mutation: [UInt8], in bounds: KeyBounds, merging: Bool) throws {
         try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in try noteTimestamps(key, value) }
         if files.isEmpty {
             files = try contents.files.map { try SSTableReader.open(fileSystem: node.environment.fileSystem, path: $0.path) }
         }
         let present = try AnswerMerge.memtable(translation.reversed.writes(of: mutation, sizeMax: .max).flatMap(\.mutation))
-        let saved = cursor(in: bounds, adding: [])
-        let merged = cursor(in: bounds, adding: [.memtable(MemtableCursor(present), present)])
+        let saved = cursor(in: bounds, of: files, adding: [])
+        let merged = cursor(in: bounds, of: merging ? files : [], adding: [.memtable(MemtableCursor(present), present)])
         let now = node.environment.clock.secondsSinceEpoch()
         var wanted = ByteWriter()
         var found = ByteWriter()
@@ -84,7 +84,7 @@ package final class SnapshotComparison: @unchecked Sendable {  // Owner: the res
         }
     }
 
-    private func cursor(in bounds: KeyBounds, adding others: [SourceCursor]) -> MergeCursor {
+    private func cursor(in bounds: KeyBounds, of files: [SSTableReader], adding others: [SourceCursor]) -> MergeCursor {
         let sources = zip(files, contents.files).map { reader, file -> SourceCursor in
             let blocks = UncachedBlocks()
             return .partial(SSTableCursor(reader, source: blocks), blocks, file.ranges)

@@ -4,12 +4,13 @@ internal import Bytes
 import Environment
 import Model
 
-/// How the rows that a restore writes differ from those that a table has. Timestamps do not count.
+/// How the rows that a restore writes differ from those that a table has. TTLs count, and timestamps do not.
 struct RowComparison: Encodable {
     private struct Value: Hashable {
         let column: String
         let path: [UInt8]
         let bytes: [UInt8]
+        let expiry: Int64?
     }
 
     private enum CodingKeys: CodingKey {
@@ -39,13 +40,15 @@ struct RowComparison: Encodable {
         let presentRows = present.map { EntryReader(Entry.entries(of: $0.rows)) }
         let hasSameColumns = present?.table.columns == saved.table.columns
         var other = try await presentRows?.nextRow(liveAt: now)
-        while let row = try await savedRows.nextRow(liveAt: now) {
-            if !row.isStatic { savedCount += 1 }
-            while let extra = other, Entry.order(extra.key, row.key) < 0 {
+        while true {
+            let row = try await savedRows.nextRow(liveAt: now)
+            while let extra = other, row.map({ Entry.order(extra.key, $0.key) < 0 }) ?? true {
                 try noteUnsaved(extra, after: nil)
                 deletes += 1
                 other = try await presentRows?.nextRow(liveAt: now)
             }
+            guard let row else { return }
+            if !row.isStatic { savedCount += 1 }
             guard let same = other, same.key == row.key, let present else {
                 inserts += 1
                 hidden += 1
@@ -60,11 +63,6 @@ struct RowComparison: Encodable {
                 updates += 1
             }
             if !wanted.isSubset(of: found) { hidden += 1 }
-        }
-        while let extra = other {
-            try noteUnsaved(extra, after: nil)
-            deletes += 1
-            other = try await presentRows?.nextRow(liveAt: now)
         }
     }
 
@@ -89,10 +87,16 @@ struct RowComparison: Encodable {
         try row.value.withView { view in
             var fragment = try RowFragment(view)
             var values: Set<Value> = []
+            if let liveness = fragment.liveness, liveness.isLive(at: now), liveness.expiry != 0 {
+                values.insert(Value(column: "", path: [], bytes: [], expiry: liveness.expiry))
+            }
             while let cell = try fragment.nextCell() {
                 guard cell.isLive(at: now), let name = table.column(id: cell.column)?.name, table.collection == nil || name == "doc"
                 else { continue }
-                values.insert(Value(column: name, path: cell.path.array, bytes: cell.value.array))
+                // A restore adds the id of the saved table to a counter's host id (`RowTranslation`).
+                let era = table.isCounter && cell.path.count == 16 ? table.id.bytes.suffix(8) : []
+                let expiry = cell.flags.contains(.expiring) ? cell.localTime : nil
+                values.insert(Value(column: name, path: cell.path.array + era, bytes: cell.value.array, expiry: expiry))
             }
             return values
         }

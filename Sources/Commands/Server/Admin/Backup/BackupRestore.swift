@@ -114,7 +114,7 @@ struct BackupRestore: Sendable {
         step.details = [:]
         for source in saved.tables {
             guard let table = try? filledTable(for: source, in: plan.schema) else { continue }
-            step.details?[source.qualifiedName] = target.details(of: table, savedAs: source)
+            step.details?[source.qualifiedName] = target.details(of: table, savedAs: source, replaces: replacement != nil)
         }
         step.existing = saved.tables.filter { schema.table($0.keyspace, $0.name).map(isMarked) == false }.map(\.qualifiedName)
         step.expiring = saved.tables.filter { !CollectionTables.indexes(of: $0, with: "expireAfterSeconds").isEmpty }.map(

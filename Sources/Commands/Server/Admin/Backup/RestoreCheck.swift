@@ -95,7 +95,7 @@ struct RestoreCheck {
             isNodeByNode && saved.contents.origin?.nodeCount != 1 && saved.table.storageID != translation.target.storageID
         let limit = mayHaveParts ? min(saved.emptiedAt ?? .max, created + Self.spreadMax) : .min
         let rows = SnapshotComparison(saved.contents, translation, on: node)
-        do { try await rows.run(tokens: saved.tokens, limit: limit) } catch {
+        do { try await rows.run(tokens: saved.tokens, merging: true, limit: limit) } catch {
             return changes.append("\(name) cannot be compared with the snapshot: \(error)")
         }
         // In a collection that was created again, the saved documents may collide with the others, which costs the index.

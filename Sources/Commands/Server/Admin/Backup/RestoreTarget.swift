@@ -33,12 +33,18 @@ struct RestoreTarget: Sendable {
         return plan
     }
 
-    /// What the plan says about access to a restored table.
-    func details(of table: TableSchema, savedAs saved: TableSchema) -> [String] {
+    /// What the plan says about access to a restored table, and about the later definitions that it loses.
+    func details(of table: TableSchema, savedAs saved: TableSchema, replaces: Bool) -> [String] {
+        func parts(of table: TableSchema) -> [String] {
+            guard table.collection == nil else { return CollectionTables.indexes(of: table, with: "key").map { "the index \($0)" } }
+            return (table.statics + table.regulars).map { "the column \($0.name)" } + table.indexes.map { "the index \($0.name)" }
+        }
         let schema = node.schema
+        let replaced = replaces ? schema.table(saved.keyspace, saved.name) : nil
+        let lost = Set(replaced.map(parts) ?? []).subtracting(parts(of: saved)).sorted()
         let masked = table.columns.filter { table.masks.byColumn[$0.id] != nil }.map(\.name)
         let mayLackGrants = schema.table(id: saved.id)?.isDroppedCollection != false && !schema.roles.all.allSatisfy(\.isSuperuser)
-        return (masked.isEmpty ? [] : ["masks on \(masked.joined(separator: ", "))"])
+        return PlannedRestore.details(["masks on": masked, PlannedRestore.loses: lost])
             + (mayLackGrants ? ["grants that ended with a drop must be given again, unless this plan lists them"] : [])
     }
 

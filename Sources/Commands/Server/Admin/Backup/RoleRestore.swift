@@ -10,7 +10,8 @@ import Storage
 ///
 /// Without `replace`, existing roles only get back their grants on dropped tables. The operator's own are never replaced.
 struct RoleRestore: Sendable {
-    private let saved: Roles
+    /// The saved roles, with the keyspaces and tables that the restore brings.
+    private let source: Schema
     /// Empty for all.
     private let names: Set<String>
     /// The qualified names of the tables that the restore creates.
@@ -22,9 +23,10 @@ struct RoleRestore: Sendable {
     private let context: AdminContext
 
     private var node: Node { context.node }
+    private var saved: Roles { source.roles }
 
     init(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) {
-        saved = try arguments.savedSchema().roles
+        source = try arguments.savedSchema()
         names = Set(arguments.texts("names"))
         created = Set(arguments.texts("created"))
         isGrantsOnly = arguments.flag("grants_only", default: false)
@@ -82,7 +84,7 @@ struct RoleRestore: Sendable {
         }
         for var role in restored {
             // A grant on something that is missing would apply to whatever gets its name later. A dry run has not created the tables.
-            let unused = role.grants.keys.filter { !isDryRun && !Self.exists($0, in: result) }
+            let unused = role.grants.keys.filter { !Self.exists($0, in: result) && !(isDryRun && brings($0)) }
             let missing = unused + role.memberOf.filter { result.roles.conflict(withNew: $0) == nil }.map(Resource.role)
             step.warnings += missing.map { "the role \(role.name) lacks its grant for \($0), which does not exist" }.sorted()
             for resource in unused { role.grants[resource] = nil }
@@ -116,9 +118,7 @@ struct RoleRestore: Sendable {
             let gained = role.attributes.subtracting(old?.attributes ?? []).sorted()
             var lost = (old?.attributes ?? []).subtracting(role.attributes).sorted()
             if let old, old.verifier != role.verifier { lost.append("its present password") }
-            step.details?[role.name] = [("gets ", gained), ("loses ", lost)].filter { !$1.isEmpty }.map {
-                $0 + $1.joined(separator: ", ")
-            }
+            step.details?[role.name] = PlannedRestore.details(["gets": gained, PlannedRestore.loses: lost])
             if old != nil { step.lost?[role.name] = lost.count }
         }
         return (changed.map(SchemaEdit.putRole), step)
@@ -169,6 +169,8 @@ struct RoleRestore: Sendable {
         }
         return warnings
     }
+
+    private func brings(_ resource: Resource) -> Bool { resource.keyspace != nil && Self.exists(resource, in: source) }
 
     private static func exists(_ resource: Resource, in schema: Schema) -> Bool {
         switch resource {

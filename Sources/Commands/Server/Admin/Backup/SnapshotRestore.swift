@@ -174,9 +174,8 @@ struct SnapshotRestore: Sendable {
 
     private func line(for saved: SavedTable, into table: TableSchema, _ action: PlannedRestore.Action) -> PlannedRestore {
         let source = "the snapshot" + (saved.facts.createdAt.map { " as of \(NodeCommand.timeText($0))" } ?? "")
-        var line = PlannedRestore(table: table.qualifiedName, action: action, data: source, definition: source)
-        line.details = target.details(of: table, savedAs: saved.table)
-        return line
+        let details = target.details(of: table, savedAs: saved.table, replaces: action == .replace)
+        return PlannedRestore(table: table.qualifiedName, action: action, data: source, definition: source, details: details)
     }
 
     /// The line of `--replace`, with the later writes in the ranges of this node's snapshot.
@@ -188,7 +187,7 @@ struct SnapshotRestore: Sendable {
         else { return line }
         let rows = SnapshotComparison(saved.contents, translation, on: node)
         // A damaged table can still be replaced.
-        do { try await rows.run(tokens: saved.tokens, limit: .max) } catch { return line }
+        do { try await rows.run(tokens: saved.tokens, merging: false) } catch { return line }
         line.lost = rows.changed + rows.added
         line.isLowerBound = saved.percentage < 100
         return line
