@@ -123,12 +123,10 @@ extension AdminCommand {
         func run() async throws {
             let client = try connect()
             if replace, !dryRun, !isJSON, Terminal.isAttended {
-                do {
-                    let arguments = request.arguments.merging(["dry_run": .flag(true)]) { $1 }
+                let arguments = request.arguments.merging(["dry_run": .flag(true)]) { $1 }
+                try await running { _, _ in
                     let checked: SnapshotRestored = try await client.call(request.command, arguments)
                     try Terminal.confirm(checked.plan ?? [], warnings: checked.warnings ?? [])
-                } catch {
-                    throw report(AdminError(error, state: nil))
                 }
             }
             try await send(to: client)

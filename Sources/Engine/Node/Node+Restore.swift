@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import Environment
+package import Environment
 package import Model
 package import Storage
 
@@ -72,12 +72,17 @@ extension Node {
         }
     }
 
+    /// Runs `body` on a thread that may wait for files.
+    package func readingFiles<Value: Sendable>(_ body: @escaping @Sendable (any FileSystem) throws -> Value) async throws -> Value {
+        try await completion { done in
+            environment.reading.execute { [self] in done(Result { try body(environment.fileSystem) }) }
+        }.get()
+    }
+
     /// Keeps repairs from freeing a table's tombstones for a week: other nodes may yet restore the rows that they hide.
     package func keepRestoredTombstones(of table: TableSchema) async throws(RestoreError) {
         guard let member, table.purging.isByRepair else { return }
-        let error: FileError? = await withCheckedContinuation { continuation in
-            member.forgetProofs(of: table, pause: 7 * 86_400_000_000) { continuation.resume(returning: $0) }
-        }
+        let error: FileError? = await completion { member.forgetProofs(of: table, pause: 7 * 86_400_000_000, done: $0) }
         if let error { throw .storage(.file(error)) }
     }
 

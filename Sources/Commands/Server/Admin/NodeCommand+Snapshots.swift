@@ -185,8 +185,7 @@ extension NodeCommand {
         request.merges = arguments.flag("merge", default: false)
         let replaces = arguments.flag("replace", default: false)
         if replaces, request.merges { throw AdminFailure(.badRequest, "--merge and --replace exclude each other") }
-        let random = context.node.environment.random
-        if replaces { request.stagingMark = Model.UUID(random: random.next(), random.next()).digits }
+        if replaces { request.stagingMark = RestoreTarget(context: context).newID().digits }
         request.isClusterWide = replaces || arguments.flag("cluster", default: false)
         var restored =
             request.isClusterWide
@@ -228,17 +227,10 @@ extension AdminContext {
     func onSnapshots<R: Sendable>(
         _ body: @escaping @Sendable (Snapshots) throws(SnapshotError) -> R
     ) async throws(AdminFailure) -> R {
-        let result = await withCheckedContinuation { continuation in
-            node.environment.reading.execute { [snapshots = node.snapshots] in
-                continuation.resume(
-                    returning: Result { () throws(SnapshotError) in try body(snapshots) }
-                )
-            }
-        }
-        do throws(SnapshotError) {
-            return try result.get()
+        do {
+            return try await node.readingFiles { [snapshots = node.snapshots] _ in try body(snapshots) }
         } catch {
-            throw AdminFailure(.failed, error.description)
+            throw AdminFailure(.failed, "\(error)")
         }
     }
 }

@@ -39,11 +39,7 @@ package final class SnapshotComparison: @unchecked Sendable {  // Owner: the res
                 next = page.next.flatMap { range.upper.isEmpty || $0.lexicographicallyPrecedes(range.upper) ? $0 : nil }
                 if page.mutation.isEmpty { continue }
                 let bounds = KeyBounds(lower: key, upper: next ?? range.upper)
-                try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<Void, any Error>) in
-                    node.environment.reading.execute { [self] in
-                        continuation.resume(with: Result { try compare(page.mutation, in: bounds, merging: merging) })
-                    }
-                }
+                try await node.readingFiles { [self] _ in try compare(page.mutation, in: bounds, merging: merging) }
             }
         }
     }

@@ -2,7 +2,6 @@
 
 import AdminProtocol
 import Bytes
-internal import Environment
 import Model
 internal import Node
 import Storage
@@ -40,14 +39,10 @@ struct SavedTable: Sendable {
                 if latest.count > 1 { continue }
                 throw AdminFailure(.ofView(contents.table.qualifiedName))
             }
-            let damage: StorageError? = try await context.onSnapshots { [fileSystem = context.node.environment.fileSystem] _ in
-                do throws(StorageError) { try SnapshotReader.verify(contents, fileSystem: fileSystem) } catch { return error }
-                return nil
-            }
-            if let damage {
-                throw AdminFailure(
-                    .conflicts(["\(damage); copy it again, or replace it with the output of tholos sstable salvage"])
-                )
+            do {
+                try await context.node.readingFiles { try SnapshotReader.verify(contents, fileSystem: $0) }
+            } catch {
+                throw AdminFailure(.conflicts(["\(error); copy it again, or replace it with the output of tholos sstable salvage"]))
             }
             let automatic = listed.last { $0.isAutomatic && $0.tableFolderName == facts.tableFolderName && $0 != facts }
             var saved = SavedTable(
@@ -97,10 +92,8 @@ extension AdminContext {
         _ body: (Set<Int64>) async -> Bool
     ) async throws(AdminFailure) {
         do {
-            let reader = try await onSnapshots { [fileSystem = node.environment.fileSystem] _ in
-                Result { try SnapshotReader(contents, tokens: ranges, fileSystem: fileSystem) }
-            }.get()
-            while let page = try await onSnapshots({ _ in Result { try reader.next() } }).get() {
+            let reader = try await node.readingFiles { try SnapshotReader(contents, tokens: ranges, fileSystem: $0) }
+            while let page = try await node.readingFiles({ _ in try reader.next() }) {
                 var tokens: Set<Int64> = []
                 try MutationReader.forEachEntry(of: page) { _, key, _ in tokens.insert(Key.token(of: key).value) }
                 if !tokens.isEmpty, await !body(tokens) { return }
