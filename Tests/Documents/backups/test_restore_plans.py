@@ -54,8 +54,8 @@ def test_every_run_counts_its_losses_and_asks_at_a_terminal(node, db, tmp_path, 
 def test_the_plan_counts_ttls_and_old_timestamps_and_names_later_definitions(node, db, table_tools, tmp_path, source):
     db.a.insert_one({})
     table_tools.query("""CREATE TABLE t (k int PRIMARY KEY, v int); CREATE TABLE hits (k int PRIMARY KEY, n counter);
-        INSERT INTO t (k, v) VALUES (1, 1); UPDATE t USING TTL 900 SET v = 1 WHERE k = 2; INSERT INTO t (k) VALUES (3) USING TTL 900;
-        UPDATE hits SET n = n + 1 WHERE k = 1""")
+        INSERT INTO t (k, v) VALUES (1, 1); UPDATE t USING TTL 900 SET v = 1 WHERE k = 2;
+        INSERT INTO t (k) VALUES (3) USING TTL 900; UPDATE hits SET n = n + 1 WHERE k = 1""")
     admin(node, "backup", tmp_path / "b", db.name)
     admin(node, "snapshot", "-t", "counted", db.name)
     command = [*(["restore", tmp_path / "b"] if source == "backup" else ["restoresnapshot", "-t", "counted"]), db.name, "--replace"]
