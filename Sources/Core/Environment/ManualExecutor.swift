@@ -59,7 +59,7 @@ package final class ManualExecutor: Executor, @unchecked Sendable {  // State: `
             return queue.pop(at: Int(index))
         }
         guard let job else { return false }
-        CurrentExecutor.with(self) { job() }
+        CurrentExecutor.with(self, isStepped: true) { job() }
         return true
     }
 

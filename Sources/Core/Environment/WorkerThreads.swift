@@ -123,25 +123,3 @@ final class WorkerThreads: @unchecked Sendable {  // State: `lock`.
         }
     }
 }
-
-/// Which executor the calling thread works for at the moment.
-enum CurrentExecutor {
-    private static let key: pthread_key_t = {
-        var key = pthread_key_t()
-        let status = pthread_key_create(&key, nil)
-        invariant(status == 0, "the system refused a thread-local value")
-        return key
-    }()
-
-    /// Calls `body` as work of `executor`.
-    static func with(_ executor: AnyObject, _ body: () -> Void) {
-        let outer = pthread_getspecific(key)
-        pthread_setspecific(key, Unmanaged.passUnretained(executor).toOpaque())
-        body()
-        pthread_setspecific(key, outer)
-    }
-
-    static func isCurrent(_ executor: AnyObject) -> Bool {
-        pthread_getspecific(key) == Unmanaged.passUnretained(executor).toOpaque()
-    }
-}

@@ -63,6 +63,8 @@ package final class ShardLoops: Sendable {
         executors = group.makeIterator().map { EventLoopExecutor($0) }
         for (shard, executor) in executors.enumerated() {
             Outbox.install(on: executor.eventLoop, ofShard: shard, executor.idleLock, patience: patience)
+            // The lock stands for the shard, also in a turn that another thread takes.
+            executor.eventLoop.execute { CurrentExecutor.enter(executor.idleLock) }
             observer.observe(executor.slicer)
         }
     }

@@ -35,7 +35,11 @@ package final class IdleLock: Sendable {
         guard isIdle, Outbox.currentShard != nil, lock.tryLock() else { return false }
         defer { lock.unlock() }
         guard isIdle else { return false }
-        body()
+        #if DEBUG
+            CurrentExecutor.with(self, body)
+        #else
+            body()
+        #endif
         return true
     }
 }

@@ -6,7 +6,7 @@ package import Model
 package import Storage
 
 /// Where a write that reads first finds the rows that it depends on.
-package enum RowLookup {
+package enum RowLookup: Sendable {
     /// In the store of the shard on whose executor the call is.
     case shard(Shard)
     /// In what replicas have answered to reads of one key each, in the order of the keys.

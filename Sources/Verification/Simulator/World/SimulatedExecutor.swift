@@ -105,7 +105,7 @@ package final class SimulatedExecutor: Executor, @unchecked Sendable {  // Owner
         world.log.note(.job, at: world.now, machine: machine.index, UInt64(number))
         let outer = world.current
         world.current = ObjectIdentifier(self)
-        job()
+        CurrentExecutor.with(self, isStepped: true, job)
         world.current = outer
         machine.jobEnded()
     }

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Environment
+import Testing
+
+@Suite struct ExecutorBoundTests {
+    final class Counter: @unchecked Sendable {
+        @ShardOwned var count = 0
+
+        func increment(on executor: ManualExecutor) {
+            executor.execute { self.count += 1 }
+            executor.runUntilIdle()
+        }
+    }
+
+    @Test func anotherExecutorMaySetUpWhatItHandsOver() {
+        let counter = Counter()
+        let maker = ManualExecutor()
+        maker.execute { counter.count = 5 }
+        maker.runUntilIdle()
+        counter.increment(on: ManualExecutor())
+        #expect(counter.count == 6)
+    }
+
+    @Test func aSecondExecutorStopsTheProcess() async {
+        let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
+            let counter = Counter()
+            for executor in [ManualExecutor(), ManualExecutor()] { counter.increment(on: executor) }
+        }
+        #expect(String(decoding: result?.standardErrorContent ?? [], as: UTF8.self).contains("used from another"))
+    }
+
+    @Test func aPlainThreadMayNotUseTheStateOfARunningExecutor() async {
+        await #expect(processExitsWith: .failure) {
+            let counter = Counter()
+            CurrentExecutor.with(counter) { counter.count += 1 }
+            counter.count = 0
+        }
+    }
+}
