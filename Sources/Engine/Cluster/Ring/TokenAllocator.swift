@@ -145,10 +145,13 @@ struct AllocationNumbers: RandomNumberGenerator {
 
     /// Calls `body` with numbers that `source` gives, during the call.
     static func take<R>(from source: () -> UInt64, _ body: (inout AllocationNumbers) -> R) -> R {
-        withoutActuallyEscaping(source) { source in
+        // The runtime's check of the closure would hold this file's absolute path.
+        #sourceLocation(file: "AllocationNumbers", line: 1)
+        return withoutActuallyEscaping(source) { source in
             var numbers = AllocationNumbers(source: source)
             return body(&numbers)
         }
+        #sourceLocation()
     }
 }
 
