@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Runs the long checks with fresh seeds for an hour each night, power cuts, and the tests of earlier releases.
+# Runs the long checks with fresh seeds for an hour each night, and the other checks that take too long for each change.
 name: Nightly
 
 on:
@@ -42,7 +42,17 @@ jobs:
       - run: tools/setup e2fsprogs python3 && tools/build quick
       - run: tools/checks/power-cuts .build/debug/tholos --cuts 100
 
-  released-tests:
+  check:
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - tools/test install && tools/build quick && tools/checks/released-tests
+          - tools/test python && tools/build quick && .build-venv/tests/bin/python tools/upgrade-test
+          - tools/package && tools/package-test
+          - tools/checks/sanitize address
+          - tools/checks/sanitize thread && tools/checks/sanitize thread server
+          - tools/checks/fuzz all 120
     runs-on: ubuntu-24.04
     container:
       image: swift:6.3-bookworm
@@ -61,5 +71,5 @@ jobs:
           init-shell: none
           generate-run-shell: false
           post-cleanup: none
-      - run: tools/test install && tools/build quick
-      - run: tools/checks/released-tests
+      - run: tools/setup
+      - run: ${{ matrix.command }}

@@ -13,7 +13,7 @@ from ports import free_port
 class Node(nodes.Node):
     """Its `port` is the CQL port. Flags choose its ports, so that a test's lines of configuration may name any setting."""
 
-    def __init__(self, folder, started=True, shards=2):
+    def __init__(self, folder, started=True, shards=nodes.SHARDS):
         super().__init__(folder)
         self.shards = shards
         self.port = self.cql_port

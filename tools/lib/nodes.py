@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).resolve().parents[2]
 BINARY = os.environ.get("THOLOS_BINARY", str(ROOT / ".build/debug/tholos"))
 RELEASE_BINARY = os.environ.get("THOLOS_BINARY", str(ROOT / ".build/release/tholos"))
+SHARDS = int(os.environ.get("THOLOS_TEST_SHARDS", "2"))
 # Settings for the members of a test's cluster: a debug build on a busy machine needs longer than the defaults allow.
 PATIENT = {"read_request_timeout": "20s", "write_request_timeout": "10s", "cas_contention_timeout": "10s"}
 
@@ -42,7 +43,7 @@ class Node(Process):
         self.uri = f"mongodb://127.0.0.1:{self.port}"
         self.settings = {
             "data_directory": self.data,
-            "num_shards": 2,
+            "num_shards": SHARDS,
             "document_port": self.port,
             "native_transport_port": self.cql_port,
             "native_transport_port_shard_aware": 0,
