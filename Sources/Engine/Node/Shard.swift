@@ -16,23 +16,23 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
     /// The schema that statements from here are planned with: for what they write, the stores of all shards are ready.
     package private(set) var schema: Schema
     /// The schema that the store is ready for: that of statements, or a later one.
-    private var preparedSchema: Schema
+    @ShardOwned private var preparedSchema: Schema
     /// The data of tables that are gone from it, which statements may still write to.
-    private var leaving: [UUID] = []
+    @ShardOwned private var leaving: [UUID] = []
     /// What tables had before they were truncated, with their ids: the latest ones.
-    private var truncated: [(storageID: UUID, table: UUID)] = []
+    @ShardOwned private var truncated: [(storageID: UUID, table: UUID)] = []
     private static let truncatedMax = 1024
     /// The compare-and-set writes that the shard coordinates.
-    var paxosQueues = PaxosQueues()
-    var paxosStatistics: ThriftyRounds.Statistics = ThriftyRounds.Statistics()
-    var recentProposals: RecentProposals = RecentProposals()
+    @ShardOwned var paxosQueues = PaxosQueues()
+    @ShardOwned var paxosStatistics: ThriftyRounds.Statistics = ThriftyRounds.Statistics()
+    @ShardOwned var recentProposals: RecentProposals = RecentProposals()
     let hotRows: HotRows = HotRows()
     let openWrites: OpenWriteTracker = OpenWriteTracker()
-    var latches: Latches = Latches()
+    @ShardOwned var latches: Latches = Latches()
     let openPromises: OpenPromises = OpenPromises()
     let confirmations: Confirmations = Confirmations()
     /// As of the schema that the store is ready for.
-    private(set) var trackedKeyspaces: [String: TrackedKeyspace] = [:]
+    @ShardOwned private(set) var trackedKeyspaces: [String: TrackedKeyspace] = [:]
 
     init(index: Int, executor: any Executor, store: ShardStore, schema: Schema) {
         self.index = index

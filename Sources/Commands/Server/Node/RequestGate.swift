@@ -66,10 +66,10 @@ final class RequestGate: @unchecked Sendable {  // Owner: the shard's executor.
     private let node: Node
     private let pacer: Pacer = Pacer()
     /// By connection id.
-    private var clients: [UInt64: Client] = [:]
-    private var arrival: UInt64 = 0
+    @ShardOwned private var clients: [UInt64: Client] = [:]
+    @ShardOwned private var arrival: UInt64 = 0
     /// False if no limit is set: `refusal` need not be called then.
-    private(set) var isLimiting: Bool = false
+    @ShardOwned private(set) var isLimiting: Bool = false
 
     init(_ processor: QueryProcessor) {
         self.processor = processor

@@ -4,6 +4,7 @@ internal import Admission
 import Bytes
 import CQL
 import CQLProtocol
+internal import Environment
 import Model
 internal import Node
 import Storage
@@ -204,7 +205,7 @@ private final class ShardRequests: @unchecked Sendable {  // Owner: the shard's 
     let latencies: RequestLatencies.OfShard
     let processor: QueryProcessor
     let admission: AdmissionControl
-    private var answered: [PendingRequest] = []
+    @ShardOwned private var answered: [PendingRequest] = []
 
     init(_ latencies: RequestLatencies.OfShard, _ processor: QueryProcessor) {
         self.latencies = latencies

@@ -15,12 +15,12 @@ final class RequestLatencies: Sendable {
         let clock: any Clock
         let executor: any Executor
         /// By `StatementKind`, in nanoseconds.
-        private var times = OfShard.none
-        private var counters: RequestCounters = RequestCounters()
+        @ShardOwned private var times = OfShard.none
+        @ShardOwned private var counters: RequestCounters = RequestCounters()
         /// The same of requests that were answered on other executors.
         private let others = Mutex((times: OfShard.none, counters: RequestCounters()))
         /// When the requests came that are being handed over, for `end`.
-        private(set) var arrival: UInt64 = 0
+        @ShardOwned private(set) var arrival: UInt64 = 0
 
         fileprivate init(_ executor: any Executor, _ clock: any Clock) {
             self.executor = executor

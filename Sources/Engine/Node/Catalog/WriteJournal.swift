@@ -52,20 +52,20 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     private let folder: String
     private let diskReserve: Int
     /// The numbers of the files. The open one is the last.
-    private var files: [UInt64]
-    private var lastNumber: UInt64
-    private var writer: RecordLogWriter?
+    @MemberOwned private var files: [UInt64]
+    @MemberOwned private var lastNumber: UInt64
+    @MemberOwned private var writer: RecordLogWriter?
     /// The definitions in the open file, by storage id.
-    private var definitions: [UUID: TableSchema] = [:]
-    private var queue: [(entry: Entry, done: @Sendable (Bool) -> Void)] = []
+    @MemberOwned private var definitions: [UUID: TableSchema] = [:]
+    @MemberOwned private var queue: [(entry: Entry, done: @Sendable (Bool) -> Void)] = []
     /// The bytes of the closed files.
-    private var closedSize: Int = 0
-    private var secondsWithoutLease: Int = 0
-    private var isFailing: Bool = false
+    @MemberOwned private var closedSize: Int = 0
+    @MemberOwned private var secondsWithoutLease: Int = 0
+    @MemberOwned private var isFailing: Bool = false
     /// Whether a replay or a compaction has the closed files.
-    private var isBusy: Bool = false
+    @MemberOwned private var isBusy: Bool = false
     /// `closedSize` after the last compaction.
-    private var compactedSize: Int = 0
+    @MemberOwned private var compactedSize: Int = 0
 
     init(_ node: Node, folder: String) throws(FileError) {
         environment = node.environment

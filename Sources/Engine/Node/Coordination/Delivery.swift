@@ -9,24 +9,24 @@ internal import Storage
 /// Writes one mutation to several nodes, and waits for each of them; for some time only, if one that has it is enough then.
 final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
     private let mutation: [UInt8]
-    private var missing: Set<NodeID>
+    @ShardOwned private var missing: Set<NodeID>
     /// How many have it.
-    private var count = 0
-    private var failure: RequestFailure?
-    private var restarts = 0
-    private var isOver = false
+    @ShardOwned private var count = 0
+    @ShardOwned private var failure: RequestFailure?
+    @ShardOwned private var restarts = 0
+    @ShardOwned private var isOver = false
     /// After so many nanoseconds one is enough; nil if all are waited for.
     private let patience: UInt64?
     /// The one by which the nodes were chosen; nil if they are to have it wherever rows are.
     private let view: ClusterView?
     /// Chooses them anew.
     private let onMoved: (@Sendable () -> Void)?
-    private var isLate = false
+    @ShardOwned private var isLate = false
     private let coordinator: Coordinator
     private let requests: PendingRequests
     private let owner: Shard
     private let done: @Sendable (Int, RequestFailure?) -> Void
-    private var number: UInt64 = 0
+    @ShardOwned private var number: UInt64 = 0
 
     init(
         _ mutation: [UInt8],

@@ -12,7 +12,7 @@ final class ForwardingDriver: @unchecked Sendable {  // Owner: the shard's execu
     /// The most nanoseconds for which a relay is waited for.
     private static let waitMax: UInt64 = 500_000_000
 
-    private var forwarding: Forwarding
+    @ShardOwned private var forwarding: Forwarding
     private let message: InternodeMessage
     private let view: ClusterView
     private let coordinator: Coordinator

@@ -24,11 +24,11 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
     private let view: ClusterView
     private let coordinator: Coordinator
     private let owner: Shard
-    private var done: (@Sendable (Outcome) -> Void)?
-    private var waiting: Set<NodeID> = []
-    private var answers: [NodeID: Round.Answer] = [:]
+    @ShardOwned private var done: (@Sendable (Outcome) -> Void)?
+    @ShardOwned private var waiting: Set<NodeID> = []
+    @ShardOwned private var answers: [NodeID: Round.Answer] = [:]
     /// Set until the spares are asked: what does that, and its number in `PendingRequests`.
-    private var spares: (ask: @Sendable () -> Void, number: UInt64)?
+    @ShardOwned private var spares: (ask: @Sendable () -> Void, number: UInt64)?
 
     init(_ groups: [[NodeID]], known: [NodeID], _ view: ClusterView, _ coordinator: Coordinator) {
         self.known = known

@@ -50,22 +50,22 @@ final class PendingRequests: @unchecked Sendable {  // Owner: the shard's execut
     private let lingeringMax: Int
     /// Each request stands at the place that its number gives; numbers whose places are taken aren't given to new ones. The
     /// count of places is a power of two, and at most half of them are taken.
-    private var entries = [Entry?](repeating: nil, count: 64)
-    private var entryCount = 0
+    @ShardOwned private var entries = [Entry?](repeating: nil, count: 64)
+    @ShardOwned private var entryCount = 0
     /// The last number without its shard.
-    private var lastNumber: UInt64
+    @ShardOwned private var lastNumber: UInt64
     /// When the timer for deadlines is due; `.max` without one.
-    private var timerAt = UInt64.max
+    @ShardOwned private var timerAt = UInt64.max
     /// When requests become slow, ascending from `slowFirst` on; those before are done with.
-    private var slow: [(at: UInt64, number: UInt64)] = []
-    private var slowFirst = 0
-    private var slowTimerAt = UInt64.max
+    @ShardOwned private var slow: [(at: UInt64, number: UInt64)] = []
+    @ShardOwned private var slowFirst = 0
+    @ShardOwned private var slowTimerAt = UInt64.max
     /// Those that are to hear once more that they are slow. There is a timer if there are any.
-    private var reminded: [UInt64] = []
-    private var lingeringCount = 0
+    @ShardOwned private var reminded: [UInt64] = []
+    @ShardOwned private var lingeringCount = 0
     /// Those that linger, the oldest first, from `lingeringFirst` on; some are over by now.
-    private var lingering: [UInt64] = []
-    private var lingeringFirst = 0
+    @ShardOwned private var lingering: [UInt64] = []
+    @ShardOwned private var lingeringFirst = 0
 
     /// - Parameters:
     ///   - seed: where the numbers begin: random, so that answers to requests of before a restart are not taken for others.

@@ -27,15 +27,15 @@ final class PlainRead: @unchecked Sendable {  // Owner: the shard's executor.
     private let restarts: Int
     private let completion: ReadDriver.Completion
     private let startedAt: UInt64
-    private var number: UInt64 = 0
-    private var answered: UInt64 = 0
+    @ShardOwned private var number: UInt64 = 0
+    @ShardOwned private var answered: UInt64 = 0
     /// What all that have answered say.
-    private var digest: ReadAnswer.Digest?
-    private var data: ReadAnswer.Data?
-    private var checkpoint: [UInt8]?
-    private var usages: [ReplicaUsage] = []
+    @ShardOwned private var digest: ReadAnswer.Digest?
+    @ShardOwned private var data: ReadAnswer.Data?
+    @ShardOwned private var checkpoint: [UInt8]?
+    @ShardOwned private var usages: [ReplicaUsage] = []
     /// What has taken over.
-    private var driver: ReadDriver?
+    @ShardOwned private var driver: ReadDriver?
 
     /// - Parameters:
     ///   - candidates: as many as the level needs, or more.

@@ -11,7 +11,7 @@ internal import Storage
 final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
     typealias Completion = @Sendable (Result<MergedAnswers, ReadRefusal>) -> Void
 
-    private var operation: ReadOperation
+    @ShardOwned private var operation: ReadOperation
     private let request: ReadRequest
     private let table: TableSchema
     private let view: ClusterView
@@ -24,20 +24,20 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private let restart: (@Sendable () -> Void)?
     /// Whether the table may say that replicas don't get what they lack. Transfers and repairs rely on it that they do.
     private let isForClient: Bool
-    private var hasRestarted = false
-    private var number: UInt64 = 0
-    private var answers: [(id: NodeID, data: ReadAnswer.Data)] = []
-    private var startedAt: UInt64 = 0
+    @ShardOwned private var hasRestarted = false
+    @ShardOwned private var number: UInt64 = 0
+    @ShardOwned private var answers: [(id: NodeID, data: ReadAnswer.Data)] = []
+    @ShardOwned private var startedAt: UInt64 = 0
     /// From then until the last answer of this node's data center.
-    private var nearTime: UInt64 = 0
+    @ShardOwned private var nearTime: UInt64 = 0
     /// The others that were asked and haven't answered, and when.
-    private var asked: [(id: NodeID, at: UInt64)] = []
-    private var merged: MergedAnswers?
-    var usages: [ReplicaUsage] = []
+    @ShardOwned private var asked: [(id: NodeID, at: UInt64)] = []
+    @ShardOwned private var merged: MergedAnswers?
+    @ShardOwned var usages: [ReplicaUsage] = []
     /// The first answer to a trimmed request.
-    private var firstAnswer: ReadAnswer?
+    @ShardOwned private var firstAnswer: ReadAnswer?
     /// Whether the request has been cut at a checkpoint already.
-    private var isCut: Bool = false
+    @ShardOwned private var isCut: Bool = false
 
     init(
         operation: ReadOperation,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Cluster
+internal import Environment
 internal import Model
 
 /// Whom the reads of one keyspace at one level ask, as long as the cluster is as it is: found out once for each range of tokens.
@@ -25,9 +26,9 @@ final class ReadRoute: @unchecked Sendable {  // Owner: the shard's executor.
     /// Whether the rule is one for a `PlainRead`: so many answers, wherever they come from.
     let isPlain: Bool
     /// By the ranges of the placement's map; nil where nobody has asked yet.
-    private var candidates: [Candidates?]
+    @ShardOwned private var candidates: [Candidates?]
     /// The last cover of the whole ring, and until when it is used, on the monotonic clock.
-    var cover: (nodes: ReplicaCover, expiry: UInt64)?
+    @ShardOwned var cover: (nodes: ReplicaCover, expiry: UInt64)?
 
     init(_ keyspace: String, _ placement: ClusterView.Placement, _ level: Consistency, in view: ClusterView) {
         let rule = ConsistencyRule(level, placement.factors, localDataCenter: view.localDataCenter)

@@ -38,14 +38,14 @@ final class ReadStatistics: @unchecked Sendable {  // Owner: the shard's executo
 
     private let clock: any Clock
     private let options: CoordinatorOptions
-    private var tables: [UUID: Table] = [:]
+    @ShardOwned private var tables: [UUID: Table] = [:]
     /// The one that was asked for last. Mostly it is the next one, too.
-    private var lastTable: Table?
-    private var random: SplitMix64
-    private var tokens = ReadStatistics.tokensMax
+    @ShardOwned private var lastTable: Table?
+    @ShardOwned private var random: SplitMix64
+    @ShardOwned private var tokens = ReadStatistics.tokensMax
     private let speculations = Atomic<UInt64>(0)
-    private var burst: (id: NodeID, readsLeft: Int, end: UInt64)?
-    var scores = ReplicaScores()
+    @ShardOwned private var burst: (id: NodeID, readsLeft: Int, end: UInt64)?
+    @ShardOwned var scores = ReplicaScores()
 
     init(clock: any Clock, options: CoordinatorOptions, seed: UInt64) {
         self.clock = clock

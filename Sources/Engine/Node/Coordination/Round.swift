@@ -8,13 +8,13 @@ internal import Model
 final class Round: @unchecked Sendable {  // Owner: the shard's executor.
     typealias Answer = (message: InternodeMessage, address: NodeAddress)
 
-    private var missing: Set<NodeID>
-    private var answers: [NodeID: Answer] = [:]
+    @ShardOwned private var missing: Set<NodeID>
+    @ShardOwned private var answers: [NodeID: Answer] = [:]
     private let view: ClusterView
     private let coordinator: Coordinator
     private let owner: Shard
     private let done: @Sendable ([NodeID: Answer]) -> Void
-    private var number: UInt64 = 0
+    @ShardOwned private var number: UInt64 = 0
 
     /// - Parameter done: is called on the executor of `owner` with all answers, or at the deadline with those that have come.
     init(

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Cluster
+internal import Environment
 internal import Model
 
 /// Where one shard's reads and writes go: found out when they are needed first, and kept as long as the cluster stays as it is.
@@ -21,18 +22,18 @@ final class Routes: @unchecked Sendable {  // Owner: the shard's executor.
     private static let writePlaceCount = 4096
 
     /// The cluster as it was when the coordinator's `changeCount` was what it is here.
-    private(set) var view: ClusterView
-    private(set) var changeCount: Int
+    @ShardOwned private(set) var view: ClusterView
+    @ShardOwned private(set) var changeCount: Int
     /// One for each keyspace and level.
-    private var reads: [ReadRoute] = []
+    @ShardOwned private var reads: [ReadRoute] = []
     /// Each run of tokens has a place; where there are more of them than places, several take turns at one.
-    private var writes: [WriteEntry?] = []
+    @ShardOwned private var writes: [WriteEntry?] = []
     /// The places that are taken: mostly few, and clusters that change often have the others left alone.
-    private var takenPlaces: [Int] = []
-    var paxos: [PaxosRoute.Key: PaxosRoute] = [:]
+    @ShardOwned private var takenPlaces: [Int] = []
+    @ShardOwned var paxos: [PaxosRoute.Key: PaxosRoute] = [:]
     /// The keyspace that was asked for last, which nearly always is the next one, too.
-    private var lastKeyspace = ""
-    private var lastPlacement: ClusterView.Placement?
+    @ShardOwned private var lastKeyspace = ""
+    @ShardOwned private var lastPlacement: ClusterView.Placement?
 
     init(_ view: ClusterView, changeCount: Int) {
         self.view = view

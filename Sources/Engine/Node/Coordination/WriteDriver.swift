@@ -27,7 +27,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
         var isOfClient: Bool { !isWrittenHere && base == nil && !settles }
     }
 
-    private var operation: WriteOperation
+    @ShardOwned private var operation: WriteOperation
     private let request: Request
     private let route: WriteRoute
     private let requests: PendingRequests
@@ -35,15 +35,15 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private let owner: Shard
     /// Nil once the client has its answer, though replicas may still be waited for: what has served the client serves the next
     /// one then.
-    private var completion: (@Sendable (ReplicaOutcome) -> Void)?
-    private var hasRestarted = false
+    @ShardOwned private var completion: (@Sendable (ReplicaOutcome) -> Void)?
+    @ShardOwned private var hasRestarted = false
     /// Whether this node's own disk is full.
-    private var isFull = false
-    private var number: UInt64 = 0
+    @ShardOwned private var isFull = false
+    @ShardOwned private var number: UInt64 = 0
     /// What the others are sent. The mutation is its end, from `mutationStart` on.
     private var message = ByteWriter(capacity: 0)
-    private var mutationStart = 0
-    private var forwarding: ForwardingDriver?
+    @ShardOwned private var mutationStart = 0
+    @ShardOwned private var forwarding: ForwardingDriver?
 
     /// - Parameter route: on which enough replicas are alive.
     init(

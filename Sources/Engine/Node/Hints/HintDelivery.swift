@@ -66,19 +66,19 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
     private let throughput: Int
     private let acceptsAnyOwner: Bool
     private let done: @Sendable (HintProgress) -> Void
-    private var next = 0
-    private var inFlight = 0
+    @ShardOwned private var next = 0
+    @ShardOwned private var inFlight = 0
     /// Why no more are sent.
-    private var failure: String?
+    @ShardOwned private var failure: String?
     /// Why one was passed over that is to be tried again later.
-    private var refusal: String?
+    @ShardOwned private var refusal: String?
     /// Those that were sent and aren't delivered.
-    private var missing: Set<Int> = []
-    private var isSending = false
+    @ShardOwned private var missing: Set<Int> = []
+    @ShardOwned private var isSending = false
     /// When the next may be sent, in the monotonic clock's nanoseconds, and whether there is a timer for it.
-    private var freeAt: UInt64 = 0
-    private var isTimed = false
-    private var isOver = false
+    @ShardOwned private var freeAt: UInt64 = 0
+    @ShardOwned private var isTimed = false
+    @ShardOwned private var isOver = false
 
     /// - Parameters:
     ///   - notice: told of hints that are passed over, since they can never be applied.

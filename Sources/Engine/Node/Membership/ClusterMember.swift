@@ -25,37 +25,37 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     /// Told of the schema's changes that others have made.
     private var schemaHandler: @Sendable ([SchemaEdit], Schema) -> Void = { _, _ in }
 
-    var group: MetadataGroup
+    @MemberOwned var group: MetadataGroup
     private let log: ClusterLog
-    private var nextRequest: UInt64
-    private var waiting: [MetadataRequestID: @Sendable (Result<UInt64, MetadataFailure>) -> Void] = [:]
-    private var heardFrom = HeardAddresses()
+    @MemberOwned private var nextRequest: UInt64
+    @MemberOwned private var waiting: [MetadataRequestID: @Sendable (Result<UInt64, MetadataFailure>) -> Void] = [:]
+    @MemberOwned private var heardFrom = HeardAddresses()
     /// Those whose messages of the metadata log come to nothing.
-    private var strangers = AddressesTold()
-    private var tickAt: UInt64 = .max
+    @MemberOwned private var strangers = AddressesTold()
+    @MemberOwned private var tickAt: UInt64 = .max
     /// What couldn't be written to the log: what the group holds back until it is durable goes on waiting.
-    private var unwritten: [UInt64] = []
+    @MemberOwned private var unwritten: [UInt64] = []
     /// The cluster after the last entry that this node won't forget; nil before the first.
-    private var latest: ClusterView?
-    private(set) var isStopped = false
+    @MemberOwned private var latest: ClusterView?
+    @MemberOwned private(set) var isStopped = false
 
     // The schema that is being carried to the node's shards.
-    var adoption = SchemaAdoption()
+    @MemberOwned var adoption = SchemaAdoption()
     /// What the node does for its membership at the moment.
-    var membership = Membership()
-    var discovery: Discovery
+    @MemberOwned var membership = Membership()
+    @MemberOwned var discovery: Discovery
     let currentOutage: Mutex<MemberOutage?> = Mutex(nil)
     /// Who is told of other nodes.
-    var events = ClusterEvents()
+    @MemberOwned var events = ClusterEvents()
     /// Nil without `document_replica_set`.
-    var replicaSet: ReplicaSetPart?
+    @MemberOwned var replicaSet: ReplicaSetPart?
     let gossip: GossipDriver
     let clocks: ClockMonitor
     let repairs: RepairScheduler
     let proofs: RepairProofs
     let absences: AbsenceTracker
     let leftovers: Leftovers
-    var lease: SchemaLease = SchemaLease()
+    @MemberOwned var lease: SchemaLease = SchemaLease()
     let journal: WriteJournal
     let viewHandover = ViewHandover()
     /// What is done of transfers, also by the process before this one.

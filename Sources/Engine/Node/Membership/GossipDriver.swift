@@ -15,14 +15,14 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
     /// How long a start waits for signs of life of others before it goes on without.
     private static let startWait: UInt64 = 5_000_000_000
 
-    private(set) var gossiper: Gossiper
-    private var generator: SourceGenerator
+    @MemberOwned private(set) var gossiper: Gossiper
+    @MemberOwned private var generator: SourceGenerator
     private let startedAt: UInt64
-    private var rounds = 0
+    @MemberOwned private var rounds = 0
     /// What others were told last of this node's part in the cluster.
-    private var told: NodeState?
+    @MemberOwned private var told: NodeState?
     /// Those whose gossip was refused.
-    private var refused = AddressesTold()
+    @MemberOwned private var refused = AddressesTold()
 
     init(_ node: Node, _ settings: ClusterSettings, _ metadata: ClusterMetadata) {
         let clock = node.environment.clock

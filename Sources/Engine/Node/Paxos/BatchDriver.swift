@@ -28,24 +28,24 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     private let group: BatchChains.Group
     private let tracked: TrackedKeyspace?
     /// The updates that have not been tried.
-    private var waiting: ArraySlice<Int>
+    @ShardOwned private var waiting: ArraySlice<Int>
     /// Whether the values are decided, and the client waits no longer for their second commit.
-    private var missesWriteConcern: Bool = false
+    @ShardOwned private var missesWriteConcern: Bool = false
 
-    private var proposer: BatchProposer = BatchProposer(count: 0)
-    private var members: [Member] = []
+    @ShardOwned private var proposer: BatchProposer = BatchProposer(count: 0)
+    @ShardOwned private var members: [Member] = []
     /// The rows that a remote head has sent with its promises.
-    private var remoteRows: WrittenRows = WrittenRows()
-    private var size: Int = 0
+    @ShardOwned private var remoteRows: WrittenRows = WrittenRows()
+    @ShardOwned private var size: Int = 0
     /// In a tracked keyspace: the own replica's open write, and the batch's number in `TransactionRegistry`.
-    private var opened: (write: OpenWrites.Write, registration: UInt64)?
+    @ShardOwned private var opened: (write: OpenWrites.Write, registration: UInt64)?
     /// The latest clock of the promises, and the latest timestamp of the values.
-    private var clock: Int64 = 0
-    private var time: Int64 = 0
+    @ShardOwned private var clock: Int64 = 0
+    @ShardOwned private var time: Int64 = 0
     /// When the batch began, on the monotonic clock.
-    private var begun: UInt64 = 0
+    @ShardOwned private var begun: UInt64 = 0
     /// Set if the partner is asked to promise it with this batch.
-    private var home: PreparedHome?
+    @ShardOwned private var home: PreparedHome?
 
     private init(_ source: ShardUpdates<Update>, _ coordinator: Coordinator, _ group: BatchChains.Group) {
         (self.source, self.coordinator, self.group, waiting) = (source, coordinator, group, group.indices[...])

@@ -14,8 +14,8 @@ final class Confirmations: @unchecked Sendable {  // Owner: the shard's executor
     private static let countMin: Int = 64
     private static let delay: UInt64 = 2_000_000_000
 
-    private var unsent: [NodeID: [PaxosBatch.Item]] = [:]
-    private var isTimed: Bool = false
+    @ShardOwned private var unsent: [NodeID: [PaxosBatch.Item]] = [:]
+    @ShardOwned private var isTimed: Bool = false
 
     /// Whether the writes of an untracked table are confirmed. Hidden tables are never surveyed.
     static func areWanted(for table: TableSchema, in view: ClusterView) -> Bool {

@@ -20,9 +20,9 @@ final class HotRows: @unchecked Sendable {  // Owner: the shard's executor.
     private typealias Waiter = (turn: UInt64, grant: @Sendable (Bool) -> Void)
 
     /// As a coordinator: when each partition was last found contended, on the monotonic clock.
-    private var contended: [TablePartition: UInt64] = [:]
+    @ShardOwned private var contended: [TablePartition: UInt64] = [:]
     /// As an arbiter: who has the turn, and then who waits for it.
-    private var queues: [TablePartition: [Waiter]] = [:]
+    @ShardOwned private var queues: [TablePartition: [Waiter]] = [:]
 
     // MARK: Coordinator
 

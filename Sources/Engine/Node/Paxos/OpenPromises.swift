@@ -24,15 +24,15 @@ final class OpenPromises: @unchecked Sendable {  // Owner: the shard's executor.
     /// Comparing the states is cheaper than settling more partitions than these.
     private static let unconfirmedCountMax: Int = 1024
 
-    private var promises: [TablePartition: Ballot] = [:]
-    private var size: Int = 0
+    @ShardOwned private var promises: [TablePartition: Ballot] = [:]
+    @ShardOwned private var size: Int = 0
     /// The tokens of each table's states. `tokenCountMax` of them stand for all tokens.
-    private var tokens: [UUID: Set<Token>] = [:]
+    @ShardOwned private var tokens: [UUID: Set<Token>] = [:]
     /// The last table that was found to have that many.
-    private var largeTable: UUID?
+    @ShardOwned private var largeTable: UUID?
     /// Memtables may have states without a note until a flush has followed the latest reset.
-    private var resetCount: Int = 0
-    private var flushedResetCount: Int = 0
+    @ShardOwned private var resetCount: Int = 0
+    @ShardOwned private var flushedResetCount: Int = 0
 
     func noteState(of partition: TablePartition) {
         guard partition.storageID != largeTable else { return }

@@ -10,8 +10,8 @@ internal import Storage
 final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     let operation: PaxosOperation
     private(set) var proposer: PaxosProposer
-    private var rounds: ThriftyRounds
-    private(set) var route: PaxosRoute
+    @ShardOwned private var rounds: ThriftyRounds
+    @ShardOwned private(set) var route: PaxosRoute
     private let keyspace: String
     let requests: PendingRequests
     let coordinator: Coordinator
@@ -19,33 +19,33 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     let completion: @Sendable (PaxosResult) -> Void
     /// How often the operation has begun anew.
     private let restarts: Int
-    private var dead: [NodeID]
+    @ShardOwned private var dead: [NodeID]
     /// The dead replicas that have a hint for the last commit.
-    private var hinted: (ballot: Ballot?, replicas: [NodeID]) = (nil, [])
+    @ShardOwned private var hinted: (ballot: Ballot?, replicas: [NodeID]) = (nil, [])
     /// In the clock of `PaxosMoment.now`.
     private let begun: Int64
     let deadline: Int64
-    private var number: UInt64 = 0
-    var merged: [MergedAnswers] = []
-    private var isOver = false
+    @ShardOwned private var number: UInt64 = 0
+    @ShardOwned var merged: [MergedAnswers] = []
+    @ShardOwned private var isOver = false
     /// Whether a replica has refused a proposal because the table has gained an index.
-    private var isFenced = false
+    @ShardOwned private var isFenced = false
     /// Why the last evaluation has proposed nothing, if that wasn't the condition: told when it is sure that nothing was written.
-    private var obstacle: PaxosResult?
+    @ShardOwned private var obstacle: PaxosResult?
     /// What was decided and who hasn't said yet that it has it, with the ballots of the commits: mostly one.
-    private var unconfirmed: [(vote: PaxosVote, replicas: [NodeID])] = []
+    @ShardOwned private var unconfirmed: [(vote: PaxosVote, replicas: [NodeID])] = []
     /// When the proposer is woken next, in the clock of `PaxosMoment.now`.
-    private var wakeAt = Int64.max
+    @ShardOwned private var wakeAt = Int64.max
     /// Until this time it needs no timer for a later one, since it hears that it is slow. Most operations end before.
-    private var slowAt: Int64
+    @ShardOwned private var slowAt: Int64
     /// What the own replica has promised first, which completes the abridged promises of others.
-    private var ownPromise: PaxosPromise?
+    @ShardOwned private var ownPromise: PaxosPromise?
     /// An answer of the own replica that has come within `perform`, and waits for its end.
-    private var ownAnswer: PaxosAnswer?
-    private var isPerforming: Bool = false
+    @ShardOwned private var ownAnswer: PaxosAnswer?
+    @ShardOwned private var isPerforming: Bool = false
     /// The ballot that the partner of a chain was asked to conclude, and whether it has applied the value.
-    private var conclusion: (ballot: Ballot, partner: NodeID, isApplied: Bool)?
-    private var forwarding: ForwardingDriver?
+    @ShardOwned private var conclusion: (ballot: Ballot, partner: NodeID, isApplied: Bool)?
+    @ShardOwned private var forwarding: ForwardingDriver?
 
     init(
         _ operation: PaxosOperation,

@@ -36,14 +36,14 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
     private let service: ReplicaService
     private let shard: Shard
     private let done: Completion
-    private var timing: WriteTiming
-    private var answer: PaxosAnswer?
+    @ShardOwned private var timing: WriteTiming
+    @ShardOwned private var answer: PaxosAnswer?
     /// The new state and what was decided; empty if nothing changes.
-    private var mutation: [UInt8] = []
-    private var viewChanges: ViewChanges?
+    @ShardOwned private var mutation: [UInt8] = []
+    @ShardOwned private var viewChanges: ViewChanges?
     /// In a tracked keyspace: the write that a promise opens, and the time that the clock must durably reach; or 0.
-    private var opened: (write: OpenWrites.Write, keyspace: String)?
-    private var time: Int64 = 0
+    @ShardOwned private var opened: (write: OpenWrites.Write, keyspace: String)?
+    @ShardOwned private var time: Int64 = 0
 
     init(
         _ message: consuming PaxosMessage,

@@ -26,8 +26,8 @@ final class PreparedHome: Equatable, @unchecked Sendable {  // Owner: the execut
     let token: Token
     let shard: Shard
     /// The partner's, until the decision takes it.
-    var promise: Promise?
-    var hasUnsyncedLocks: Bool = false
+    @ShardOwned var promise: Promise?
+    @ShardOwned var hasUnsyncedLocks: Bool = false
     private let coordinator: Coordinator
 
     init?(of group: GroupHeader, on node: Node) {

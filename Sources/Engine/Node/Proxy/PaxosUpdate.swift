@@ -20,41 +20,41 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     private let coordinator: Coordinator
     private let shard: Shard
     private let completion: @Sendable (Update.Outcome) -> Void
-    private var lastDecision: Result<Update.Value, Update.Failure>?
+    @ShardOwned private var lastDecision: Result<Update.Value, Update.Failure>?
     /// The values of the decisions to write, by ballot time: a proposal may win after a later one was made.
-    private var proposals: [(time: Int64, value: Update.Value, release: Ballot?)] = []
+    @ShardOwned private var proposals: [(time: Int64, value: Update.Value, release: Ballot?)] = []
     /// Those of the proposals that were made without a `SchemaLease`, by ballot time.
-    private var journalEntries: [Int64: WriteJournal.Entry] = [:]
-    private var tracked: TrackedKeyspace?
+    @ShardOwned private var journalEntries: [Int64: WriteJournal.Entry] = [:]
+    @ShardOwned private var tracked: TrackedKeyspace?
     /// In a tracked keyspace: the ballot and the promised clock of the last attempt that was decided on.
-    private var attempt: (ballot: Ballot, clock: Int64)?
+    @ShardOwned private var attempt: (ballot: Ballot, clock: Int64)?
     /// That attempt's ballot, unless it leaves a lock.
-    private var releasable: Ballot?
+    @ShardOwned private var releasable: Ballot?
     /// The update's number in `TransactionRegistry`.
-    private var registration: UInt64?
+    @ShardOwned private var registration: UInt64?
     /// The last commit that was sent: the time that its value was decided at, and its ballot.
-    private var committed: (time: Int64, ballot: Ballot)?
+    @ShardOwned private var committed: (time: Int64, ballot: Ballot)?
     /// Set if all other replicas have got that commit as a final one, which needs no release and no confirmation.
-    private var partner: NodeID?
+    @ShardOwned private var partner: NodeID?
     /// In a tracked keyspace: the ballots of its attempts, and whether one has met a lock that may be abandoned.
-    private var ballots: [Ballot] = []
-    private var doubtsLock: Bool = false
+    @ShardOwned private var ballots: [Ballot] = []
+    @ShardOwned private var doubtsLock: Bool = false
     /// Set if the table has `cdc`.
-    private var capture: ChangeCapture?
+    @ShardOwned private var capture: ChangeCapture?
     /// What earlier attempts had not read for `capture`, and whether the last decision has failed for that reason.
-    private var unread: [[ChangeCapture.Span]] = []
-    private var lacksRows: Bool = false
+    @ShardOwned private var unread: [[ChangeCapture.Span]] = []
+    @ShardOwned private var lacksRows: Bool = false
     /// Whether it waits behind other updates, and its caller has no answer yet.
-    private var isQueued: Bool = false
-    private var queueDeadline: UInt64 = .max
+    @ShardOwned private var isQueued: Bool = false
+    @ShardOwned private var queueDeadline: UInt64 = .max
     /// Whether it must pass the partition on to the next update when it ends. A shared round leaves that to its first member.
-    private var isFirstInQueue: Bool = true
+    @ShardOwned private var isFirstInQueue: Bool = true
     /// Set while it has a turn of `HotRows`.
-    private var endTurn: (@Sendable () -> Void)?
+    @ShardOwned private var endTurn: (@Sendable () -> Void)?
     /// The time of the latest proposal that the current attempt's promises show.
-    private var previous: Int64 = 0
+    @ShardOwned private var previous: Int64 = 0
     /// Set before `start` if the update is one of an ordered call: the order, and its place in it.
-    var ordered: (order: TimestampOrder, index: Int)?
+    @ShardOwned var ordered: (order: TimestampOrder, index: Int)?
 
     init(
         _ update: Update,

@@ -73,13 +73,13 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
     private let token: Token
     private let now: Int64
     /// The first key that has not been examined.
-    private var lower: [UInt8]
-    private var page = ScanPage()
-    private var byteCount = 0
-    private var examinedBytes = 0
-    private var work = 0
+    @ShardOwned private var lower: [UInt8]
+    @ShardOwned private var page = ScanPage()
+    @ShardOwned private var byteCount = 0
+    @ShardOwned private var examinedBytes = 0
+    @ShardOwned private var work = 0
     /// Set if the gate has refused the first row of the page.
-    private var refusal: ProxyError?
+    @ShardOwned private var refusal: ProxyError?
 
     init(
         _ request: ScanRequest,

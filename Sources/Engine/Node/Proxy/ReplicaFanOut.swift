@@ -76,18 +76,18 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
     private let level: Consistency
     private let preference: ReplicaPreference?
     /// Nodes that are not asked again, and the reason for the last one.
-    private var excluded: [NodeID] = []
-    private var lastFailure: ProxyError?
+    @ShardOwned private var excluded: [NodeID] = []
+    @ShardOwned private var lastFailure: ProxyError?
     /// Nodes that are asked again only if there is no other.
-    private var slow: [NodeID] = []
-    private var restarts: Int = 0
+    @ShardOwned private var slow: [NodeID] = []
+    @ShardOwned private var restarts: Int = 0
     /// Set while requests are made that follow the read of this node's part.
-    var hasOwnPart: Bool = false
+    @ShardOwned var hasOwnPart: Bool = false
     /// The replicas that have the query's snapshot. Others are asked only if one of these fails or is slow.
-    var pinnedCover: ReplicaCover?
+    @ShardOwned var pinnedCover: ReplicaCover?
     /// That of the last attempt.
-    private(set) var lastCover: ReplicaCover?
-    private var hasReturnedToPinned: Bool = false
+    @ShardOwned private(set) var lastCover: ReplicaCover?
+    @ShardOwned private var hasReturnedToPinned: Bool = false
 
     /// - Parameter timeout: for all attempts together, in nanoseconds.
     init(

@@ -57,14 +57,14 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
     let shard: Shard
     let proxy: StorageProxy
     /// Set these before `start`. `home` is another shard that waits for the result, which a sync can then tell directly.
-    var home: Int?
-    var order: TimestampOrder?
+    @ShardOwned var home: Int?
+    @ShardOwned var order: TimestampOrder?
     /// On a lone node, the clock from which closes wait for the updates of `order`.
-    private var heldClock: Int64?
+    @ShardOwned private var heldClock: Int64?
     /// In a cluster, the updates that wait for rounds of their own, and how many have them now.
-    private var alone: ArraySlice<Int> = []
-    private var runningCount: Int = 0
-    private var hasMissedLevel: Bool = false
+    @ShardOwned private var alone: ArraySlice<Int> = []
+    @ShardOwned private var runningCount: Int = 0
+    @ShardOwned private var hasMissedLevel: Bool = false
 
     init(_ updates: [Update], options: UpdateOptions, batch: ShardedBatch<Update.Outcome>, shard: Shard, proxy: StorageProxy) {
         self.updates = updates

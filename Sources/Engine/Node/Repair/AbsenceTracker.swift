@@ -31,24 +31,24 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
 
     private let file: CheckedFile
     /// Set while a loss from before the start is unrepaired.
-    private var lostRows: LostRows?
-    private(set) var absences: Absences = Absences()
-    var purges: MissedPurges = MissedPurges()
+    @MemberOwned private var lostRows: LostRows?
+    @MemberOwned private(set) var absences: Absences = Absences()
+    @MemberOwned var purges: MissedPurges = MissedPurges()
     let startedAt: Int64
     /// When a run that tracked absences last heard of a peer. Nil in a new data folder, and in one of an earlier release.
-    private(set) var trackedUntil: Int64?
-    private var heartbeats: [NodeID: (generation: UInt64, count: UInt64)] = [:]
-    private var knownLosses: [NodeID: String] = [:]
+    @MemberOwned private(set) var trackedUntil: Int64?
+    @MemberOwned private var heartbeats: [NodeID: (generation: UInt64, count: UInt64)] = [:]
+    @MemberOwned private var knownLosses: [NodeID: String] = [:]
     /// By table id; computed on demand.
-    private var holds: [UUID: Hold] = [:]
-    private var placementEpoch: UInt64 = 0
+    @MemberOwned private var holds: [UUID: Hold] = [:]
+    @MemberOwned private var placementEpoch: UInt64 = 0
     /// The tables at the last tick, if all peers were present then and this node was up to date.
-    private var tablesWithAllPresent: Set<UUID>?
-    private var savedAt: Int64 = 0
-    private var droppedHints: DroppedHints = DroppedHints()
+    @MemberOwned private var tablesWithAllPresent: Set<UUID>?
+    @MemberOwned private var savedAt: Int64 = 0
+    @MemberOwned private var droppedHints: DroppedHints = DroppedHints()
     let staleRanges: StaleRanges = StaleRanges()
     /// In the member's monotonic time; `Int64.max` while such a repair runs.
-    private var nextHoldRepair: Int64 = 0
+    @MemberOwned private var nextHoldRepair: Int64 = 0
 
     init(_ node: Node, notice: (String) -> Void) {
         file = CheckedFile("\(node.options.dataDirectory)/cluster/absences", node.environment.fileSystem)

@@ -27,17 +27,17 @@ final class RepairProofs: @unchecked Sendable {  // Owner: the member's control 
     private static let pace: UInt64 = 10_000_000_000
 
     private let file: CheckedFile
-    private var kept = Kept()
+    @MemberOwned private var kept = Kept()
     /// All tables as of the last look, and since which epoch rows had been where they were then; nil before the first.
-    private var known: (tables: Set<UUID>, placementEpoch: UInt64)?
-    private var isSaved = true
+    @MemberOwned private var known: (tables: Set<UUID>, placementEpoch: UInt64)?
+    @MemberOwned private var isSaved = true
     /// Whether the file may say what no longer holds.
-    private var isOutdated = false
-    private var isCleaning = false
+    @MemberOwned private var isOutdated = false
+    @MemberOwned private var isCleaning = false
     /// Of what was handed over to this node and isn't answered yet.
-    private var inheritances: [ProofInheritance] = []
+    @MemberOwned private var inheritances: [ProofInheritance] = []
     /// No batch from before this moment was left at the last looks, in microseconds since 1970; 0 before the first.
-    var batchesSettled: Int64 = 0
+    @MemberOwned var batchesSettled: Int64 = 0
 
     /// - Parameter notice: told if what is known can't be read: then deletions wait for new proofs.
     init(_ environment: Environment, dataDirectory: String, notice: (String) -> Void) {

@@ -51,12 +51,12 @@ final class RepairRun: @unchecked Sendable {  // Owner: the member's control exe
     private let parts: [Part]
     private let begunAt: UInt64
     private var done: @Sendable (String?) -> Void = { _ in }
-    private var index = 0
+    @MemberOwned private var index = 0
     /// Why the first part couldn't be compared that needs a damaged file, and the table of the last such part.
-    private var damage: String?
-    private var damagedTable: UUID?
+    @MemberOwned private var damage: String?
+    @MemberOwned private var damagedTable: UUID?
     /// Whether it is to end before all is compared.
-    private(set) var isCancelled = false
+    @MemberOwned private(set) var isCancelled = false
     private let state: Mutex<State>
 
     private struct State {

@@ -22,13 +22,13 @@ final class RepairScheduler: @unchecked Sendable {  // Owner: the member's contr
     private static let noticeMax: Int64 = 60_000_000
 
     private let file: CheckedFile
-    private var schedule = RepairSchedule()
-    private var known: Set<UUID> = []
+    @MemberOwned private var schedule = RepairSchedule()
+    @MemberOwned private var known: Set<UUID> = []
     /// What was due at the last look, the most urgent last. To look at all tables takes too long to do it after each repair.
-    private var queue: [(job: RepairSchedule.Job, work: Work)] = []
-    private var isRunning = false
-    private var isSaved = true
-    private(set) var counts = RepairCounts()
+    @MemberOwned private var queue: [(job: RepairSchedule.Job, work: Work)] = []
+    @MemberOwned private var isRunning = false
+    @MemberOwned private var isSaved = true
+    @MemberOwned private(set) var counts = RepairCounts()
 
     /// - Parameter notice: told if what is known of earlier repairs can't be read: then everything is repaired anew.
     init(_ environment: Environment, dataDirectory: String, notice: (String) -> Void) {

@@ -15,12 +15,12 @@ final class StaleRanges: @unchecked Sendable {  // Owner: the member's control e
     private static let pause: Int64 = 5_000_000
 
     /// By storage id.
-    private var withheld: [UUID: [TokenRange]] = [:]
+    @MemberOwned private var withheld: [UUID: [TokenRange]] = [:]
     /// The tables whose withheld rows are in a snapshot.
-    private var saved: Set<UUID> = []
-    private var nextAttempt: Int64 = 0
-    private var isRunning: Bool = false
-    private var lastFailure: String?
+    @MemberOwned private var saved: Set<UUID> = []
+    @MemberOwned private var nextAttempt: Int64 = 0
+    @MemberOwned private var isRunning: Bool = false
+    @MemberOwned private var lastFailure: String?
 
     /// Stops the reads of all replicated ranges of the tables whose grace period is short enough for the missed purge.
     func withhold(_ member: ClusterMember) {

@@ -28,21 +28,21 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
 
     private let file: CheckedFile
     private let shared: Mutex<Shared>
-    private var saved: [UInt8] = []
+    @MemberOwned private var saved: [UInt8] = []
     /// By storage id.
-    private var findings: [LeftoverFinding.Kind: Set<UUID>] = [:]
+    @MemberOwned private var findings: [LeftoverFinding.Kind: Set<UUID>] = [:]
     /// By storage id, the ranges that may have changed owners without this node's rows: before this start, or while it was cut off.
-    private var unproven: [UUID: [TokenRange]] = [:]
-    private var isCutOff: Bool = false
-    private var lastTick: Int64?
-    private var placementEpoch: UInt64 = 0
-    private var changedAt: Int64 = 0
+    @MemberOwned private var unproven: [UUID: [TokenRange]] = [:]
+    @MemberOwned private var isCutOff: Bool = false
+    @MemberOwned private var lastTick: Int64?
+    @MemberOwned private var placementEpoch: UInt64 = 0
+    @MemberOwned private var changedAt: Int64 = 0
     /// `Int64.max` if there is nothing to do until the ring changes.
-    private var nextLook: Int64 = 0
-    private var isLooking: Bool = false
-    private var isReclaiming: Bool = false
+    @MemberOwned private var nextLook: Int64 = 0
+    @MemberOwned private var isLooking: Bool = false
+    @MemberOwned private var isReclaiming: Bool = false
     /// False from a restart until the first search has ended.
-    private(set) var areKnown: Bool
+    @MemberOwned private(set) var areKnown: Bool
 
     /// - Parameter wasMember: whether the node had a cluster before this start.
     init(_ node: Node, wasMember: Bool, notice: (String) -> Void) {

@@ -38,8 +38,8 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         let done: @Sendable (Bool) -> Void
     }
 
-    private var keyspaces: [String: OpenWrites] = [:]
-    private var closes: [Close] = []
+    @ShardOwned private var keyspaces: [String: OpenWrites] = [:]
+    @ShardOwned private var closes: [Close] = []
     /// A mutation that deletes the rows of released writes.
     private var released: OpenWriteStore.Mutation = OpenWriteStore.Mutation()
     /// The lists since the last sweep, whose writes may well be under way, and the earlier ones.
@@ -47,20 +47,20 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     private var oldLists: Lists = Lists()
     /// Whether the members of the lists from before the start have reached their shards.
     let hasReadLists: Atomic<Bool> = Atomic(false)
-    private var isLoaded: Bool = false
+    @ShardOwned private var isLoaded: Bool = false
     /// Counts the reads of the table; only the latest completes the mirror.
-    private var loadCount: Int = 0
-    private var isLoading: Bool = false
-    private var isSweeping: Bool = false
-    private var isSettling: Bool = false
+    @ShardOwned private var loadCount: Int = 0
+    @ShardOwned private var isLoading: Bool = false
+    @ShardOwned private var isSweeping: Bool = false
+    @ShardOwned private var isSettling: Bool = false
     /// The earliest time for the next settlement, on the monotonic clock.
-    private var settleAt: UInt64 = 0
+    @ShardOwned private var settleAt: UInt64 = 0
     /// On a lone node, the clocks of the ordered calls whose timestamps may be earlier than their writes.
-    private var holds: [Int64] = []
+    @ShardOwned private var holds: [Int64] = []
     /// On a lone node, how many records with tracked writes are visible and not acknowledged. Steps of groups are not counted.
     let unsyncedCount: Atomic<Int> = Atomic(0)
     /// At least the ballot of every open write. A lone node makes up its ballots from it.
-    private(set) var latestBallot: Ballot = Ballot(micros: 0, tag: 0)
+    @ShardOwned private(set) var latestBallot: Ballot = Ballot(micros: 0, tag: 0)
 
     var count: Int { keyspaces.values.reduce(0) { $0 + $1.count(blocking: .max) } }
 

@@ -14,8 +14,8 @@ final class ViewHandover: @unchecked Sendable {  // Owner: the member's control 
     private static let pace: UInt64 = 10_000_000_000
 
     /// By the storage ids of views, what was this node's when nothing else was left to be handed on. A restart begins anew.
-    private var settled: [UUID: [TokenRange]] = [:]
-    private var isRunning = false
+    @MemberOwned private var settled: [UUID: [TokenRange]] = [:]
+    @MemberOwned private var isRunning = false
 
     func begin(_ member: ClusterMember) { look(member) }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
+internal import Environment
 package import Model
 
 /// The blocks of a shard's SSTables as its reads see them: nothing here waits for the disk.
@@ -68,11 +69,11 @@ package final class ShardBlocks: BlockSource {
     /// A read that waits for blocks, and those that have come since it last got on.
     final class WaitingRead: @unchecked Sendable {  // Owner: the shard's executor.
         /// Whether it has one of `LargeBlockSlots.reads`.
-        fileprivate(set) var hasSlot: Bool = false
+        @ShardOwned fileprivate(set) var hasSlot: Bool = false
         /// The large block that has come last, until the read has asked for it again.
-        fileprivate var unused: Place?
-        fileprivate var arrived: [Place: Result<Block, StorageError>] = [:]
-        fileprivate var outstanding = 0
+        @ShardOwned fileprivate var unused: Place?
+        @ShardOwned fileprivate var arrived: [Place: Result<Block, StorageError>] = [:]
+        @ShardOwned fileprivate var outstanding = 0
         /// Since when it waits, in nanoseconds of the monotonic clock.
         fileprivate let start: UInt64
         fileprivate let resume: (WaitingRead) -> Void

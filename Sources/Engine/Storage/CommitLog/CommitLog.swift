@@ -27,33 +27,33 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     private let rounds: CommitLogRounds
     private let shard: Int
     /// The segment for which space has been set aside, or is being.
-    private var spareSegment: UInt64 = 0
+    @ShardOwned private var spareSegment: UInt64 = 0
 
-    private var filling = CommitLogBatch()
+    @ShardOwned private var filling = CommitLogBatch()
     /// The other batch, empty; nil while a background job writes it.
-    private var spare: CommitLogBatch? = CommitLogBatch()
+    @ShardOwned private var spare: CommitLogBatch? = CommitLogBatch()
     /// Who waits for the filling batch. Not kept there before it is written: to reach an object's list counts references to it.
-    private var waiting = CommitLogWaiters()
+    @ShardOwned private var waiting = CommitLogWaiters()
     /// Whether one of them reads before it writes, and so takes longer to come back (`CommitLogWindow`).
-    var hasConditionalWriter = false
+    @ShardOwned var hasConditionalWriter = false
     /// How many of them are plain writes of a cluster, and when the first of those came (`ReplicaWindow`).
-    private var replicated: (count: Int, since: UInt64)?
+    @ShardOwned private var replicated: (count: Int, since: UInt64)?
     /// Whether a background job has the files.
     private var isWriting: Bool { spare == nil }
     /// Whether a job that looks for work is queued on the executor.
-    private var isWakeQueued = false
+    @ShardOwned private var isWakeQueued = false
     /// Whether the filling batch is to be written: records that nobody waits for don't ask for that.
-    private var isWanted = false
-    private var isLaterTimed = false
-    private var isUnhurriedTimed: Bool = false
-    private var failure: CommitLogError?
+    @ShardOwned private var isWanted = false
+    @ShardOwned private var isLaterTimed = false
+    @ShardOwned private var isUnhurriedTimed: Bool = false
+    @ShardOwned private var failure: CommitLogError?
     /// The payloads of records that found no room. Those who wrote them were told, or had been told before
     /// that they are kept; memtables have them in any case. So the log gets them before anything else, lest
     /// a power loss take them, or a part of a mutation.
     private var owed = LogPayloads()
-    private var isOwedTimed = false
+    @ShardOwned private var isOwedTimed = false
     /// Why no records are taken until a write succeeds; nil as long as not too much is owed.
-    private var refusal: CommitLogError?
+    @ShardOwned private var refusal: CommitLogError?
     /// Periodic mode: the payloads that were written since the last sync. After a failed one they are owed.
     private var unsynced = LogPayloads()
     /// Called when what was owed is appended again, with where it ends at most: memtables that have it need
@@ -64,28 +64,28 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     /// Called when the log has failed and takes no more records, whether or not somebody waits who is told.
     package var onFailure: ((CommitLogError) -> Void)?
     /// Whether `close` was called, and what to call when nothing is left to write.
-    private var isClosed = false
-    private var closeDone: (@Sendable (CommitLogError?) -> Void)?
-    private var keepsRecords = true
+    @ShardOwned private var isClosed = false
+    @ShardOwned private var closeDone: (@Sendable (CommitLogError?) -> Void)?
+    @ShardOwned private var keepsRecords = true
 
     /// Where the next record goes.
-    private var tail: CommitLogTail
+    @ShardOwned private var tail: CommitLogTail
     /// Segments before the current one, oldest first, those included that are still being written.
-    private var olderSegments: [UInt64] = []
+    @ShardOwned private var olderSegments: [UInt64] = []
     /// Segments before those, which nobody needs.
     private let removal: CommitLogRemoval
 
     /// Periodic mode: whether something was written since the last sync, whether it is time for the
     /// next, and who is told at the next turn of the executor.
-    private var needsSync = false
-    private var isSyncDue = false
-    private var isTimerSet = false
-    private var early = CommitLogWaiters()
+    @ShardOwned private var needsSync = false
+    @ShardOwned private var isSyncDue = false
+    @ShardOwned private var isTimerSet = false
+    @ShardOwned private var early = CommitLogWaiters()
 
     /// Group mode: when the next timer looks whether the filling batch still has to be held for those who come back.
-    private var windowTimer: UInt64?
+    @ShardOwned private var windowTimer: UInt64?
     /// When the last batch was given to a background job, on the monotonic clock.
-    private var writeStart: UInt64 = 0
+    @ShardOwned private var writeStart: UInt64 = 0
 
     /// In periodic mode, so many bytes that wait for the disk make writers wait too, and so many that were
     /// written since the last sync make for the next one.

@@ -10,12 +10,12 @@ final class CommitLogRemoval: @unchecked Sendable {  // Owner: the shard's execu
     private let executor: any Executor
     private let files: CommitLogFiles
     /// Segments that may not have begun on the disk: they can go after the next write.
-    private var discarded: [UInt64] = []
+    @ShardOwned private var discarded: [UInt64] = []
     /// Segments before those that are being removed, or could not be.
-    private(set) var due: [UInt64] = []
-    private(set) var isRunning = false
-    private var waiters: [Completion] = []
-    private var onEnd: (() -> Void)?
+    @ShardOwned private(set) var due: [UInt64] = []
+    @ShardOwned private(set) var isRunning = false
+    @ShardOwned private var waiters: [Completion] = []
+    @ShardOwned private var onEnd: (() -> Void)?
 
     init(_ files: CommitLogFiles, _ environment: Environment, _ executor: any Executor) {
         self.files = files

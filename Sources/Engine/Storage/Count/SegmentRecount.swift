@@ -22,9 +22,9 @@ final class SegmentRecount: @unchecked Sendable {  // Owner: the shard's executo
     private let table: TableStore
     private let counts: SegmentCounts
     private let column: UInt32
-    private var pending: ArraySlice<SegmentCounts.Segment>
-    private var run: Run?
-    private var work: Int = 0
+    @ShardOwned private var pending: ArraySlice<SegmentCounts.Segment>
+    @ShardOwned private var run: Run?
+    @ShardOwned private var work: Int = 0
     /// Asked after each turn.
     var isWanted: () -> Bool = { true }
 

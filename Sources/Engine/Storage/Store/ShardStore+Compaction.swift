@@ -520,9 +520,9 @@ final class CompactionOutcome: @unchecked Sendable {  // Owner: the shard's exec
     let inputSize: Int
     let done: @Sendable (StorageError?) -> Void
     /// Whether a slice of it has become live; one for files that have expired may find that they must stay.
-    var hasOutput = false
+    @ShardOwned var hasOutput = false
     /// The bytes of the files that were written.
-    var outputSize = 0
+    @ShardOwned var outputSize = 0
 
     init(
         choice: CompactionChoice,

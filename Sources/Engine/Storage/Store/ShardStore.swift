@@ -27,10 +27,10 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     /// Those of the node's other shards.
     package var otherLogs: [LogHandle] = []
     /// The last record that has a copy of other rows.
-    private(set) var lastCopy: CommitLogPosition?
-    var shared = SharedRecords()
+    @ShardOwned private(set) var lastCopy: CommitLogPosition?
+    @ShardOwned var shared = SharedRecords()
 
-    private(set) var tables = ShardTables()
+    @ShardOwned private(set) var tables = ShardTables()
     /// The memory of a large memtable that was flushed, for the next one.
     package let memtableReserve = ArenaReserve()
     let postingBacklog: PostingBacklog = PostingBacklog()
@@ -39,50 +39,50 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     /// For the keys of what other nodes write.
     private var keyScratch = ByteWriter(capacity: 64)
     /// The bytes of all memtables: active ones, and with those being flushed.
-    private var activeBytes = 0
-    private(set) var unflushedBytes = 0
+    @ShardOwned private var activeBytes = 0
+    @ShardOwned private(set) var unflushedBytes = 0
     /// The segment of the commit log that the last write went to.
-    var lastLogSegment: UInt64 = 0
+    @ShardOwned var lastLogSegment: UInt64 = 0
     /// The bytes of all mutations that the commit log has taken since the start.
-    var loggedBytes: Int = 0
+    @ShardOwned var loggedBytes: Int = 0
     /// Writes that are held up, and whether they are being let go or have a timer.
-    var heldWrites = WriteQueue()
-    var isReleasing = false
-    var isReleaseTimed = false
+    @ShardOwned var heldWrites = WriteQueue()
+    @ShardOwned var isReleasing = false
+    @ShardOwned var isReleaseTimed = false
     /// How often rows have moved between nodes.
     package internal(set) var movementCount = 0
     /// How far background work is behind; `sharedBacklog` is what its threads see of it.
-    var backlog = Backlog()
+    @ShardOwned var backlog = Backlog()
     let sharedBacklog = SharedBacklog()
     let pacing: BackgroundPacing
     var disk = DiskState()
     /// Set while the store serves reads only, because the start found no disk space to flush the replayed commit log.
-    private(set) var pendingReplay: PendingReplay?
+    @ShardOwned private(set) var pendingReplay: PendingReplay?
     /// How writes are taken, and what of it the tools were told last.
     var admission: WriteAdmission
-    var published: WriteAdmission
-    var isClosed = false
+    @ShardOwned var published: WriteAdmission
+    @ShardOwned var isClosed = false
     /// Set when it is closed, for background work.
     let stopping = StopSignal()
     /// Whether no writes are taken any more: the store is closed or drained.
-    private(set) var refusesWrites = false
+    @ShardOwned private(set) var refusesWrites = false
     /// The last failure of a flush or compaction that hasn't been followed by a success.
     package internal(set) var lastBackgroundError: StorageError?
     /// How many flushes, compactions and reads of blocks are running.
-    var backgroundJobs = 0
-    var idleWaiters: [@Sendable () -> Void] = []
-    var compactions: [RunningCompaction] = []
+    @ShardOwned var backgroundJobs = 0
+    @ShardOwned var idleWaiters: [@Sendable () -> Void] = []
+    @ShardOwned var compactions: [RunningCompaction] = []
     /// The storage ids of tables whose compactions wait for others to end.
-    var tablesToCompact: Set<UUID> = []
+    @ShardOwned var tablesToCompact: Set<UUID> = []
     /// How many compactions have begun.
-    var compactionTurn = 0
+    @ShardOwned var compactionTurn = 0
     /// Before which moments deletions may be purged that wait for repairs, by storage id: never in tables that it
     /// doesn't name. Nil as long as the node has never been in a cluster.
-    var repairHorizons: [UUID: PurgeHorizon]?
+    @ShardOwned var repairHorizons: [UUID: PurgeHorizon]?
     /// How many transfers will bring SSTables of tables that the shard has yet to hear of, by storage id.
-    var awaitedTables: [UUID: Int] = [:]
+    @ShardOwned var awaitedTables: [UUID: Int] = [:]
     /// Compactions that were asked for and haven't begun, in their order; no table is twice to be merged.
-    var compactionRequests: [CompactionRequest] = []
+    @ShardOwned var compactionRequests: [CompactionRequest] = []
     /// What the shard owes to materialized views.
     package var views = ViewDebts()
     let frozenSnapshots: FrozenSnapshots = FrozenSnapshots()

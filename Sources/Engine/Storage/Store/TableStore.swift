@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Environment
 package import Model
 
 /// An SSTable that is live in a shard.
@@ -77,7 +78,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     package internal(set) var isCompactionOff = false
     /// Whether a restart might find it without rows, or parts of them, since a change of the schema has failed: no writes are
     /// taken that would be lost then.
-    var isUnsettled = false
+    @ShardOwned var isUnsettled = false
     /// Its materialized views.
     package internal(set) var views: [ViewProjection] = []
     let blocks: ShardBlocks
@@ -85,24 +86,24 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     /// What the shard keeps of flushed memtables.
     private let reserve: ArenaReserve?
     /// The bytes of the memtable that was rotated last.
-    private var rotatedBytes = 0
+    @ShardOwned private var rotatedBytes = 0
     let indexLimits: IndexLimits
     let extractors: TermExtractorFactory?
     /// By index id; see `termReader(of:)`.
-    var termReaders: [UInt32: IndexTermReader] = [:]
+    @ShardOwned var termReaders: [UInt32: IndexTermReader] = [:]
     /// The estimated postings of the SSTables in some ranges, by the hash of the range.
-    var wideRangeCounts: [UInt64: Int] = [:]
+    @ShardOwned var wideRangeCounts: [UInt64: Int] = [:]
     let deadTerms = DeadTerms()
     let firstTerms: FirstTerms = FirstTerms()
     /// The shard's.
-    var postingBacklog: PostingBacklog?
+    @ShardOwned var postingBacklog: PostingBacklog?
     /// Nil without vector indexes.
-    var vectors: TableVectors?
+    @ShardOwned var vectors: TableVectors?
 
     /// Takes the writes; made with the first one.
-    private(set) var active: Memtable?
+    @ShardOwned private(set) var active: Memtable?
     /// Rotated memtables that are not in an SSTable yet, oldest first.
-    private(set) var flushing: [Memtable] = []
+    @ShardOwned private(set) var flushing: [Memtable] = []
     /// Live SSTables that couldn't be opened so far: none, if all is well.
     package private(set) var unreadable: [UnreadableSSTable]
     /// The live SSTables, newest first.
@@ -115,19 +116,19 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         }
     }
     /// What compactions go by of each of them and never changes, when it was asked for.
-    var lastingFacts: [SSTableFacts]?
+    @ShardOwned var lastingFacts: [SSTableFacts]?
     /// The same files, those with the latest write first.
     private(set) var byTimestamp: [LiveSSTable] {
         didSet { spans = TableStore.spans(byTimestamp) }
     }
     /// The tokens of each of `byTimestamp`: a point read looks at these first, and at few of the files.
-    private(set) var spans: [TokenRange]
+    @ShardOwned private(set) var spans: [TokenRange]
 
     /// Of flushed memtables, the last commit-log segment and the smallest timestamps: as long as
     /// the segment is there, a restart may write them once more.
-    private var replayable: [(segment: UInt64, minTimestamps: MinTimestamps)] = []
+    @ShardOwned private var replayable: [(segment: UInt64, minTimestamps: MinTimestamps)] = []
     /// The same for their rows of shared records.
-    private var sharedReplayable: [(segments: [SharedSegment], minTimestamps: MinTimestamps)] = []
+    @ShardOwned private var sharedReplayable: [(segments: [SharedSegment], minTimestamps: MinTimestamps)] = []
 
     /// In which eras this node counts. They change in the turn in which reads no longer find what was lost: so the cell that an
     /// increment goes on from is always the latest.
@@ -135,74 +136,74 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     /// What was written since it was last repaired.
     package var changes: TableChanges
     /// Nil until the rows are counted. Reset it when rows arrive or vanish other than by writes.
-    var segmentCounts: SegmentCounts?
+    @ShardOwned var segmentCounts: SegmentCounts?
     /// Clear it, too, when rows arrive or vanish other than by writes.
-    var tombstoneRuns: TombstoneRuns = TombstoneRuns()
+    @ShardOwned var tombstoneRuns: TombstoneRuns = TombstoneRuns()
     /// When one of the last 16 writes came, on the monotonic clock.
-    var recentWriteTime: UInt64?
+    @ShardOwned var recentWriteTime: UInt64?
     /// When the last write of a collection came, on the monotonic clock; 0 if none has since the start.
     package internal(set) var lastWriteTime: UInt64 = 0
     /// Before which moments deletions may be purged if repairs decide that; nil: no other node has rows of this one.
-    var repairHorizon: PurgeHorizon?
+    @ShardOwned var repairHorizon: PurgeHorizon?
     /// No replica has missed an earlier tombstone by being down; nil until the cluster member has said so.
-    var absenceHorizon: PurgeHorizon?
+    @ShardOwned var absenceHorizon: PurgeHorizon?
     /// The ranges whose reads fail, because they may have rows whose tombstones the other replicas have purged.
     package var withheld: [TokenRange] = []
 
-    var isFlushRunning = false
+    @ShardOwned var isFlushRunning = false
     /// The numbers of the SSTables that compactions are reading.
-    var busy: Set<UInt64> = []
+    @ShardOwned var busy: Set<UInt64> = []
     /// Its compactions that run.
-    var compactionJobs: [CompactionJob] = []
+    @ShardOwned var compactionJobs: [CompactionJob] = []
     /// Which of the shard's compactions was its last one; 0 before the first. Tables take turns.
-    var compactionTurn = 0
+    @ShardOwned var compactionTurn = 0
     /// What part of what was merged into the largest level replaced something there; see
     /// `CompactionConditions`. After a start it is what the newest file says of it.
-    var replacedShare: Double?
+    @ShardOwned var replacedShare: Double?
     /// How far compactions are behind.
-    var backlog = Backlog()
+    @ShardOwned var backlog = Backlog()
     /// The files with which compactions have failed, how often, and until when they are left alone (`monotonicNanoseconds`).
-    var failures: [UInt64: (count: Int, until: UInt64)] = [:]
-    var flushFailures = 0
+    @ShardOwned var failures: [UInt64: (count: Int, until: UInt64)] = [:]
+    @ShardOwned var flushFailures = 0
     /// When a failed flush is tried again (`monotonicNanoseconds`); nil if nothing waits for that.
-    var flushRetry: UInt64?
+    @ShardOwned var flushRetry: UInt64?
     /// How many transfers will bring SSTables of other nodes.
-    var awaitedCount = 0
+    @ShardOwned var awaitedCount = 0
     /// How often damaged files were looked at since a compaction last succeeded, and whether they will be.
-    var damageRetries = 0
-    var isDamageTimed = false
+    @ShardOwned var damageRetries = 0
+    @ShardOwned var isDamageTimed = false
     /// The numbers of files that can't be opened and were gone through for their rows.
-    var searchedFiles: Set<UInt64> = []
+    @ShardOwned var searchedFiles: Set<UInt64> = []
     /// How often that has failed, by their numbers: a bad place of the disk stays one, and all before it is read each time.
-    var searchFailures: [UInt64: Int] = [:]
+    @ShardOwned var searchFailures: [UInt64: Int] = [:]
     /// The one that is being gone through. It isn't taken up again meanwhile, though the disk may give it after all: another
     /// is about to take its place.
-    var rewritten: UInt64?
+    @ShardOwned var rewritten: UInt64?
     /// How many reads went by indexes, and how many of them gathered the places of a wide range.
     package internal(set) var indexedReadCount = 0
     package internal(set) var gatheredReadCount = 0
-    var latencies = TableLatencies()
+    @ShardOwned var latencies = TableLatencies()
     /// How many SSTables the last read has looked into.
     package internal(set) var fileCount = 0
     /// Whom to tell when the memtables that exist now have been flushed.
-    var flushWaiters: [(remaining: Int, done: @Sendable (StorageError?) -> Void)] = []
+    @ShardOwned var flushWaiters: [(remaining: Int, done: @Sendable (StorageError?) -> Void)] = []
 
     // What `get` returned last points into these.
     var merged = ByteWriter(capacity: 512)
     var spare = ByteWriter(capacity: 512)
-    var held: [SSTableCursor] = []
+    @ShardOwned var held: [SSTableCursor] = []
     /// How many of them the last read has used: all, or none and the first is there for the next one.
-    var heldCount = 0
+    @ShardOwned var heldCount = 0
     /// The files at which it has looked last.
-    var candidateFiles: [FileCandidate] = []
+    @ShardOwned var candidateFiles: [FileCandidate] = []
     /// Made with the first read of a row for a coordinator.
-    var rowAnswers: RowAnswers?
+    @ShardOwned var rowAnswers: RowAnswers?
     /// The snapshot of the present state, if one was taken.
-    var openSnapshot: TableSnapshot?
+    @ShardOwned var openSnapshot: TableSnapshot?
     /// The shard's.
-    var frozenSnapshots: FrozenSnapshots?
+    @ShardOwned var frozenSnapshots: FrozenSnapshots?
     /// Set if this is the view of a frozen snapshot.
-    private(set) var past: TableSnapshot.Sources?
+    @ShardOwned private(set) var past: TableSnapshot.Sources?
 
     init(
         schema: TableSchema,

@@ -10,14 +10,14 @@ final class FileVectors: @unchecked Sendable {  // Owner: the shard's executor.
     let reader: SSTableReader
     /// Set when the file or the index is gone.
     let gone: StopSignal = StopSignal()
-    var own: VectorSegment?
+    @ShardOwned var own: VectorSegment?
     /// The segments of the memtable or the SSTables that the file was made of, which answer until its own is as fast.
-    var standIns: [VectorSegment] = []
-    var isWorkedOn: Bool = false
+    @ShardOwned var standIns: [VectorSegment] = []
+    @ShardOwned var isWorkedOn: Bool = false
     /// The bytes that the last job lacked in the budget; 0 if it did not.
-    var lackingBytes: Int = 0
+    @ShardOwned var lackingBytes: Int = 0
     /// When a job that failed is tried again (`monotonicNanoseconds`).
-    var retryTime: UInt64 = 0
+    @ShardOwned var retryTime: UInt64 = 0
 
     init(_ index: IndexSchema, _ reader: SSTableReader) { (self.index, self.reader) = (index, reader) }
 
@@ -36,15 +36,15 @@ final class TableVectors: @unchecked Sendable {  // Owner: the shard's executor,
     let memory: VectorMemory
     let memoryLimit: Int
     /// By index id.
-    var readers: [UInt32: VectorReader] = [:]
-    var files: [Place: FileVectors] = [:]
+    @ShardOwned var readers: [UInt32: VectorReader] = [:]
+    @ShardOwned var files: [Place: FileVectors] = [:]
     /// Whether there was a search since the last tick.
     let isSearched: Atomic<Bool> = Atomic(false)
-    var isLoading: Bool = false
-    var isLinking: Bool = false
-    var hasWarned: Bool = false
+    @ShardOwned var isLoading: Bool = false
+    @ShardOwned var isLinking: Bool = false
+    @ShardOwned var hasWarned: Bool = false
     /// The bytes of the active memtable's vectors at the last tick.
-    var lastMemtableBytes: Int = 0
+    @ShardOwned var lastMemtableBytes: Int = 0
 
     init(memory: VectorMemory, limit: Int) { (self.memory, memoryLimit) = (memory, limit) }
 

@@ -27,25 +27,25 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
     private let test: ConditionTest?
     private let matcher: ((ByteView) -> Bool)?
     private let predicate: VectorQuery.Predicate?
-    private var candidates: VectorCandidates
+    @ShardOwned private var candidates: VectorCandidates
     /// Sources without a segment, and the key at which the scan of the last goes on.
     private var unindexed: [Unindexed] = []
-    private var unindexedKey: [UInt8]?
+    @ShardOwned private var unindexedKey: [UInt8]?
     /// What the scan of rows has left to read, last first.
     private lazy var ranges: [KeyBounds] = query.keyRanges.reversed()
-    private var rowRead: CandidateRead?
-    private var isScanTurn: Bool
+    @ShardOwned private var rowRead: CandidateRead?
+    @ShardOwned private var isScanTurn: Bool
     /// What scans have found and is still to be read, nearest last.
-    private var pending: [(distance: Double, key: [UInt8])] = []
-    private var seen: Set<[UInt8]> = []
+    @ShardOwned private var pending: [(distance: Double, key: [UInt8])] = []
+    @ShardOwned private var seen: Set<[UInt8]> = []
     /// Rows that were as far as the last match.
     ///
     /// There may be any number of them.
-    private var tieCount: Int = 0
-    private var isScanDone: Bool = false
-    private var unitsLeft: Int = 0
+    @ShardOwned private var tieCount: Int = 0
+    @ShardOwned private var isScanDone: Bool = false
+    @ShardOwned private var unitsLeft: Int = 0
     /// A row at which the filter has used up its turn.
-    private var costlyRow: VectorMatch?
+    @ShardOwned private var costlyRow: VectorMatch?
 
     package private(set) var nearest: NearestMatches
     /// How many rows were read, and how many of them failed the filter.

@@ -86,12 +86,12 @@ private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard'
     private let completion: @Sendable ([FoldedRange]?) -> Void
     /// False while some node may be of 0.2.0, which takes one range in each request.
     private let sendsLists: Bool
-    private var results: [FoldedRange]
+    @ShardOwned private var results: [FoldedRange]
     /// For each range that is asked for, the replicas that send digests.
-    private var secondaries: [ArraySlice<NodeID>] = []
-    private var digests: [UInt64]
+    @ShardOwned private var secondaries: [ArraySlice<NodeID>] = []
+    @ShardOwned private var digests: [UInt64]
     /// What the secondary replicas are to be asked.
-    private var checks: [NodeID: [Question]] = [:]
+    @ShardOwned private var checks: [NodeID: [Question]] = [:]
 
     init(
         _ ranges: [KeyBounds],

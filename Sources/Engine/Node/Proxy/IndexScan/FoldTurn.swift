@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Environment
 internal import Model
 internal import Storage
 
@@ -11,10 +12,10 @@ final class FoldTurn: @unchecked Sendable {  // Owner: the shard's executor.
     private let makeFold: IndexProgram.FoldMaker?
     private let secondaryTokens: [TokenRange]
     private let digestColumn: UInt32?
-    private var program: (any ScanProgram)?
-    private var tally: TermTally = TermTally()
-    private var secondaryTally: TermTally = TermTally()
-    private var hasFailed: Bool = false
+    @ShardOwned private var program: (any ScanProgram)?
+    @ShardOwned private var tally: TermTally = TermTally()
+    @ShardOwned private var secondaryTally: TermTally = TermTally()
+    @ShardOwned private var hasFailed: Bool = false
 
     init(_ scan: LocalIndexScan) {
         makeFold = scan.makeFold

@@ -43,9 +43,9 @@ final class KeyListRead: @unchecked Sendable {  // Owner: the shard's executor.
     private let first: Int
     private let startedAt: UInt64
     private let timeout: UInt64
-    private var parts: [Part] = []
-    private var rows: [Votes] = []
-    private var number: UInt64 = 0
+    @ShardOwned private var parts: [Part] = []
+    @ShardOwned private var rows: [Votes] = []
+    @ShardOwned private var number: UInt64 = 0
 
     /// Reads the keys from `first` on, in as many rounds as they need. Call it on the owner's executor.
     static func start(_ read: KeyRead, from first: Int, _ batch: ShardedBatch<KeyRead.Row>, owner: Shard) {

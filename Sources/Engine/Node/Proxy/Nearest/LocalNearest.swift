@@ -13,10 +13,10 @@ final class LocalNearest: @unchecked Sendable {  // Each shard uses its own part
         let shard: Shard
         let tokens: [TokenRange]
         let memory: MemoryReservation
-        var search: VectorSearch?
-        var estimates: [Double] = []
-        var horizon: Double = -.infinity
-        var usage: ReadUsage = ReadUsage()
+        @ShardOwned var search: VectorSearch?
+        @ShardOwned var estimates: [Double] = []
+        @ShardOwned var horizon: Double = -.infinity
+        @ShardOwned var usage: ReadUsage = ReadUsage()
 
         init(_ shard: Shard, _ tokens: [TokenRange], _ budget: MemoryBudget) {
             self.shard = shard

@@ -24,15 +24,15 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
     private let reader: VectorReader?
     private let predicate: VectorQuery.Predicate?
     /// How many keys each node is asked for.
-    private var wanted: Int
+    @ShardOwned private var wanted: Int
     /// Starts small and follows the size of the rows.
-    private var keysPerRead: Int = 16
-    private var nearest: NearestMatches
+    @ShardOwned private var keysPerRead: Int = 16
+    @ShardOwned private var nearest: NearestMatches
     private let memory: MemoryReservation
-    private var result: NearestResult = NearestResult()
-    private var seen: Set<[UInt8]> = []
+    @ShardOwned private var result: NearestResult = NearestResult()
+    @ShardOwned private var seen: Set<[UInt8]> = []
     /// Rows that were read and are near enough, and have yet to be filtered; nearest last.
-    private var unfiltered: [VectorMatch] = []
+    @ShardOwned private var unfiltered: [VectorMatch] = []
 
     init(
         _ search: NearestSearch,

@@ -21,11 +21,11 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
     private let view: ClusterView
     private let fanOut: ReplicaFanOut
     /// In the order of the cover's nodes.
-    private var responses: [Response]
-    private var awaitedCount: Int
-    private var number: UInt64 = 0
+    @ShardOwned private var responses: [Response]
+    @ShardOwned private var awaitedCount: Int
+    @ShardOwned private var number: UInt64 = 0
     /// That of the requests to other nodes, until they are sent.
-    private var unsentTimeout: UInt64?
+    @ShardOwned private var unsentTimeout: UInt64?
 
     init(_ query: Query, _ cover: ReplicaCover, _ view: ClusterView, _ fanOut: ReplicaFanOut) {
         (self.query, self.cover, self.view, self.fanOut) = (query, cover, view, fanOut)

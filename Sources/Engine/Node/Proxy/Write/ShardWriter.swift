@@ -2,6 +2,7 @@
 
 package import Bytes
 internal import Cluster
+internal import Environment
 package import Model
 package import Storage
 
@@ -58,7 +59,7 @@ final class ReturnedWrites: @unchecked Sendable {  // Owner: the shard's executo
     /// No more than this are kept for all shards together.
     private static let countMax: Int = 512
 
-    private var trips: [[WriteTrip]]
+    @ShardOwned private var trips: [[WriteTrip]]
 
     init(shardCount: Int) { trips = (0..<shardCount).map { _ in [] } }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
+internal import Environment
 package import Model
 
 /// Reads one page of an `OrderedScan` from one shard.
@@ -29,43 +30,43 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     let tokens: [TokenRange]
     let secondaryTokens: [TokenRange]
     /// The numbers of the page's rows that need their fragment.
-    private var neededRows: Range<Int> = 0..<0
+    @ShardOwned private var neededRows: Range<Int> = 0..<0
     /// Set by `readRows`.
-    private var givenRows: ArraySlice<IndexRow>?
+    @ShardOwned private var givenRows: ArraySlice<IndexRow>?
     let now: Int64
     private let buffer = IndexRowBuffer()
-    var page = IndexPage()
-    var examinedBytes = 0
+    @ShardOwned var page = IndexPage()
+    @ShardOwned var examinedBytes = 0
     /// The last term that is done with; empty before the first.
     var position = ByteWriter(capacity: 64)
-    private var deadRun = DeadRun()
+    @ShardOwned private var deadRun = DeadRun()
     /// The range of `deadRun`, and the runs of the other ranges of an interleaved scan.
-    private var rangeNumber: Int = 0
-    private var otherDeadRuns: [DeadRun]
-    var hasMetLivePosting = false
+    @ShardOwned private var rangeNumber: Int = 0
+    @ShardOwned private var otherDeadRuns: [DeadRun]
+    @ShardOwned var hasMetLivePosting = false
     /// Whether no row can have several live postings in the scan.
-    var hasOnePosting: Bool = false
+    @ShardOwned var hasOnePosting: Bool = false
     /// `TableStore.lastWriteTime` in the last turn.
-    private var writeTime: UInt64 = 0
+    @ShardOwned private var writeTime: UInt64 = 0
     /// Set while a count walks between known blocks.
-    var newBlocks: CountedBlockBuilder?
+    @ShardOwned var newBlocks: CountedBlockBuilder?
     /// The postings in the blocks that were passed at once.
-    var passedCount: Int = 0
+    @ShardOwned var passedCount: Int = 0
     /// Whether the last attempt to rebuild a row from its term has failed.
-    private var isAmbiguous: Bool = false
-    var work: Int = 0
-    private var failureCount: Int = 0
+    @ShardOwned private var isAmbiguous: Bool = false
+    @ShardOwned var work: Int = 0
+    @ShardOwned private var failureCount: Int = 0
     /// The prefix of the last group of which a row was given.
-    private var givenGroup: [UInt8] = []
-    var isGroupingRefused: Bool = false
+    @ShardOwned private var givenGroup: [UInt8] = []
+    @ShardOwned var isGroupingRefused: Bool = false
     /// Whether the turn has ended at a row that is too costly for the shard.
-    var isStopped: Bool = false
+    @ShardOwned var isStopped: Bool = false
     /// If `read` sets it, its result means nothing: pass the row to `ShardStore.extract`, and then call `read` again.
     package internal(set) var costlyRow: CostlyRow?
     /// The last of those, until the scan has come to it again.
-    var extractedRow: CostlyRow?
+    @ShardOwned var extractedRow: CostlyRow?
     /// The first terms of all of them, by the hash of the row's key.
-    var extracted: [UInt64: (timestamp: Int64?, term: [UInt8]?)] = [:]
+    @ShardOwned var extracted: [UInt64: (timestamp: Int64?, term: [UInt8]?)] = [:]
     /// `scan.termTest`, unretained: all shards share it, and would contend for its reference count.
     let termTest: Unmanaged<TermTest>?
 

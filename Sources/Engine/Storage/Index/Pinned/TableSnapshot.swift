@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Environment
 internal import Model
 internal import Synchronization
 
@@ -51,14 +52,14 @@ package final class TableSnapshot: @unchecked Sendable {  // Owner: the shard's 
 
     fileprivate let userCount: Atomic<Int> = Atomic(0)
     private let writeTime: UInt64
-    private(set) var sources: Sources?
+    @ShardOwned private(set) var sources: Sources?
     /// Whether the table no longer needs `Sources.active`.
-    private(set) var isFlushed: Bool = false
-    private var isEnded: Bool = false
+    @ShardOwned private(set) var isFlushed: Bool = false
+    @ShardOwned private var isEnded: Bool = false
     /// The indexes that will never get their deferred postings, since the flush came first.
-    private var incomplete: Set<UInt32> = []
+    @ShardOwned private var incomplete: Set<UInt32> = []
     /// Made by the first read of `sources`.
-    private var view: TableStore?
+    @ShardOwned private var view: TableStore?
 
     fileprivate init(writeTime: UInt64) { self.writeTime = writeTime }
 

@@ -19,7 +19,7 @@ final class LaterPointRead: @unchecked Sendable {  // Owner: the shard's executo
     private let sharedReads: SharedReads
     private let completion: QueryProcessor.Completion
     /// When it began to wait for memory.
-    private var waitStart: UInt64?
+    @ShardOwned private var waitStart: UInt64?
 
     init(
         _ key: ByteView,
@@ -134,9 +134,9 @@ final class ReplicaPointRead: @unchecked Sendable {  // Owner: the shard's execu
     private let coordinator: Coordinator
     private let completion: QueryProcessor.Completion
     /// For the replicas' answers, if the last row was long.
-    private var reservation: MemoryReservation?
+    @ShardOwned private var reservation: MemoryReservation?
     /// When it began to wait for memory.
-    private var waitStart: UInt64?
+    @ShardOwned private var waitStart: UInt64?
     /// The node keeps it.
     private unowned(unsafe) var shard: Shard?
 

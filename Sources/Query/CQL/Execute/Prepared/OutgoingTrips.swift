@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Environment
 internal import Node
 
 /// The reads that leave one shard for another of this node. Those that are back are used again.
@@ -33,7 +34,7 @@ final class ReturnedTrips: @unchecked Sendable {  // Owner: the shard's executor
     /// No more than this are kept, whatever shards they go to.
     private static let countMax = 512
 
-    private var reads: [[PointReadTrip]]
+    @ShardOwned private var reads: [[PointReadTrip]]
 
     init(shardCount: Int) {
         reads = (0..<shardCount).map { _ in [] }

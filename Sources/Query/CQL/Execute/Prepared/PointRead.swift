@@ -30,12 +30,12 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
     /// Nil if rows need no room.
     let memory: StatementMemory?
     /// The bytes of the last row that was read.
-    private(set) var lastRowSize: Int = 0
+    @ShardOwned private(set) var lastRowSize: Int = 0
     /// Of the last read from the shard's own store.
-    private(set) var figures: ReadFigures = ReadFigures()
+    @ShardOwned private(set) var figures: ReadFigures = ReadFigures()
     private var cells = ByteWriter(capacity: 256)
     /// The last answer. Most are sent by the time of the next one, which then has the same memory.
-    private var answer = RowsResult.none
+    @ShardOwned private var answer = RowsResult.none
     /// Answers of more bytes than this have memory of their own.
     private static let answerSizeMax = 1024
     /// The most memory that is kept for the next row: there is a reader for each statement and shard.

@@ -25,9 +25,9 @@ package final class ShardProcessor: @unchecked Sendable {  // Owner: the shard's
     private let origin: StatementOrigin
     private let statements: StatementCache.Local
     private let builder: WriteBuilder
-    private var permissions: TablePermissions = TablePermissions()
+    @ShardOwned private var permissions: TablePermissions = TablePermissions()
     /// When the requests came that are executed now, in microseconds since 1970.
-    private var arrival: Int64
+    @ShardOwned private var arrival: Int64
 
     init(_ processor: QueryProcessor, _ home: Shard, _ statements: StatementCache.Local) {
         self.processor = processor

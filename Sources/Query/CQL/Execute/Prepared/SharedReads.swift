@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CQLProtocol
+internal import Environment
 internal import Model
 internal import Node
 import Synchronization
@@ -33,7 +34,7 @@ struct ReadQuestion: Hashable, Sendable {
 final class SharedReads: @unchecked Sendable {  // Owner: the shard's executor.
     /// Whose shard it is.
     let node: Node
-    private var followers: [ReadQuestion: [QueryProcessor.Completion]] = [:]
+    @ShardOwned private var followers: [ReadQuestion: [QueryProcessor.Completion]] = [:]
     private let joined = Atomic(0)
 
     init(of node: Node) { self.node = node }

@@ -126,7 +126,7 @@ final class SliceReadPool: @unchecked Sendable {  // Owner: the shard's executor
     private let shards: [Destination]
     private let limits: QueryLimits
     private let memory: StatementMemory
-    private var idle: [SliceRead] = []
+    @ShardOwned private var idle: [SliceRead] = []
 
     init(on home: Shard, among shards: [Shard], _ limits: QueryLimits, _ memory: StatementMemory) {
         self.memory = memory

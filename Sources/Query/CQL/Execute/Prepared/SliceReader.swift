@@ -34,15 +34,15 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
     private let workMax: Int
     private let tombstonesMax: Int
 
-    private var lower: [UInt8] = []
-    private var upper: [UInt8] = []
+    @ShardOwned private var lower: [UInt8] = []
+    @ShardOwned private var upper: [UInt8] = []
     private var cells: ByteWriter = ByteWriter(capacity: 0)
-    private var rowCount: Int = 0
-    private var lastKey: [UInt8] = []
-    private var pagingState: [UInt8]?
+    @ShardOwned private var rowCount: Int = 0
+    @ShardOwned private var lastKey: [UInt8] = []
+    @ShardOwned private var pagingState: [UInt8]?
     /// The cost of the last page.
-    private(set) var cost: ReadCost = ReadCost()
-    private(set) var figures: ReadFigures?
+    @ShardOwned private(set) var cost: ReadCost = ReadCost()
+    @ShardOwned private(set) var figures: ReadFigures?
 
     init(_ plan: SelectPlan, _ limits: QueryLimits) {
         columns = plan.columns

@@ -101,9 +101,9 @@ final class StatementCache: Sendable {
 
     /// The statements as one shard planned them.
     final class Local: @unchecked Sendable {  // Owner: the shard's executor.
-        fileprivate var statements: Statements
+        @ShardOwned fileprivate var statements: Statements
         /// Statements that were executed last, each at the place that its id gives it: clients often stay with a few.
-        private var places = [PreparedStatement?](repeating: nil, count: 16)
+        @ShardOwned private var places = [PreparedStatement?](repeating: nil, count: 16)
 
         fileprivate init(_ statements: Statements) { self.statements = statements }
 
