@@ -13,11 +13,15 @@ internal import Storage
 final class StaleRanges: @unchecked Sendable {  // Owner: the member's control executor.
     /// Before each attempt, in microseconds. Other stale replicas announce themselves meanwhile.
     private static let pause: Int64 = 5_000_000
+    /// So many bytes of tombstones share one snapshot.
+    private static let batchSizeMax: Int = 16 << 20
 
     /// By storage id.
     @MemberOwned private var withheld: [UUID: [TokenRange]] = [:]
-    /// The tables whose withheld rows are in a snapshot.
-    @MemberOwned private var saved: Set<UUID> = []
+    /// The tables that have got tombstones.
+    @MemberOwned private var changed: Set<UUID> = []
+    /// The mutations that wait for a snapshot.
+    @MemberOwned private var batch: (mutations: [[UInt8]], size: Int) = ([], 0)
     @MemberOwned private var nextAttempt: Int64 = 0
     @MemberOwned private var isRunning: Bool = false
     @MemberOwned private var lastFailure: String?
@@ -26,11 +30,12 @@ final class StaleRanges: @unchecked Sendable {  // Owner: the member's control e
     func withhold(_ member: ClusterMember) {
         let age = (member.wallTime - member.absences.purges.own + Self.pause) / 1_000_000
         for table in member.node.schema.tables where table.purging.heedsAbsences && table.purging.grace <= age {
+            // A stale claim is harmless, but a document without its claim breaks a unique index.
+            if table.name.hasPrefix("$claims.") { continue }
             let parts = member.coordinator.view.placement(of: table.keyspace)?.map.ranges ?? []
             let shared = parts.filter { $0.replicas.natural.count > 1 && $0.replicas.natural.contains(member.id) }
             set(shared.map(\.range).reduce([], TokenRange.union), of: table.storageID, member)
         }
-        saved = []
         nextAttempt = member.now + Self.pause
         LogLevel.warning.write(
             "Other nodes have purged tombstones that this node missed. It answers no reads of the affected ranges until it has compared them",
@@ -50,7 +55,7 @@ final class StaleRanges: @unchecked Sendable {  // Owner: the member's control e
         Task(executorPreference: member.control) { [self] in
             for storageID in withheld.keys.sorted() { await release(storageID, absentSince: start, member) }
             // With a periodic commit log, the new tombstones may not be durable yet.
-            let error = withheld.isEmpty ? await completion { member.node.flush(saved.sorted(), done: $0) } : nil
+            let error = withheld.isEmpty ? await completion { member.node.flush(changed.sorted(), done: $0) } : nil
             isRunning = false
             nextAttempt = member.now + Self.pause
             guard withheld.isEmpty, error == nil, !member.isStopped else { return }
@@ -68,16 +73,24 @@ final class StaleRanges: @unchecked Sendable {  // Owner: the member's control e
         }
         let lost = view.nodes.filter(\.isLost).map(\.id)
         var failure: String?
+        var compared: [TokenRange] = []
         for part in withheld[storageID, default: []].flatMap({ map.ranges(in: $0) }) {
             let others = part.replicas.natural.filter { $0 != member.id && !lost.contains($0) && !member.isStale($0) }
             do {
                 if !others.isEmpty, part.replicas.natural.contains(member.id) {
                     try await compare(part.range, of: table, with: others, in: view, absentSince: start, member)
                 }
-                set(TokenRange.subtract(withheld[storageID] ?? [], [part.range]), of: storageID, member)
+                compared = TokenRange.union(compared, part.range)
             } catch {
                 failure = (error as? RequestFailure)?.text ?? "\(error)"
             }
+        }
+        do {
+            try await writeBatch(of: table, member)
+            set(TokenRange.subtract(withheld[storageID] ?? [], compared), of: storageID, member)
+        } catch {
+            batch = ([], 0)
+            failure = (error as? RequestFailure)?.text ?? "\(error)"
         }
         guard let failure, exchange(&lastFailure, with: failure) != failure else { return }
         LogLevel.warning.write(
@@ -115,22 +128,34 @@ final class StaleRanges: @unchecked Sendable {  // Owner: the member's control e
             let last = AnswerMerge.nearest(([own] + theirs).compactMap(\.horizon), isReversed: false)
             let missed = try MissedDeletions(others: theirs.map(\.mutation), absentSince: start, now: read.now)
             if let tombstones = try missed.tombstones(for: own.mutation, through: last) {
-                // A write that had reached no other replica before the absence looks like a deleted one.
-                if !saved.contains(table.storageID),
-                    let error = await member.setAside(withheld.filter { $0.key == table.storageID })
-                {
-                    throw error
-                }
-                saved.insert(table.storageID)
-                if let failure = await completion(of: { coordinator.replica.write(parts: tombstones, .own, done: $0) }) {
-                    throw failure
-                }
+                batch.mutations.append(tombstones)
+                batch.size += tombstones.count
+                if batch.size > Self.batchSizeMax { try await writeBatch(of: table, member) }
             }
             guard let last, last.withView({ Key.token(of: $0) }) <= range.last else { return }
             bounds = KeyBounds(lower: last + [0], upper: bounds.upper)
             await member.throttle(theirs.reduce(0) { $0 + $1.mutation.count })
         }
         throw RequestFailure(.unknown, "a replica does not respond")
+    }
+
+    /// A write that has reached no other replica looks like a deleted one, so a snapshot comes first.
+    ///
+    /// An earlier snapshot will not do, because writes with old timestamps can still arrive.
+    private func writeBatch(of table: TableSchema, _ member: ClusterMember) async throws {
+        guard !batch.mutations.isEmpty else { return }
+        if let error = await member.setAside(withheld.filter { $0.key == table.storageID }) { throw error }
+        if changed.insert(table.storageID).inserted, table.keepsLastCopies {
+            LogLevel.warning.write(
+                "Deleting old values of \(table.qualifiedName) that the other replicas lack; if you miss rows, see 'tholos admin doctor'",
+                to: member.notice
+            )
+        }
+        for mutation in batch.mutations {
+            let failure = await completion { member.coordinator.replica.write(parts: mutation, .own, done: $0) }
+            if let failure { throw failure }
+        }
+        batch = ([], 0)
     }
 
     private static func readWithheld(_ request: ReadRequest, _ node: Node) async throws -> ReadAnswer.Data {
