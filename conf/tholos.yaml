@@ -83,7 +83,7 @@
 # Values: a whole number from 3 to 6, or auto.
 # feature_level: auto
 
-# Whether the node repairs its primary ranges on a schedule, within each table's gc_grace_seconds.
+# Whether the node repairs its primary ranges automatically, within each table's gc_grace_seconds.
 # Values: one of enabled, disabled.
 # auto_repair: enabled
 

@@ -129,7 +129,7 @@ extension Setting {
                 .choice(
                     "auto_repair",
                     \.autoRepair,
-                    "Whether the node repairs its primary ranges on a schedule, within each table's gc_grace_seconds."
+                    "Whether the node repairs its primary ranges automatically, within each table's gc_grace_seconds."
                 ),
                 .flag(
                     "hinted_handoff_enabled",

@@ -15,16 +15,19 @@ extension NodeCondition {
 extension Doctor {
     private static let heldBytesMax: Int = 100 << 20
 
-    mutating func checkHeldTombstones(_ state: NodeCondition) {
+    mutating func checkHeldTombstones(_ state: NodeCondition, repairsBySchedule: Bool) {
         // A little is normal after each restart, until the next repair.
-        guard state.heldTombstoneBytes > (state.peers.allSatisfy(\.isUp) ? Self.heldBytesMax : 0) else { return }
+        guard state.heldTombstoneBytes > (repairsBySchedule && state.peers.allSatisfy(\.isUp) ? Self.heldBytesMax : 0) else { return }
         let tables = Self.names(state.tables.filter { $0.metrics.heldTombstoneBytes > 0 })
+        let repair =
+            repairsBySchedule
+            ? "They are then repaired automatically" : "Since auto_repair is disabled, run 'tholos admin repair' on this node"
         add(
             "tombstones_held",
             .warning,
             "About \(Self.size(state.heldTombstoneBytes)) of tombstones in \(tables) are kept past gc_grace_seconds,"
                 + " because a replica that was down may lack them.",
-            "Start the nodes that are down. They are then repaired automatically, which lets compaction purge the tombstones."
+            "Start the nodes that are down. \(repair), which lets compaction purge the tombstones."
         )
     }
 

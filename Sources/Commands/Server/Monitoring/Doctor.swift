@@ -24,9 +24,9 @@ struct Doctor {
     private(set) var problems: [ProblemList.Problem] = []
 
     /// The problems that follow from the figures alone.
-    init(_ state: NodeCondition) {
+    init(_ state: NodeCondition, repairsBySchedule: Bool = true) {
         checkPeers(state)
-        checkHeldTombstones(state)
+        checkHeldTombstones(state, repairsBySchedule: repairsBySchedule)
         for finding in state.leftovers { check(finding) }
         checkClock(of: "this node", offset: state.clockOffset)
         for peer in state.peers {
@@ -40,7 +40,7 @@ struct Doctor {
 
     static func examine(_ context: AdminContext, for privileges: Privileges) async -> ProblemList {
         let state: NodeCondition = await NodeCondition(context)
-        let doctor = Doctor(state)
+        let doctor = Doctor(state, repairsBySchedule: context.node.member?.repairsBySchedule != false)
         guard state.isStalled || state.shards.contains(where: { $0.commitLogFailure != nil }) else {
             return await examine(context, state, doctor, for: privileges)
         }

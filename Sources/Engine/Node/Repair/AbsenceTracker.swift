@@ -16,6 +16,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         var horizon: PurgeHorizon = PurgeHorizon(.max)
         /// The earliest time of `horizon`.
         var earliest: Int64 = .max
+        /// The end of the last gap, in microseconds.
+        var end: Int64 = .max
         var peers: Set<NodeID> = []
         /// The ranges whose replicas are all back, with the time that a repair has to cover.
         var repairable: [(part: ReplicatedRange, start: Int64, end: Int64)] = []
@@ -27,7 +29,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     /// A peer whose heartbeat is younger counts as present now.
     private static let heartbeatAgeMax: Int64 = 3 * second
     private static let saveInterval: Int64 = 600 * second
-    private static let repairRetryDelay: Int64 = 60 * second
+    /// Other coordinators may notice a peer's return this much later.
+    private static let returnMargin: Int64 = 5 * second
 
     private let file: CheckedFile
     /// Set while a loss from before the start is unrepaired.
@@ -47,8 +50,6 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     @MemberOwned private var savedAt: Int64 = 0
     @MemberOwned private var droppedHints: DroppedHints = DroppedHints()
     let staleRanges: StaleRanges = StaleRanges()
-    /// In the member's monotonic time; `Int64.max` while such a repair runs.
-    @MemberOwned private var nextHoldRepair: Int64 = 0
 
     init(_ node: Node, notice: (String) -> Void) {
         file = CheckedFile("\(node.options.dataDirectory)/cluster/absences", node.environment.fileSystem)
@@ -135,7 +136,6 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             member.gossip.say(.lostRowsAt, "")
             try? lostRows.take()?.noteRepaired()
         }
-        if isCurrent, !member.settings.repairsBySchedule { repairHolds(member) }
         staleRanges.tick(member)
         droppedHints.tick(member, hasAbsences: !absences.gaps.isEmpty)
         member.gossip.say(.unrepairedSince, absences.gaps.values.map(\.start).min().map { String($0) } ?? "")
@@ -173,47 +173,6 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         return urgent?.map(\.part.range) ?? []
     }
 
-    /// Without scheduled repairs a hold would never end, so a table is repaired once it keeps tombstones past their grace period.
-    private func repairHolds(_ member: ClusterMember) {
-        guard !absences.gaps.isEmpty, member.now >= nextHoldRepair else { return }
-        let now = member.wallTime / Self.second
-        let overdue = member.node.schema.tables.filter { table in
-            table.purging.heedsAbsences && !overdueRanges(of: table, now: now).isEmpty
-        }
-        guard !overdue.isEmpty else { return }
-        nextHoldRepair = .max
-        Task(executorPreference: member.control) { [self] in
-            var delay: Int64 = 0
-            for table in await member.node.tablesWithHeldTombstones(among: overdue, now: now) {
-                // Each replica begins with its primary ranges, and skips those that another has repaired meanwhile.
-                for range in overdueRanges(of: table, now: now, preferring: member.id) where !member.isStopped {
-                    guard overdueRanges(of: table, now: now).contains(range) else { continue }
-                    let options = RepairRun.Options(isGentle: true)
-                    await completion { done in
-                        member.repair(
-                            "scheduled repair",
-                            keyspace: table.keyspace,
-                            tables: [table.name],
-                            options,
-                            { _ in [range] },
-                            { _, _ in done(()) }
-                        )
-                    }
-                }
-                if !overdueRanges(of: table, now: now).isEmpty { delay = Self.repairRetryDelay }
-            }
-            nextHoldRepair = member.now + delay
-        }
-    }
-
-    /// The repairable ranges whose hold is older than the grace period. `now` is in seconds.
-    private func overdueRanges(of table: TableSchema, now: Int64, preferring primary: NodeID? = nil) -> [TokenRange] {
-        let horizon = table.purging.graceHorizon(now: now)
-        var parts = holds[table.id]?.repairable.filter { $0.start / Self.second < horizon }.map(\.part) ?? []
-        _ = parts.partition { $0.replicas.natural.first != primary }
-        return parts.filter(\.replicas.pending.isEmpty).map(\.range)
-    }
-
     private func tellShards(of tables: [TableSchema]? = nil, _ member: ClusterMember) {
         let view = member.coordinator.view
         let now = member.wallTime
@@ -222,6 +181,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         let limit = heard.map { (now - $0 < Self.heartbeatAgeMax ? now + Self.heartbeatAgeMax : $0) / Self.second } ?? .max
         let isPlanted = member.node.environment.planted.contains(.purgeDespiteAbsence)
         var horizons: [UUID: PurgeHorizon] = [:]
+        var presences: [UUID: Range<Int64>] = [:]
         var shared: [ReplicationStrategy: Hold] = [:]
         for table in tables ?? member.node.schema.tables {
             guard let map = view.placement(of: table.keyspace)?.map, !isPlanted else {
@@ -233,9 +193,11 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             // Reads are faster with one time for all tokens, which will do while the grace period lasts.
             let isInGrace = hold.earliest >= table.purging.graceHorizon(now: now / Self.second)
             horizons[table.storageID] = (isInGrace ? PurgeHorizon(hold.earliest) : hold.horizon).limited(to: limit)
+            let back = hold.end < .max ? (hold.end + Self.returnMargin) / Self.second : .max
+            if back < limit { presences[table.storageID] = back..<limit }
         }
         for shard in member.node.shards {
-            shard.run { [horizons] in $0.store.note(absenceHorizons: horizons) }
+            shard.run { [horizons, presences] in $0.store.note(absenceHorizons: horizons, presences: presences) }
         }
     }
 
@@ -257,26 +219,12 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             guard let start = unrepaired.map(\.gap.start).min(), let end = unrepaired.map(\.gap.end).max() else { continue }
             hold.horizon.append(part.range, start / Self.second)
             hold.earliest = min(hold.earliest, start / Self.second)
+            hold.end = hold.peers.isEmpty ? end : max(hold.end, end)
             hold.peers.formUnion(unrepaired.map(\.peer))
             if end < .max { hold.repairable.append((part, start, end)) }
         }
         if isShared { shared[map.strategy] = hold }
         return hold
-    }
-}
-
-extension Node {
-    fileprivate func tablesWithHeldTombstones(among tables: [TableSchema], now: Int64) async -> [TableSchema] {
-        var found: Set<UUID> = []
-        for shard in shards {
-            let own: [UUID] = await completion { done in
-                shard.run { shard in
-                    done(tables.map(\.storageID).filter { shard.store.table(storageID: $0)?.heldTombstoneBytes(now: now) ?? 0 > 0 })
-                }
-            }
-            found.formUnion(own)
-        }
-        return tables.filter { found.contains($0.storageID) }
     }
 }
 
@@ -286,6 +234,8 @@ extension ClusterView {
 }
 
 extension ClusterMember {
+    package var repairsBySchedule: Bool { settings.repairsBySchedule }
+
     /// In microseconds since 1970.
     var wallTime: Int64 { node.environment.clock.microsecondsSinceEpoch() }
 

@@ -67,13 +67,15 @@ package struct CompactionStrategy: Sendable {
     func expired(_ files: [SSTableFacts]) -> CompactionChoice? {
         var dead = files.filter { file in
             guard !file.isBusy, let deadAt = file.deadAt else { return false }
-            return deadAt < (conditions.setAsideHorizon ?? conditions.graceHorizon).earliest(in: file.tokens)
+            return deadAt < max(conditions.setAsideHorizon?.earliest(in: file.tokens) ?? .min, conditions.horizon(of: file))
         }
         while !dead.isEmpty, !settings.expiresBlindly {
             // A file that stays may hold what another one hides; taking one out of the set may so take
             // out others.
             let numbers = Set(dead.map(\.number))
-            let staying = files.filter { !numbers.contains($0.number) }
+            // A dead file that stays for an absence has no value that could return.
+            let horizon = conditions.unheld?.horizon ?? .min
+            let staying = files.filter { !numbers.contains($0.number) && ($0.deadAt ?? .max) >= horizon }
             let droppable = dead.filter { file in
                 conditions.memtableMinTimestamp > file.maxTimestamp
                     && !staying.contains {
@@ -104,7 +106,7 @@ package struct CompactionStrategy: Sendable {
 
     /// The part of a file that is mostly deletions that may be purged, or has ended.
     private func deadShare(_ file: SSTableFacts) -> Double {
-        let horizon = conditions.graceHorizon.earliest(in: file.tokens)
+        let horizon = conditions.horizon(of: file)
         let deleted = file.deadShare(before: horizon)
         return isLeftToExpire(file, horizon) ? deleted : max(deleted, file.endedShare(before: horizon))
     }
@@ -121,7 +123,7 @@ package struct CompactionStrategy: Sendable {
     private func tombstones(_ files: [SSTableFacts], _ levels: Levels) -> CompactionChoice? {
         let candidates = files.filter { file in
             guard !file.isBusy, let oldest = file.oldestDeletion else { return false }
-            return oldest < conditions.graceHorizon.earliest(in: file.tokens)
+            return oldest < conditions.horizon(of: file)
                 && deadShare(file) > settings.tombstoneThreshold
                 && isDue(file)
         }

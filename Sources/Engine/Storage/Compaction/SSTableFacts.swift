@@ -74,6 +74,12 @@ package struct SSTableFacts: Sendable, Equatable {
     }
 }
 
+/// The files that an absence does not concern, and the time before which their tombstones may be purged.
+struct UnheldFiles: Sendable {
+    let numbers: Set<UInt64>
+    let horizon: Int64
+}
+
 /// What a strategy is told beside the files.
 package struct CompactionConditions: Sendable {
     /// The tokens of the shard.
@@ -95,6 +101,7 @@ package struct CompactionConditions: Sendable {
     package var sizeMax = Int.max
     /// The bytes that a slice should have even if that is more than a sixteenth of the table.
     package var sliceSizeMin: Int = 0
+    var unheld: UnheldFiles?
 
     package init(
         space: TokenSpace,
@@ -106,6 +113,12 @@ package struct CompactionConditions: Sendable {
         self.now = now
         self.graceHorizon = graceHorizon
         self.flushSize = flushSize
+    }
+
+    /// The time before which all tombstones of a file may be purged.
+    func horizon(of file: SSTableFacts) -> Int64 {
+        if let unheld, unheld.numbers.contains(file.number) { return unheld.horizon }
+        return graceHorizon.earliest(in: file.tokens)
     }
 }
 

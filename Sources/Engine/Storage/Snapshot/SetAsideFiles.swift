@@ -65,13 +65,19 @@ extension TableFiles {
 
 extension ShardStore {
     /// The times before which a compaction may purge for good.
-    func finalHorizon(of table: TableStore) -> PurgeHorizon {
-        guard files.setAsideFiles.latestDueTime(of: table.schema) == nil else { return .never }
+    func finalHorizon(of table: TableStore, inputs: Set<UInt64>? = nil) -> PurgeHorizon {
+        if let inputs, let unheld = unheldFiles(of: table), inputs.isSubset(of: unheld.numbers) { return PurgeHorizon(unheld.horizon) }
+        return finalTime(of: table).map(table.compactionHorizon) ?? .never
+    }
+
+    /// The current time for such purges, in seconds since 1970; nil while they must wait.
+    func finalTime(of table: TableStore) -> Int64? {
+        guard files.setAsideFiles.latestDueTime(of: table.schema) == nil else { return nil }
         let clock = environment.expiryClock
         let hasExpiringValues =
             !table.schema.holdsPaxosStates
             && table.sstables.contains { $0.reader.statistics.expiringCellCount > 0 || $0.reader.statistics.expiringRowCount > 0 }
-        return table.compactionHorizon(now: hasExpiringValues ? clock.finalSeconds : clock.confirmedSeconds)
+        return hasExpiringValues ? clock.finalSeconds : clock.confirmedSeconds
     }
 
     /// The times before which whole SSTables may be set aside; nil if none may.
@@ -86,7 +92,7 @@ extension ShardStore {
 
     /// Stops the table's purges if expired files must be set aside, and returns their due time.
     func beginSettingAside(_ expired: [SSTableFacts], of table: TableStore) -> Int64? {
-        let horizon = finalHorizon(of: table)
+        let horizon = finalHorizon(of: table, inputs: Set(expired.map(\.number)))
         let early = expired.filter { $0.deadAt ?? .min >= horizon.earliest(in: $0.tokens) }
         guard files.setAsideFiles.isEnabled, let latest = early.compactMap(\.deadAt).max() else { return nil }
         let graceEnd = latest &- table.schema.purging.graceHorizon(now: 0)

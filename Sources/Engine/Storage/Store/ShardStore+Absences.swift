@@ -8,9 +8,23 @@ extension TableStore {
     ///
     /// Without the tombstone, nobody could tell a deleted row from one that only that replica has.
     private func purgesByTimeout(now: Int64) -> Bool {
-        guard schema.purging.isExplicit, schema.purging.heedsAbsences, schema.view == nil, let absenceHorizon else { return false }
+        guard schema.purging.isExplicit, schema.purging.heedsAbsences, schema.view == nil, absenceHorizon != nil else { return false }
         let graceHorizon = schema.purging.graceHorizon(now: now)
-        return !sstables.contains { $0.reader.statistics.tombstoneCount > 0 && $0.hasTimes(from: absenceHorizon, to: graceHorizon) }
+        return !sstables.contains { $0.reader.statistics.tombstoneCount > 0 && isHeld($0, before: graceHorizon) }
+    }
+
+    /// Whether a replica may have missed a tombstone of a file, or a value that expires, with a time before `horizon`.
+    func isHeld(_ file: LiveSSTable, before horizon: Int64) -> Bool {
+        guard let absenceHorizon else { return true }
+        guard file.hasTimes(from: absenceHorizon, to: horizon) else { return false }
+        guard let presence else { return true }
+        // An expired value hides older ones, so the time of its write counts.
+        let statistics = file.reader.statistics
+        let isLater = statistics.minLocalTime >= presence.lowerBound + Int64(statistics.maxTTL)
+        // Compaction removes the TTL of an expired value, and then only its timestamp tells.
+        let mayLackTTLs = statistics.expiringCellCount > 0 && statistics.cellTombstoneCount > 0
+        if mayLackTTLs, statistics.minTimestamp / 1_000_000 < presence.lowerBound { return true }
+        return !isLater || file.hasTimes(from: PurgeHorizon(presence.upperBound), to: horizon)
     }
 
     /// Like `purgeHorizon`, which reads go by, but with `purgesByTimeout`.
@@ -19,12 +33,12 @@ extension TableStore {
     }
 
     /// Estimates the bytes of tombstones and expired values that are kept only for a replica that was down.
-    package func heldTombstoneBytes(now: Int64) -> Int {
-        guard schema.purging.heedsAbsences, !purgesByTimeout(now: now), let absenceHorizon else { return 0 }
+    func heldTombstoneBytes(now: Int64) -> Int {
+        guard schema.purging.heedsAbsences, !purgesByTimeout(now: now), absenceHorizon != nil else { return 0 }
         let graceHorizon = schema.purging.graceHorizon(now: now)
         return sstables.reduce(0) { sum, sstable in
             let statistics = sstable.reader.statistics
-            guard sstable.hasTimes(from: absenceHorizon, to: graceHorizon) else { return sum }
+            guard isHeld(sstable, before: graceHorizon) else { return sum }
             let dead = Double(statistics.tombstoneCount + statistics.expiringCellCount + statistics.expiringRowCount)
             return sum + Int(Double(sstable.reader.count) * dead / max(dead + Double(statistics.permanentCount), 1))
         }
@@ -55,7 +69,17 @@ extension LiveSSTable {
 
 extension ShardStore {
     /// Sets the times before which no replica has missed a tombstone by being down, by storage id.
-    package func note(absenceHorizons: [UUID: PurgeHorizon]) {
-        for (storageID, horizon) in absenceHorizons { table(storageID: storageID)?.absenceHorizon = horizon }
+    package func note(absenceHorizons: [UUID: PurgeHorizon], presences: [UUID: Range<Int64>]) {
+        for (storageID, horizon) in absenceHorizons {
+            table(storageID: storageID)?.absenceHorizon = horizon
+            table(storageID: storageID)?.presence = presences[storageID]
+        }
+    }
+
+    /// Nil unless an absence has ended, and is not repaired yet.
+    func unheldFiles(of table: TableStore) -> UnheldFiles? {
+        guard table.presence != nil, table.schema.purging.heedsAbsences, let now = finalTime(of: table) else { return nil }
+        let horizon = table.schema.purging.graceHorizon(now: now)
+        return UnheldFiles(numbers: Set(table.sstables.filter { !table.isHeld($0, before: horizon) }.map(\.number)), horizon: horizon)
     }
 }

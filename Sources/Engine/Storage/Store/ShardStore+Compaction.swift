@@ -205,6 +205,7 @@ extension ShardStore {
         conditions.memtableMinTimestamp = table.minTimestamps(oldestSegment: oldestLogSegment).write
         conditions.replacedShare = table.replacedShare
         conditions.sizeMax = compactionSizeMax
+        conditions.unheld = unheldFiles(of: table)
         conditions.setAsideHorizon = setAsideHorizon(of: table)
         // A scan of an index seeks in every file, so a collection gets few of them while the disk has plenty of room.
         if table.schema.collection != nil, !table.schema.indexes.isEmpty {
@@ -297,7 +298,7 @@ extension ShardStore {
             sliceCount: choice.sliceCount,
             // A slice of rows that are spread evenly has by chance somewhat more than others.
             fileSize: smallest...max(smallest, wanted / 4 * 5),
-            graceHorizon: finalHorizon(of: table),
+            graceHorizon: finalHorizon(of: table, inputs: numbers),
             now: environment.expiryClock.seconds(.long),
             replacedShare: table.replacedShare,
             readAhead: options.compactionMemory,

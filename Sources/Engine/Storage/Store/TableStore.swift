@@ -147,6 +147,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     @ShardOwned var repairHorizon: PurgeHorizon?
     /// No replica has missed an earlier tombstone by being down; nil until the cluster member has said so.
     @ShardOwned var absenceHorizon: PurgeHorizon?
+    /// The seconds after the last unrepaired absence in which all replicas were up.
+    @ShardOwned var presence: Range<Int64>?
     /// The ranges whose reads fail, because they may have rows whose tombstones the other replicas have purged.
     package var withheld: [TokenRange] = []
 
