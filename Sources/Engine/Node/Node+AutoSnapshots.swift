@@ -23,6 +23,8 @@ extension Node {
     /// Between two looks for snapshots that are old enough to go, in nanoseconds.
     private static let expiryPace: UInt64 = 3_600_000_000_000
     private static let roundsPerDay: Int = 24
+    /// The shortest time from the first warning about last copies to their deletion, in seconds.
+    private static let noticeMin: Int64 = 86_400
 
     /// The tables whose rows edits of `schema` take away, and that leave a snapshot behind. Views don't: they are made of
     /// other tables.
@@ -79,44 +81,39 @@ extension Node {
     /// When a snapshot is deleted by itself, in microseconds since 1970; nil if never.
     package func expiry(of snapshot: SnapshotFacts) -> Int64? {
         guard snapshot.isAutomatic || snapshot.holdsLastCopies, let lifetime = options.autoSnapshots?.lifetime else { return nil }
+        // Release 0.4.0 kept last copies for ever, so their age says nothing about whether the operator knows.
+        if snapshot.holdsLastCopies { return snapshot.warnedAt.map { $0 + max(lifetime, Self.noticeMin) * 1_000_000 } }
         return snapshot.createdAt.map { $0 + lifetime * 1_000_000 }
     }
 
     /// Takes those snapshots away, now and then, that tables have left behind long enough ago.
-    ///
-    /// - Parameter announced: the snapshots of last copies that the log has named. Only they expire, a day later at the earliest.
-    func clearExpiredSnapshots(round: Int = 0, announced: Set<String> = []) {
+    func clearExpiredSnapshots(round: Int = 0) {
         guard options.autoSnapshots?.lifetime != nil else { return }
         environment.reading.execute { [self] in
             guard !isClosed else { return }
             let now = environment.expiryClock.microseconds(.long)
-            let isNewDay = round.isMultiple(of: Self.roundsPerDay)
-            var announced = announced
             do throws(SnapshotError) {
-                let gone = try snapshots.clear {
-                    expiry(of: $0) ?? .max < now && ($0.isAutomatic || isNewDay && announced.contains($0.folder))
-                }
+                let gone = try snapshots.clear { expiry(of: $0) ?? .max < now }
                 for snapshot in gone where snapshot.holdsLastCopies { tasks.tell("Deleted the expired snapshot \(snapshot.folder)") }
-                if isNewDay { announced = try announceLastCopies(now: now) }
+                try announceLastCopies(again: round.isMultiple(of: Self.roundsPerDay))
             } catch {
                 tasks.tell("Cannot delete an expired snapshot; will retry every hour: \(error)")
             }
-            environment.background.schedule(after: Self.expiryPace) { [self, announced] in
-                clearExpiredSnapshots(round: round + 1, announced: announced)
-            }
+            environment.background.schedule(after: Self.expiryPace) { [self] in clearExpiredSnapshots(round: round + 1) }
         }
     }
 
-    /// Returns the folders of the snapshots that it has warned about.
-    private func announceLastCopies(now: Int64) throws(SnapshotError) -> Set<String> {
-        let all = try snapshots.list().filter(\.holdsLastCopies)
-        for snapshot in all {
-            guard let expiry = expiry(of: snapshot) else { continue }
-            let hours = max((expiry - now) / 3_600_000_000, 24)
+    private func announceLastCopies(again: Bool) throws(SnapshotError) {
+        let now = max(environment.clock.microsecondsSinceEpoch(), environment.expiryClock.microseconds(.long))
+        for var snapshot in try snapshots.list() where snapshot.holdsLastCopies {
+            let isFirst = snapshot.warnedAt == nil
+            if isFirst { snapshot.warnedAt = now }
+            guard isFirst || again, let expiry = expiry(of: snapshot) else { continue }
+            let hours = max((expiry - now) / 3_600_000_000, 0)
             let text = "The snapshot \(snapshot.folder) may have the last copy of rows, and expires in \(hours) hours"
             LogLevel.warning.write("\(text); see 'tholos admin doctor'", to: tasks.tell)
+            if isFirst { try snapshots.noteWarning(of: snapshot, at: now) }
         }
-        return Set(all.map(\.folder))
     }
 }
 

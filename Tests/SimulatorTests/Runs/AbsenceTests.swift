@@ -78,16 +78,55 @@ import Testing
         #expect(try filesAfterCompaction(cluster) == 0)
     }
 
-    @Test func aHoldEndsWithoutScheduledRepairs() throws {
-        let cluster = try makeCluster(east: 1, west: 1, options: "gc_grace_seconds = 0 AND default_time_to_live = 2")
+    @Test(arguments: [false, true]) func aHoldCoversOnlyTheWritesOfTheAbsence(missesWrite: Bool) throws {
+        let cluster = try makeCluster(east: 1, west: 1, options: "gc_grace_seconds = 0")
+        let member = try cluster.member(cluster.machines[0])
+        let table = try #require(member.node.schema.table("k", "t")).storageID
+        func write(ttl: Int) throws {
+            try cluster.execute("UPDATE k.t USING TTL \(ttl) SET v = 0 WHERE id = 0", at: .one)
+            try cluster.perform("a flush") { done in member.node.flush([table]) { done($0?.description) } }
+        }
         try cluster.stop(cluster.machines[1])
+        if missesWrite { try write(ttl: 30) }
         try cluster.start(cluster.machines[1])
-        run(seconds: 10)
-        #expect(try cluster.member(cluster.machines[0]).membership.repairCount == 0)
-        try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0)")
-        #expect(try filesAfterCompaction(cluster) == 1)
-        run(seconds: 10)
-        #expect(try filesAfterCompaction(cluster) == 0)
+        run(seconds: 40)
+        try write(ttl: 2)
+        run(seconds: 30)
+        let files = member.node.shards.compactMap { $0.store.table(storageID: table) }.flatMap(\.sstables)
+        #expect(files.map(\.reader.statistics.maxTTL) == (missesWrite ? [30] : []))
+        #expect(try filesAfterCompaction(cluster) == (missesWrite ? 1 : 0))
+        #expect(member.membership.repairCount == 0)
+    }
+
+    @Test func theLowestHostIDPrevailsIfEqualSidesHaveBothPurged() throws {
+        let cluster = try makeCluster(east: 1, west: 1)
+        let members = try cluster.machines.map(cluster.member).sorted { $0.id < $1.id }
+        try partition(cluster) {
+            run(seconds: 40)
+            for (one, other) in zip(members, members.reversed()) { one.absences.purges.byPeer[other.id] = one.wallTime }
+            run(seconds: 2)
+        }
+        try cluster.wait(for: "the news") { members.allSatisfy { $0.absences.purges.own > 0 } }
+        #expect(members.map(\.absences.purges.isStale) == [false, true])
+    }
+
+    @Test func aWriteDuringTheComparisonIsNotDeletedWithoutACopy() throws {
+        let cluster = try makeCluster(east: 3, west: 0)
+        try cluster.execute("CREATE KEYSPACE two WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}")
+        try cluster.execute("CREATE TABLE two.t (id int PRIMARY KEY, v int) WITH \(Self.timeout)")
+        let member = try cluster.member(cluster.machines[0])
+        // Each round writes rows that only this node has, and lets it compare the ranges that it shares with one more peer.
+        for machine in cluster.machines[1...] { try cluster.stop(machine) }
+        member.absences.purges.own = member.wallTime
+        member.absences.staleRanges.withhold(member)
+        for round in 1...2 {
+            for id in 0..<20 { _ = try? cluster.execute("INSERT INTO two.t (id) VALUES (\(round)\(id)) USING TIMESTAMP 1", at: .one) }
+            // The hints expire with the grace period.
+            run(seconds: 10)
+            try cluster.start(cluster.machines[round])
+            run(seconds: 15)
+            #expect(try member.node.snapshots.list().count == round)
+        }
     }
 
     /// The planted bug purges as earlier releases do, and each side says that the other has missed that.
@@ -147,9 +186,17 @@ import Testing
         let node = try #require(machine.process as? DatabaseProcess).node
         let table = Snapshots.Table(schema: try #require(node.schema.table("k", "t")), statements: "")
         for name in ["last-copies-1700000000000", "last-copies-2"] { try node.snapshots.take(name, of: [table]) }
-        let folders = Set(try node.snapshots.list().map(\.folder))
-        for (round, isAnnounced, left) in [(24, true, 2), (24, false, 2), (25, true, 2), (48, true, 1)] {
-            node.clearExpiredSnapshots(round: round, announced: isAnnounced ? folders : [])
+        run(seconds: 10)
+        let start = node.environment.clock.microsecondsSinceEpoch()
+        for _ in 0..<2 {
+            node.clearExpiredSnapshots()
+            run(seconds: 10)
+        }
+        let snapshot = try #require(try node.snapshots.list().first { $0.holdsLastCopies })
+        #expect(snapshot.warnedAt.map { ($0 - start) / 1_000_000 } == 0)
+        for (hours, left) in [(23, 2), (25, 1)] {
+            try node.snapshots.noteWarning(of: snapshot, at: start - Int64(hours) * 3_600_000_000)
+            node.clearExpiredSnapshots()
             run(seconds: 10)
             #expect(try node.snapshots.list().count == left)
         }

@@ -31,6 +31,7 @@ package final class Snapshots: Sendable {
     private static let unfinished = ".tmp"
     static let schemaFileName = "schema.bin"
     static let checksumFileName = "checksum.txt"
+    private static let warningFileName: String = "warned.txt"
 
     /// Whether a snapshot may be called so: 1 to 128 letters, digits, `-`, `_` and `.`, which it neither
     /// begins with nor ends with in `.tmp`.
@@ -185,6 +186,16 @@ package final class Snapshots: Sendable {
         }
     }
 
+    /// Stores a snapshot's `warnedAt`.
+    package func noteWarning(of snapshot: SnapshotFacts, at time: Int64) throws(SnapshotError) {
+        let file = SmallFile(path: "\(snapshot.folder)/\(Snapshots.warningFileName)", fileSystem: fileSystem)
+        do throws(FileError) {
+            try turn.withLock { () throws(FileError) in try file.write(Array(String(time).utf8)) }
+        } catch {
+            throw .file(error)
+        }
+    }
+
     // MARK: Looking
 
     /// All snapshots, by keyspace, table and name.
@@ -255,6 +266,9 @@ package final class Snapshots: Sendable {
             facts.size += size
             if name == SnapshotManifest.fileName {
                 facts.createdAt = try createdAt("\(facts.folder)/\(name)")
+            }
+            if name == Snapshots.warningFileName {
+                facts.warnedAt = Int64(String(decoding: try bytes("\(facts.folder)/\(name)", countMax: 18), as: UTF8.self))
             }
             let isLive = try fileSystem.kind("\(live)/\(name)") != nil
             if !isLive || !name.hasSuffix(".sst") { facts.ownSize += size }
@@ -426,6 +440,8 @@ package struct SnapshotFacts: Sendable, Equatable {
     /// The bytes of its files, and of those among them that are no table's any more.
     package var size = 0
     package var ownSize = 0
+    /// When the log first said that it will expire, in microseconds since 1970.
+    package var warnedAt: Int64?
 
     /// Whether it was made by itself, before its table was dropped or truncated.
     package var isAutomatic: Bool {
