@@ -98,6 +98,7 @@ def test_a_grown_node_copies_its_rows_and_an_absence_revives_none(pair):
     assert "tombstones in shop.orders are kept" in failure(first, "doctor")
     wait_until_up(first, second.start())
     assert count(second, "shop.orders") == 0
+    first.admin("repair", "shop", "orders")
     wait_for(lambda: sstables_after_compaction(first, "shop", "orders") == 0, "the purge after the repair")
 
     second.terminate()
@@ -105,6 +106,7 @@ def test_a_grown_node_copies_its_rows_and_an_absence_revives_none(pair):
     sstables_after_compaction(first, "shop", "timed")
     wait_until_up(first, second.start())
     assert count(second, "shop.timed") == 0
+    first.admin("repair", "shop", "timed")
     wait_for(lambda: sstables_after_compaction(first, "shop", "timed") == 0, "the purge after the repair")
 
 

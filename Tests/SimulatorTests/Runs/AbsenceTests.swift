@@ -120,7 +120,9 @@ import Testing
         member.absences.purges.own = member.wallTime
         member.absences.staleRanges.withhold(member)
         for round in 1...2 {
-            for id in 0..<20 { _ = try? cluster.execute("INSERT INTO two.t (id) VALUES (\(round)\(id)) USING TIMESTAMP 1", at: .one) }
+            for id in 0..<20 {
+                _ = try? cluster.execute("INSERT INTO two.t (id) VALUES (\(round)\(id)) USING TIMESTAMP 1", at: .one)
+            }
             // The hints expire with the grace period.
             run(seconds: 10)
             try cluster.start(cluster.machines[round])

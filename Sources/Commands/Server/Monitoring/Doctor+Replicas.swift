@@ -17,7 +17,9 @@ extension Doctor {
 
     mutating func checkHeldTombstones(_ state: NodeCondition, repairsBySchedule: Bool) {
         // A little is normal after each restart, until the next repair.
-        guard state.heldTombstoneBytes > (repairsBySchedule && state.peers.allSatisfy(\.isUp) ? Self.heldBytesMax : 0) else { return }
+        guard state.heldTombstoneBytes > (repairsBySchedule && state.peers.allSatisfy(\.isUp) ? Self.heldBytesMax : 0) else {
+            return
+        }
         let tables = Self.names(state.tables.filter { $0.metrics.heldTombstoneBytes > 0 })
         let repair =
             repairsBySchedule

@@ -66,7 +66,9 @@ extension TableFiles {
 extension ShardStore {
     /// The times before which a compaction may purge for good.
     func finalHorizon(of table: TableStore, inputs: Set<UInt64>? = nil) -> PurgeHorizon {
-        if let inputs, let unheld = unheldFiles(of: table), inputs.isSubset(of: unheld.numbers) { return PurgeHorizon(unheld.horizon) }
+        if let inputs, let unheld = unheldFiles(of: table), inputs.isSubset(of: unheld.numbers) {
+            return PurgeHorizon(unheld.horizon)
+        }
         return finalTime(of: table).map(table.compactionHorizon) ?? .never
     }
 

@@ -8,7 +8,9 @@ extension TableStore {
     ///
     /// Without the tombstone, nobody could tell a deleted row from one that only that replica has.
     private func purgesByTimeout(now: Int64) -> Bool {
-        guard schema.purging.isExplicit, schema.purging.heedsAbsences, schema.view == nil, absenceHorizon != nil else { return false }
+        guard schema.purging.isExplicit, schema.purging.heedsAbsences, schema.view == nil, absenceHorizon != nil else {
+            return false
+        }
         let graceHorizon = schema.purging.graceHorizon(now: now)
         return !sstables.contains { $0.reader.statistics.tombstoneCount > 0 && isHeld($0, before: graceHorizon) }
     }
@@ -80,6 +82,9 @@ extension ShardStore {
     func unheldFiles(of table: TableStore) -> UnheldFiles? {
         guard table.presence != nil, table.schema.purging.heedsAbsences, let now = finalTime(of: table) else { return nil }
         let horizon = table.schema.purging.graceHorizon(now: now)
-        return UnheldFiles(numbers: Set(table.sstables.filter { !table.isHeld($0, before: horizon) }.map(\.number)), horizon: horizon)
+        return UnheldFiles(
+            numbers: Set(table.sstables.filter { !table.isHeld($0, before: horizon) }.map(\.number)),
+            horizon: horizon
+        )
     }
 }
