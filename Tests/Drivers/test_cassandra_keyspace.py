@@ -35,11 +35,11 @@ def run(node, cluster, tmp_path):
                 if not file.name.startswith(f"me-{number}-"):
                     shutil.copy(file, folder)
             if table in schemas:
-                text = schemas[table].replace("TABLE ", "TABLE fixtures.").replace("TYPE ", "TYPE IF NOT EXISTS fixtures.")
+                text = schemas[table].replace("TABLE ", "TABLE fixtures.").replace("TYPE ", "TYPE fixtures.")
                 (folder / "schema.cql").write_text(text)
 
-    def run(*options, code=0, place=("--port", str(node.port))):
-        command = [BINARY, "import", *place, *options, "node1", "node2/fixtures"]
+    def run(*options, code=0, place=("--port", str(node.port)), folders=("node1", "node2/fixtures")):
+        command = [BINARY, "import", *place, *options, *folders]
         done = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, check=False)
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout + done.stderr
@@ -69,6 +69,16 @@ def test_a_second_run_goes_on_with_the_table_that_failed(run, tmp_path):
     assert not list(tmp_path.glob("*.import-state"))
 
 
+def test_backups_of_a_dropped_table_are_not_mixed_in_silently(run, tmp_path):
+    run(folders=[FIXTURES / "altered"])
+    own = (FIXTURES / "altered/schema.cql").read_text().split("WITH ID = ")[1][:36].replace("-", "")
+    backups = [tmp_path / f"fixtures/altered-{table_id}/backups" for table_id in (own, "1" * 32)]
+    for folder in backups:
+        shutil.copytree(FIXTURES / "altered", folder, ignore=shutil.ignore_patterns("*.cql", "*.json"))
+    assert "different tables named fixtures.altered" in run(folders=backups, code=2)
+    assert ["dropped and created again" in run(folders=[folder]) for folder in backups] == [False, True]
+
+
 def test_doubtful_folders_are_refused_before_a_write(run, cluster, tmp_path):
     assert "--ttl does not apply" in run("--ttl", "5", code=2)
     with (snapshot(tmp_path, "empty") / "schema.cql").open("a") as schema:
@@ -77,6 +87,7 @@ def test_doubtful_folders_are_refused_before_a_write(run, cluster, tmp_path):
     run("--exclude", "fixtures.empty", "--dry-run")
     shutil.copytree(snapshot(tmp_path, "counters"), snapshot(tmp_path, "counters", tag="old"))
     assert "found the snapshots move, old" in run(code=2)
+    assert "found the snapshots move, old" in run(code=2, folders=tmp_path.glob("node*/*/*/snapshots/*"))
     shutil.rmtree(snapshot(tmp_path, "counters").parent)
     assert "has no schema.cql" in run(code=2)
     assert not list(cluster.connect().execute("SELECT * FROM system_schema.keyspaces WHERE keyspace_name = 'fixtures'"))

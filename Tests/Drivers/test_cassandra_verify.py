@@ -16,6 +16,7 @@ from test_cluster import Nodes
 from test_logins import KEYSPACE, ROOT, secured
 
 NET = "127.0.92"
+KEYS_ONLY = "expiry of rows that have only a key"
 UUIDS = ("00000002-0000-1000-8000-000000000000", "00000001-0001-1000-8000-000000000000")
 KEY_TYPES = dict.fromkeys(("tinyint", "smallint", "int", "bigint", "varint", "timestamp"), ("-1", "2")) | {
     "ascii": ("''", "'b'"),
@@ -71,7 +72,7 @@ class Move:
         with self.start(*options, path=path) as process:
             output = process.communicate()[0]
         assert process.returncode == code, output
-        return output.splitlines()
+        return [line for line in output.splitlines() if KEYS_ONLY not in line]
 
 
 @pytest.fixture(scope="module")
@@ -200,6 +201,35 @@ def test_differences_of_the_schema_are_named(move):
     assert move.verify("--exclude", "k.t", code=1)[-1].endswith(": 5 differences")
 
 
+def test_one_table_is_compared_with_only_its_own_types(move):
+    move.both('CREATE TYPE "Line" (a frozen<point>)', 'CREATE TABLE t (p int PRIMARY KEY, v list<frozen<"Line">>)')
+    move.source.execute("CREATE TYPE other (x int)")
+    move.source.execute("ALTER TYPE point ADD z int")
+    assert [line.split(":")[0] for line in move.verify(path="k.t", code=1)[:-1]] == ["type k.point"]
+
+
+@pytest.mark.parametrize("authorizer", ["CassandraAuthorizer", "AllowAllAuthorizer"])
+def test_a_mask_hides_no_difference(move, fresh_node, tmp_path, authorizer):
+    fresh_node.start(secured(tmp_path).replace("CassandraAuthorizer", authorizer))
+    move.address = f"app:secret@127.0.0.1:{fresh_node.port}"
+    with fresh_node.connect(auth_provider=PlainTextAuthProvider(*ROOT)) as cluster:
+        move.source = cluster.connect()
+        move.source.execute(KEYSPACE.format("k"))
+        move.target.execute("DROP TYPE point")
+        move.both("CREATE TABLE k.t (p int PRIMARY KEY, v int MASKED WITH mask_null())", "INSERT INTO k.t (p) VALUES (1)")
+        move.source.execute("UPDATE k.t SET v = 1 WHERE p = 1")
+        move.source.execute("CREATE ROLE app WITH LOGIN = true AND PASSWORD = 'secret'")
+        if authorizer == "CassandraAuthorizer":
+            move.source.execute("GRANT SELECT ON k.t TO app")
+            assert "grant UNMASK to the login of the source" in move.verify("--no-users", code=2)[0]
+            for statement in ("CREATE ROLE team", "GRANT team TO app", "GRANT UNMASK ON KEYSPACE k TO team"):
+                move.source.execute(statement)
+            move.verify("--no-users", code=1)
+            move.source.execute("REVOKE UNMASK ON KEYSPACE k FROM team")
+            move.source.execute("ALTER ROLE team WITH SUPERUSER = true")
+    assert "k.t: p = 1 differs in the value of v" in move.verify("--no-users", code=1)
+
+
 def test_a_stopped_run_resumes_with_its_findings_at_its_rate(move):
     move.both("CREATE TABLE t (p int PRIMARY KEY)")
     move.insert(f"INSERT INTO t (p) VALUES ({p})" for p in range(300))
@@ -207,6 +237,7 @@ def test_a_stopped_run_resumes_with_its_findings_at_its_rate(move):
     move.target.execute(f"DELETE FROM t WHERE p = {first}")
     state = move.folder / "cassandra.verify-state"
     with move.start("--rate", "30", "--in-flight", "1") as process:
+        assert f"{KEYS_ONLY}: k.t" in process.stdout.readline()
         assert "is missing" in process.stdout.readline()
         wait_for(state.exists)
         process.send_signal(signal.SIGINT)
@@ -214,7 +245,7 @@ def test_a_stopped_run_resumes_with_its_findings_at_its_rate(move):
     saved = state.read_bytes()
     rest = [f"k.t: p = {first} is missing in the target", "compared 1 table, 300 rows, 0 roles: 1 difference"]
     lines = move.verify(code=1)
-    assert lines[0].startswith("resuming") and lines[1:] == rest and not state.exists()
+    assert lines[0].startswith("resuming") and "not read again" in lines[1] and lines[2:] == rest and not state.exists()
     state.write_bytes(saved)
     move.both("DROP TABLE t", "CREATE TABLE t (p int PRIMARY KEY)")
     assert move.verify()[0].startswith("starting over")

@@ -17,6 +17,14 @@ struct CatchUp {
     init(of table: TableSchema, hasRows: Bool, from folders: [SnapshotFolder]) {
         begun = SourceRecord(of: table)
         let hasData = hasRows || begun != SourceRecord()
+        let ids = Set(folders.map { $0.schema?.tableID ?? SnapshotFolder.tableID(in: $0.path) } + [hasRows ? begun.tableID : nil])
+            .compactMap(\.self)
+        if ids.count > 1 {
+            warnings.append(
+                "this mixes the rows of Cassandra's tables with the ids \(ids.sorted().joined(separator: ", ")). "
+                    + "If the table was dropped and created again, TRUNCATE it and import one whole snapshot"
+            )
+        }
         if let id = folders.compactMap({ $0.schema?.tableID }).min() {
             // The drops of one table say nothing about another.
             if begun.tableID ?? id != id { begun = SourceRecord() }

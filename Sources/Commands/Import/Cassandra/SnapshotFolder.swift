@@ -31,6 +31,11 @@ struct SnapshotFolder {
         }
     }
 
+    /// The id in a path `TABLE-ID/backups` or `TABLE-ID/snapshots/TAG`. A table that is created again gets another folder.
+    static func tableID(in path: String) -> String? {
+        InputStore.resolved(path).firstMatch(of: #/-([0-9a-f]{32})/(?:backups|snapshots/[^/]+)$/#).map { String($0.1) }
+    }
+
     /// Refuses a partial copy, which lacks rows and may show deleted ones.
     static func checkManifest(in folder: String, _ fileSystem: any FileSystem) throws(ImportError) {
         let manifest = FilePath.join(folder, "manifest.json")

@@ -93,7 +93,9 @@ struct SnapshotTable {
 
     /// Leaves out the live files and backups beside a snapshot, and refuses to mix snapshots, since an old one has deleted rows.
     private static func loadable(_ found: [Folder]) throws(ImportError) -> [Folder] {
-        let tags = Set(found.filter { !$0.isNamed }.compactMap(\.tag)).sorted()
+        let tagsByHome = Dictionary(grouping: found, by: \.home).mapValues { Set($0.compactMap(\.tag)) }
+        // Nodes may have their own names for a snapshot, but a pattern such as snapshots/* also names the old ones.
+        let tags = Set(found.filter { !$0.isNamed || tagsByHome[$0.home, default: []].count > 1 }.compactMap(\.tag)).sorted()
         guard tags.count <= 1, !tags.contains(where: { $0.hasPrefix("dropped-") || $0.hasPrefix("truncated-") }) else {
             throw .usage(
                 "found the snapshots \(tags.joined(separator: ", ")); name the folders of one, as in node*/KEYSPACE/*/snapshots/TAG"
@@ -104,7 +106,8 @@ struct SnapshotTable {
     }
 
     private mutating func add(_ other: SnapshotTable) throws(ImportError) {
-        guard Set([schema, other.schema].compactMap { SnapshotSchema($0)?.tableID }).count <= 1 else {
+        let folderIDs = Set((folders + other.folders).compactMap { SnapshotFolder.tableID(in: $0.path) })
+        guard folderIDs.count <= 1, Set([schema, other.schema].compactMap { SnapshotSchema($0)?.tableID }).count <= 1 else {
             throw .usage("\(folders[0].path) and \(other.folders[0].path) are of different tables named \(name); name only one")
         }
         folders += other.folders
@@ -126,7 +129,9 @@ struct SnapshotTable {
             let statement = String(match.output)
             do {
                 switch try CQLParser.parse(statement).statement {
-                case .createType: table.append(statement)
+                case .createType:
+                    // Several tables may define the same type.
+                    table.append(statement.replacing(#/^CREATE TYPE (?!IF NOT EXISTS )/#, with: "CREATE TYPE IF NOT EXISTS "))
                 case .createTable(let created) where isOwn(created.table): table.append(statement)
                 case .alterTable(let altered) where isOwn(altered.table): table.append(statement)
                 case .createIndex(let index) where isOwn(index.table): indexes.append(statement)

@@ -25,12 +25,17 @@ struct CassandraVerification {
         _ migration: Migration
     ) async throws -> Int32 {
         var opened: [DatabaseConnection] = []
-        func open(_ name: String, _ connect: () async throws -> DatabaseConnection) async throws -> ComparedCluster {
+        func open(
+            _ name: String,
+            _ settings: ClientSettings,
+            _ connect: () async throws -> DatabaseConnection
+        ) async throws -> ComparedCluster {
             let connection: DatabaseConnection
             do { connection = try await connect() } catch { throw ImportError.failure("\(name): \(error)") }
             opened.append(connection)
             return ComparedCluster(
                 name: name,
+                user: settings.security.credentials?.user,
                 connection: connection,
                 consistency: options.writes.consistency,
                 clock: migration.environment.clock
@@ -41,8 +46,10 @@ struct CassandraVerification {
         Interruption.catchSignals()
         let result: Result<Int32, any Error>
         do {
-            let source = try await open("the source") { .cluster(try await ClusterClient.connect(address.settings)) }
-            let target = try await open("the target") {
+            let source = try await open("the source", address.settings) {
+                .cluster(try await ClusterClient.connect(address.settings))
+            }
+            let target = try await open("the target", node) {
                 if let folder { return .embedded(try await EmbeddedDatabase(folder: folder)) }
                 return .cluster(try await ClusterClient.connect(node))
             }
@@ -68,6 +75,7 @@ struct CassandraVerification {
             throw ImportError.usage("the source and the target are the same cluster; name a node of Tholos with --host")
         }
         let (original, copy) = try await catalogs(selection)
+        let perhapsMasked = try await Set(original.requireUnmask()).union(copy.requireUnmask())
         var state = VerificationState(
             file: SmallFile(path: options.statePath ?? "cassandra.verify-state", fileSystem: migration.environment.fileSystem),
             fingerprint: fingerprint(of: [original, copy]),
@@ -81,7 +89,9 @@ struct CassandraVerification {
         let tables = names.compactMap { ComparedTable($0, original, copy) }
         warn("only in the target, and not compared", copy.roles.keys.filter { original.roles[$0] == nil })
         warn("rows are not compared where the primary keys differ", Set(names).subtracting(tables.map(\.name)).map(\.description))
-        warn("a mask hides differences unless both logins have UNMASK", original.maskedColumns)
+        warn("a mask hides differences unless both logins have UNMASK", Array(perhapsMasked))
+        let keysOnly = names.filter { original.tables[$0]?.contains { $0.kind == .regular } == false }
+        warn("CQL does not tell the write times and expiry of rows that have only a key", keysOnly.map(\.description))
         warn(
             "before 5.0, Cassandra does not tell the write times and expiry of these columns",
             tables.flatMap { table in table.untimedColumns.map { "\(table.name).\($0)" } }
@@ -114,6 +124,10 @@ struct CassandraVerification {
             )
         }
         var copy = try await ClusterCatalog(of: target, includes: includes)
+        if selection?.contains(".") == true {
+            original.removeUnusedTypes()
+            copy.removeUnusedTypes()
+        }
         if !migration.arguments.skipUnsupported { try await original.readUnsupported() }
         if !migration.arguments.noUsers {
             // By default, `system_auth` has one replica in the whole cluster, which may be in another data center.

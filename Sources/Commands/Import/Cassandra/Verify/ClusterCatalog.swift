@@ -34,7 +34,7 @@ struct ClusterCatalog {
     /// The columns of each table, beginning with the primary key in its order. Views are not among them.
     private(set) var tables: [TableName: [Column]] = [:]
     private(set) var tableIDs: [String] = []
-    private(set) var maskedColumns: [String] = []
+    private var maskedTables: Set<TableName> = []
     private let cluster: ComparedCluster
     /// Is asked with an empty table name for what belongs to a whole keyspace.
     private let includes: (TableName) -> Bool
@@ -61,8 +61,36 @@ struct ClusterCatalog {
         for (name, mask) in majorVersion >= 5 ? try await records("column_masks") : [] {
             let arguments = mask.texts("function_argument_values").joined(separator: ", ")
             schema[name.description]?["the mask of \(mask["column_name"])"] = "\(mask["function_name"])(\(arguments))"
-            maskedColumns.append("\(name).\(mask["column_name"])")
+            if tables[name] != nil { maskedTables.insert(name) }
         }
+    }
+
+    /// Refuses a login that would compare masks instead of values, and returns the tables for which that is unknown.
+    func requireUnmask() async throws(ImportError) -> [String] {
+        var unknown: [String] = []
+        for table in maskedTables {
+            let isAllowed = await cluster.mayUnmask(table)
+            if isAllowed == false {
+                throw .usage(
+                    "masks would hide differences in \(table); grant UNMASK to the login of \(cluster.name), or --exclude it"
+                )
+            }
+            if isAllowed == nil { unknown.append(table.description) }
+        }
+        return unknown
+    }
+
+    /// Forgets the types that no column uses, directly or through another type.
+    mutating func removeUnusedTypes() {
+        var used: Set<String> = []
+        var pending = tables.flatMap { name, columns in columns.map { (name.keyspace, $0.definition) } }
+        while let (keyspace, definition) = pending.popLast() {
+            for match in definition.matches(of: #/"((?:[^"]|"")*)"|\w+/#) {
+                let subject = "type \(keyspace).\(match.1?.replacing("\"\"", with: "\"") ?? match.0)"
+                if let parts = schema[subject], used.insert(subject).inserted { pending += parts.values.map { (keyspace, $0) } }
+            }
+        }
+        schema = schema.filter { !$0.key.hasPrefix("type ") || used.contains($0.key) }
     }
 
     /// Adds what Tholos cannot hold.

@@ -33,6 +33,7 @@ struct ComparedCluster: Sendable {
 
     /// "the source" or "the target".
     let name: String
+    let user: String?
     let connection: DatabaseConnection
     let consistency: Consistency
     let clock: any Clock
@@ -48,17 +49,30 @@ struct ComparedCluster: Sendable {
         }
     }
 
+    /// Whether the login sees a table's values without their masks; nil if the cluster does not tell, as without an authorizer.
+    func mayUnmask(_ table: TableName) async -> Bool? {
+        guard let role = user.map(CQLIdentifier.quoted),
+            let roles = try? await connection.page("LIST ROLES OF \(role)", QueryParameters()),
+            let grants = try? await connection.query("LIST UNMASK PERMISSION ON TABLE \(table.cql) OF \(role)")
+        else { return nil }
+        if case .rows(let rows) = grants, rows.rowCount > 0 { return true }
+        return Self.records(in: roles).contains { $0["super"] == "true" }
+    }
+
     /// All rows of a system table, with whatever columns this version has.
     func records(of table: String, at level: Consistency = .one) async throws(ImportError) -> [Record] {
         var parameters = QueryParameters(consistency: level, pageSize: 1000)
         var records: [Record] = []
         repeat {
             let rows = try await page("SELECT * FROM \(table)", parameters)
-            let columns = rows.metadata.columns.columns
-            records += rows.arrays.map { row in Record(cells: Dictionary(zip(columns, row).map { ($0.name, ($0.type, $1)) }) { $1 })
-            }
+            records += Self.records(in: rows)
             parameters.pagingState = rows.metadata.pagingState
         } while parameters.pagingState != nil
         return records
+    }
+
+    private static func records(in rows: RowsResult) -> [Record] {
+        let columns = rows.metadata.columns.columns
+        return rows.arrays.map { row in Record(cells: Dictionary(zip(columns, row).map { ($0.name, ($0.type, $1)) }) { $1 }) }
     }
 }

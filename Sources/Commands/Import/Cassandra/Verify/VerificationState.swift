@@ -37,6 +37,7 @@ struct VerificationState {
         migration.say(
             "resuming the comparison of \(CatchUp.text(startTime)) after \(Migration.count(rowCount, "row")); --fresh starts over"
         )
+        migration.say("warning: those rows are not read again; use --fresh if either side has had a write or an import since then")
         let counts = saved.documents("counts").map { ($0["subject"]?.asString ?? "", Int($0["count"]?.asExactInt64 ?? 0)) }
         report.restore(counts: Dictionary(counts) { $1 }, lines: saved["lines"]?.asArray?.compactMap(\.asString) ?? [])
         return true
