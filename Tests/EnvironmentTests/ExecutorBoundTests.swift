@@ -22,6 +22,16 @@ import Testing
         #expect(counter.count == 6)
     }
 
+    @Test func aBorrowedTurnMayUseBothExecutors() {
+        let own = Counter()
+        let other = Counter()
+        for counter in [own, other] { CurrentExecutor.with(counter) { counter.count += 1 } }
+        CurrentExecutor.with(own) {
+            CurrentExecutor.borrow(other) { own.count += other.count }
+            #expect(own.count == 2)
+        }
+    }
+
     @Test func aSecondExecutorStopsTheProcess() async {
         let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
             let counter = Counter()

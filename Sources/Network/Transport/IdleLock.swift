@@ -36,7 +36,7 @@ package final class IdleLock: Sendable {
         defer { lock.unlock() }
         guard isIdle else { return false }
         #if DEBUG
-            CurrentExecutor.with(self, body)
+            CurrentExecutor.borrow(self, body)
         #else
             body()
         #endif
