@@ -16,7 +16,7 @@ import pytest
 from cassandra import InvalidRequest
 from nodes import BINARY
 
-FIXTURES = pathlib.Path(__file__).parent / "cassandra"
+FIXTURES = pathlib.Path(__file__).parents[1] / "cassandra"
 MOVES = FIXTURES / "moves"
 EXPECTED = json.loads((FIXTURES / "expected.json").read_text())
 SCHEMA = [text.strip() for text in re.sub(r"(?m)^--.*", "", (FIXTURES / "schema.cql").read_text()).split(";")][:-1]
