@@ -344,13 +344,13 @@ def test_a_merge_sets_names_with_a_dot_beside_paths(load, db):
     assert stored(db) == [new | {"home": {"street": "Quay", "at": {"zip": 1, "city": "$Oslo"}}}, new, {"home": [1]}, new]
 
 
-def test_a_version_overwrites_no_stored_number_but_an_amount_does(load, db):
+@pytest.mark.parametrize("others", ["", "1.11,x\n", "2.9,x\n", "24.99,x\n"])
+def test_a_padded_key_finds_its_stored_number_with_a_warning(load, db, others):
     db.c.insert_one({"_id": 1.1, "v": "old"})
-    for others in ["", "1.11,x\n", "2.9,x\n"]:
-        assert "may or may not be" in load(f"_id,v\n1.10,new\n{others}", "--mode upsert", code=1)
-        assert db.c.find_one(1.1)["v"] == "old"
-    load("_id,v\n1.10,new\n24.99,x\n", "--mode upsert")
-    assert db.c.find_one(1.1)["v"] == "new"
+    said = load(f"_id,v\n1.10,new\n{others}", "--mode upsert")
+    assert "for versions or codes, pass --type" in said and "matched 1 document" in said
+    load("_id,v\n1.10,version\n", "--mode upsert --type _id=string")
+    assert [db.c.find_one(key)["v"] for key in (1.1, "1.10")] == ["new", "version"]
 
 
 def test_repeated_and_empty_names_are_numbered(load, db, remote_tools):

@@ -139,9 +139,6 @@ struct CSVColumn {
         return !spellings.isUsual(key)
     }
 
-    /// Whether a key that is read as `number` must not overwrite a stored document with that number.
-    func mayBeVersion(_ field: ByteView, as number: Value) -> Bool { key(field, number).map(spellings.mayBeVersion) == true }
-
     private func isWrittenOtherwise(_ field: ByteView, than number: Value) -> Bool {
         if let writesWholeDoubles, number.asExactInt64 != nil, writesWholeDoubles != (number.type == .double) { return true }
         if number.type == .decimal { return field.buffer.last == UInt8(ascii: "0") }

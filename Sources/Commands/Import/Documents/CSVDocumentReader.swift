@@ -27,7 +27,6 @@ final class CSVDocumentReader: DocumentReader {
     private let nulls: NullValues
     private let format: ValueFormat
     private let quoting: NullQuoting?
-    private let overwrites: Bool
     private var columns: [CSVColumn]
     private var root: Member = Member(name: "")
     private var nameWarnings: [String] = []
@@ -45,7 +44,6 @@ final class CSVDocumentReader: DocumentReader {
         let format = try ValueFormat(options)
         self.format = format
         quoting = file.nullQuoting
-        overwrites = options.mode != .insert
         columns = try header.indices.map { (index) throws(ImportError) in
             try CSVColumn(header[index], index: index, options: options, format: format)
         }
@@ -219,8 +217,7 @@ final class CSVDocumentReader: DocumentReader {
                 let other = columns[index].otherValue(of: field, besides: own)
             else { continue }
             let isRespelled = columns[index].isRespelled(field, as: other)
-            let isDoubtful = overwrites && columns[index].mayBeVersion(field, as: own)
-            record.otherKeys.append(.init(path: path, own: own, value: other, isRespelled: isRespelled, isOwnRespelled: isDoubtful))
+            record.otherKeys.append(.init(path: path, own: own, value: other, isRespelled: isRespelled))
         }
         return record
     }

@@ -26,17 +26,17 @@ extension CollectionWriter {
             let inexact = parts.indices.filter { parts[$0].own.type == .double || doubles.contains(parts[$0].path) }
             let preferred = inexact.reduce(0) { $0 | 1 << $1 }
             let order = keys.indices.map { $0 ^ preferred }
-            guard let found = order.first(where: { stored[Self.identity(of: keys[$0], fields: fields)] != nil }) else { continue }
-            let doubtful = parts.indices.first { found & (1 << $0) != 0 ? parts[$0].isRespelled : parts[$0].isOwnRespelled }
-            if let part = doubtful.map({ parts[$0] }) {
-                let texts = (part.isOwnRespelled ? [part.value, part.own] : [part.own, part.value]).map { ExtendedJSON.excerpt($0) }
+            guard let found = order.first(where: { stored[Self.identity(of: keys[$0], fields: fields)] != nil }), found > 0 else {
+                continue
+            }
+            if let place = parts.indices.first(where: { found & (1 << $0) != 0 && parts[$0].isRespelled }) {
+                let texts = [parts[place].own, parts[place].value].map { ExtendedJSON.excerpt($0) }
                 records[index].reject(
                     "the key \(texts[0]) may or may not be the stored number \(texts[1]); "
                         + "--type FIELD=string keeps them apart, and --type FIELD=number makes them one"
                 )
                 continue
             }
-            guard found > 0 else { continue }
             records[index].content = records[index].content.map { Self.copying(fields, from: keys[found], to: $0) }
         }
     }
@@ -45,7 +45,6 @@ extension CollectionWriter {
     private func mayHoldOtherKeys(of records: [DocumentRecord], fields: [String]) async throws(ImportError) -> Bool {
         let others = records.flatMap(\.otherKeys)
         guard !others.isEmpty else { return false }
-        if others.contains(where: \.isOwnRespelled) { return true }
         guard fields.count == 1, others.allSatisfy({ $0.path == fields[0] }) else {
             return try await !stored(among: records.flatMap { Self.keys(of: $0, fields: fields).dropFirst() }, fields: fields)
                 .isEmpty

@@ -12,8 +12,6 @@ struct DocumentRecord: Sendable {
         let value: Value
         /// Whether `value` is a number that stands for another text, as 1.1 does for `1.10`.
         let isRespelled: Bool
-        /// Whether `own` may be such a number.
-        let isOwnRespelled: Bool
     }
 
     /// The line on which it begins.

@@ -14,9 +14,6 @@ struct KeySpellings {
         /// The decimal places without trailing zeros.
         let neededPlaces: Int
 
-        /// The digits after the point, if there are two.
-        var hundredths: Double? { places == 2 ? (abs(number).truncatingRemainder(dividingBy: 1) * 100).rounded() : nil }
-
         /// Returns nil for a number with an exponent.
         init?(_ field: ByteView, number: Double, decimal: UInt8?) {
             guard !FieldParser.hasExponent(field) else { return nil }
@@ -36,9 +33,6 @@ struct KeySpellings {
     private var places: [Double: Int] = [:]
     /// The fewest decimal places, by whether a number is whole.
     private var placesMin: [Bool: Int] = [:]
-    private var firstWholePart: Double?
-    /// Whether the keys differ before the point, or one is like `7.05`, which versions seldom are.
-    private var variesLikeAmounts: Bool = false
 
     var needsStrings: Bool { respelled != nil && hasCodes }
     var arePaddedNumbers: Bool { respelled != nil && !hasCodes }
@@ -53,8 +47,6 @@ struct KeySpellings {
             return
         }
         remember(key.number, places: key.places)
-        firstWholePart = firstWholePart ?? key.number.rounded(.towardZero)
-        if firstWholePart != key.number.rounded(.towardZero) || key.hundredths ?? 10 < 10 { variesLikeAmounts = true }
         placesMin[key.neededPlaces == 0] = min(key.places, placesMin[key.neededPlaces == 0] ?? .max)
     }
 
@@ -63,7 +55,6 @@ struct KeySpellings {
         respelled = respelled ?? other.respelled
         if other.hasCodes { hasCodes = true }
         placesMin.merge(other.placesMin, uniquingKeysWith: min)
-        if other.variesLikeAmounts { variesLikeAmounts = true }
         for (number, count) in other.places { remember(number, places: count) }
     }
 
@@ -71,14 +62,6 @@ struct KeySpellings {
     func isUsual(_ key: Key) -> Bool {
         let padding = placesMin[key.neededPlaces == 0] ?? placesMin[key.neededPlaces != 0] ?? 0
         return key.places == places[key.number] ?? max(padding, key.neededPlaces)
-    }
-
-    /// Whether a key such as `1.10` may be a version, and so another key than a stored 1.1.
-    ///
-    /// The stored number has lost its spelling. Versions seldom count to 50, and a program that pads amounts pads them all.
-    func mayBeVersion(_ key: Key) -> Bool {
-        guard key.neededPlaces == 1, let hundredths = key.hundredths, hundredths < 50 else { return false }
-        return !variesLikeAmounts || placesMin[false] != 2
     }
 
     private mutating func remember(_ number: Double, places count: Int) {
