@@ -134,6 +134,8 @@ def test_only_exact_translations_are_printed(tools, name):
     errors = tools.shell("-e", f"SELECT n, count(*) FROM {name}.stats WHERE l IS NULL GROUP BY n", code=1).stderr
     assert errors.startswith("SyntaxException")
     assert tools.shell("--format", "csv", "-e", errors.splitlines()[-1]).stdout == "n,count\n2,1\n"
+    (with_null,) = translations(tools, ["SELECT f, id FROM stats WHERE f IS NULL"])
+    assert tools.shell("-k", name, "--format", "csv", "-e", with_null).stdout == "f,id\n,1\n"
     (beyond_decimal128,) = translations(tools, ["SELECT id FROM stats WHERE v > 0 OR v IS NULL"])
     assert "$add" in tools.shell("-k", name, "-e", beyond_decimal128, code=1).stderr
 

@@ -105,7 +105,8 @@ final class SQLTranslation {
             let name = if case .name(let column) = term { alias ?? column } else { alias ?? source.path }
             try Self.requirePlain(name)
             guard !fields.contains(where: { $0.0.lowercased() == name.lowercased() }) else { throw SQLSelect.Unsupported() }
-            fields.append((name, source.value))
+            // A row's document lacks its null columns, so CSV would lose them or change their order.
+            fields.append((name, grouping == nil ? ["$ifNull": [source.value, .null]] : source.value))
         }
         return .document(Document(fields))
     }
