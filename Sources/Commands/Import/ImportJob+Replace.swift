@@ -31,7 +31,11 @@ extension ImportJob {
             summary = try await job.load(files, sample: sample)
             guard summary.written > 0 else { throw .usage("the input has no records") }
         } catch {
-            try? await drop(staging, isCollection: options.isDocuments)
+            do {
+                try await drop(staging, isCollection: options.isDocuments)
+            } catch {
+                output.warn("the unfinished \(staging) may be left; drop it: \(error)")
+            }
             throw error.adding("\(name) is unchanged")
         }
         do throws(ImportError) {
@@ -60,7 +64,10 @@ extension ImportJob {
 
     /// Lets the database refuse before the files are loaded, and returns whether the old one is a collection.
     private func checkReplaceable() async throws(ImportError) -> Bool {
-        guard target != nil else { return true }
+        guard target != nil else {
+            guard try await collection(options.table)?.isReadOnly() == true else { return true }
+            throw .usage("--replace: \(options.table) is a table or a view, which --documents cannot replace; drop it first")
+        }
         do {
             try await rename(options.table)
             return false

@@ -108,6 +108,8 @@ def test_a_named_table_is_replaced_unless_that_uncovers_values(load, db, table_t
         load("--replace --key id @.t t.csv", {"t.csv": content})
         load("--replace --documents @.c t.csv")
     assert table_tools.query("SELECT * FROM t") == stored(db.c) == [{"id": 2, "v": 0.5}]
+    assert "is a table" in load("--replace --documents @.t t.csv", code=2)
+    assert sorted(db.list_collection_names()) == ["c", "t"]
     table_tools.query("ALTER TABLE t ALTER v MASKED WITH DEFAULT")
     assert "column masks" in load("--replace t.csv", code=2)
 

@@ -21,9 +21,14 @@ struct CollectionWriter: Sendable {
     ]
 
     /// What tells the collection from an earlier one of its name; nil if it does not exist.
-    func identity() async throws(ImportError) -> String? {
+    func identity() async throws(ImportError) -> String? { try await info().map { ExtendedJSON.text($0["uuid"] ?? .null) } }
+
+    /// Whether a table or a view has the name.
+    func isReadOnly() async throws(ImportError) -> Bool { try await info()?["readOnly"] == true }
+
+    private func info() async throws(ImportError) -> Document? {
         let reply = try await run(["listCollections": 1, "filter": ["name": .string(name.table)]])
-        return DocumentCursor(reply).batch.first.map { ExtendedJSON.text($0["info"]?.asDocument?["uuid"] ?? .null) }
+        return DocumentCursor(reply).batch.first.map { $0["info"]?.asDocument ?? Document() }
     }
 
     func create() async throws(ImportError) { _ = try await run(["create": .string(name.table)], allowing: .namespaceExists) }
