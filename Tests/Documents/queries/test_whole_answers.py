@@ -154,6 +154,39 @@ def test_a_range_of_short_arrays_reads_few_documents_twice(db):
     assert figures["nReturned"] == 4000 and figures["totalDocsExamined"] < 6000
 
 
+def test_ranges_of_arrays_are_exact_among_current_and_stale_postings(any_node):
+    chance = random.Random(2)
+    tags = {key: chance.sample(range(1000), 6) for key in range(2500)}
+    with any_node.connect() as client:
+        collection = client.mixed_postings.c
+        collection.create_index("tags")
+        collection.insert_many({"_id": key, "tags": own} for key, own in tags.items())
+        for flushes in (False, True, False):
+            if flushes:
+                any_node.admin("flush")
+            changed = chance.sample(sorted(tags), 100)
+            new = chance.sample(range(1000), 3)
+            collection.update_many({"_id": {"$in": changed}}, {"$push": {"tags": {"$each": new, "$slice": -6}}})
+            tags |= {key: tags[key][3:] + new for key in changed}
+            for low in (0, 800):
+                query = {"tags": {"$gte": low}}
+                expected = [key for key, own in tags.items() if max(own) >= low]
+                assert collection.count_documents(query, hint="tags_1") == len(expected)
+                assert ids(collection.find(query, hint="tags_1", batch_size=700)) == expected
+            found = collection.find({}, sort=[("tags", -1)], hint="tags_1", skip=50, limit=300)
+            assert [max(each["tags"]) for each in found] == sorted(map(max, tags.values()), reverse=True)[50:350]
+        client.drop_database("mixed_postings")
+
+
+def test_a_count_of_a_range_of_arrays_reads_hardly_any_document(db):
+    db.c.create_index("tags")
+    db.c.insert_many({"tags": list(range(key, 36_000, 1500))} for key in range(1500))
+    db.c.insert_many({"tags": [40_000 + key, 50_000 + key]} for key in range(500))
+    count = {"count": "c", "query": {"tags": {"$gte": 0}}, "hint": "tags_1"}
+    assert db.command(count)["n"] == 2000
+    assert db.command("explain", count)["executionStats"]["totalDocsExamined"] < 100
+
+
 @pytest.mark.parametrize("half", [{"$sampleRate": 0.5}, {"$expr": {"$lt": [{"$rand": {}}, 0.5]}}])
 def test_a_random_filter_draws_once_for_each_document(db, half):
     # The bounds are six standard deviations away.

@@ -203,7 +203,13 @@ struct LocalIndexScan: Sendable {
         var serial: Int? = pin(on: shard) ? nil : waited.serial
         guard !part.ranges.isEmpty, store.lacksPostings(of: part.index, in: storageID, serial: &serial) else {
             let tokens: [TokenRange] = tokens?.common(with: store.tokenRanges) ?? store.tokenRanges
-            return read(OrderedIndexCursor(part, tokens: tokens, secondaryTokens: secondaryTokens, now: now), on: shard, done: done)
+            let cursor = OrderedIndexCursor(part, tokens: tokens, secondaryTokens: secondaryTokens, now: now)
+            guard part.isCount, let snapshot else { return read(cursor, on: shard, done: done) }
+            cursor.resume(with: snapshot.takeMetRows(on: shard.index))
+            return read(cursor, on: shard) { outcome in
+                if let rows = cursor.metRows() { snapshot.keep(rows, on: shard.index) }
+                done(outcome)
+            }
         }
         guard store.monotonicNanoseconds < deadline else {
             return done(.failure(.replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false)))))

@@ -21,6 +21,8 @@ package final class ScanSnapshot: Sendable {
         var tables: [(snapshot: TableSnapshot?, isRead: Bool)]
         var identity: Identity?
         var cover: ReplicaCover?
+        /// By shard, between two pages of a count.
+        var metRows: [Int: MetRows] = [:]
     }
 
     private let state: Mutex<State>
@@ -59,6 +61,10 @@ package final class ScanSnapshot: Sendable {
             return state.tables[shard].snapshot?.view(of: table, index: index)
         }
     }
+
+    func keep(_ rows: MetRows, on shard: Int) { state.withLock { $0.metRows[shard] = rows } }
+
+    func takeMetRows(on shard: Int) -> MetRows? { state.withLock { $0.metRows.removeValue(forKey: shard) } }
 
     /// Notes the replicas that have answered a page. False if others have answered an earlier one, unless they are replaced.
     func adopt(_ cover: ReplicaCover, replacing: Bool) -> Bool {

@@ -64,11 +64,11 @@ final class FirstTerms {
     private func label(of scan: OrderedScan) -> UInt64 { (scan.series ?? scan.identity) &+ epoch }
 
     /// The hash of a row's first term, or `none`; nil if it is not known.
-    func term(of key: ByteView, in scan: OrderedScan) -> UInt64? {
-        guard epoch != 0, case let row = Self.hash(key) else { return nil }
-        for place in slots.set(of: row) where slots.all[place].row == row && slots.all[place].scan == label(of: scan) {
-            return slots.all[place].term
-        }
+    func term(ofRow row: UInt64, in scan: OrderedScan) -> UInt64? {
+        guard epoch != 0 else { return nil }
+        let own = label(of: scan)
+        let all = slots.all
+        for place in slots.set(of: row) where all[place].row == row && all[place].scan == own { return all[place].term }
         return nil
     }
 
@@ -78,9 +78,12 @@ final class FirstTerms {
         let set: Range<Int> = slots.set(of: row)
         let own = label(of: scan)
         let start = set.lowerBound + Int(number % UInt64(set.count))
-        // Most slots of other scans belong to those that have ended.
-        func other(in places: Range<Int>) -> Int? { places.first { slots.all[$0].scan != own } }
-        let place: Int = set.first { slots.all[$0].row == 0 } ?? other(in: start..<set.upperBound) ?? other(in: set) ?? start
+        let place: Int = slots.all.withUnsafeBufferPointer { all in
+            // Most slots of other scans belong to those that have ended.
+            func other(in places: Range<Int>) -> Int? { places.first { all[$0].scan != own } }
+            let free = set.first { all[$0].row == 0 || (all[$0].row == row && all[$0].scan == own) }
+            return free ?? other(in: start..<set.upperBound) ?? other(in: set) ?? start
+        }
         slots.all[place] = Slots.Slot(row: row, scan: own, term: term.map { Self.hash($0) } ?? Self.none)
     }
 }

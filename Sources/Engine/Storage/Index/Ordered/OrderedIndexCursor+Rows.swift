@@ -35,7 +35,8 @@ extension OrderedIndexCursor {
         if source.isMultikey, scan.grouping != nil { return try judgeInGroup(term, key: key, source, expecting: expecting) }
         if scan.seen?.contains(key) == true { return false }
         let mayBeSeen: Bool = scan.seen?.isOpen == true
-        let cached: UInt64? = source.isMultikey && !mayBeSeen ? source.table.firstTerms.term(of: key, in: scan) : nil
+        let cached: UInt64? =
+            source.isMultikey && !mayBeSeen ? source.table.firstTerms.term(ofRow: FirstTerms.hash(key), in: scan) : nil
         if let cached, cached != FirstTerms.hash(term) {
             if cached != FirstTerms.none { page.keysUnread += 1 }
             return cached == FirstTerms.none
@@ -77,7 +78,7 @@ extension OrderedIndexCursor {
     }
 
     /// Whether cheap rows with several terms are remembered too. A short scan reads them again, and so finds their stale postings.
-    private var remembersRepeats: Bool { !hasOnePosting && (scan.after != nil || page.rowsExamined > Self.shortScanRowsMax) }
+    var remembersRepeats: Bool { !hasOnePosting && (scan.after != nil || page.rowsExamined > Self.shortScanRowsMax) }
 
     /// `judge` for a multikey row that counts at each of its terms, since the scan may have jumped over its first.
     private func judgeInGroup(_ term: ByteView, key: ByteView, _ source: Source, expecting: Int?) throws(StorageError) -> Bool {

@@ -25,12 +25,14 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private static let lookAheadMax: Int = 128
     /// To copy larger rows in vain costs more than to come back for those that are needed.
     private static let eagerRowSizeMax: Int = 16 << 10
+    /// For fewer rows, a `PostingCurrency` costs more than it saves.
+    private static let locatedCountMin: Int = 8
 
     let scan: OrderedScan
     let tokens: [TokenRange]
     let secondaryTokens: [TokenRange]
     /// The numbers of the page's rows that need their fragment.
-    @ShardOwned private var neededRows: Range<Int> = 0..<0
+    @ShardOwned private(set) var neededRows: Range<Int> = 0..<0
     /// Set by `readRows`.
     @ShardOwned private var givenRows: ArraySlice<IndexRow>?
     let now: Int64
@@ -69,6 +71,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     @ShardOwned var extracted: [UInt64: (timestamp: Int64?, term: [UInt8]?)] = [:]
     /// `scan.termTest`, unretained: all shards share it, and would contend for its reference count.
     let termTest: Unmanaged<TermTest>?
+    /// Nil if rows have one posting each, or if some postings were passed without it.
+    @ShardOwned var met: MetRows?
 
     /// Makes a cursor.
     ///
@@ -119,6 +123,11 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             page.next = position.array
             return .page(page)
         }
+        if hasOnePosting {
+            met = nil
+        } else if position.count == 0, meetsAllPostings, scan.isCount || scan.rowsMax >= Self.locatedCountMin {
+            met = MetRows()
+        }
         neededRows = neededRows(of: table, mayDefer: hasOnePosting && scan.coveredFields == 0)
         let hasMore = try countsBlocks(of: table) ? count(ranges, source) : walk(ranges, source)
         if isGroupingRefused { return .multikey(fields: fields) }
@@ -144,6 +153,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                 isGroupingRefused = scan.grouping != nil && source.isMultikey
                 if isGroupingRefused { return true }
                 newBlocks = nil
+                met = nil
                 endDeadRuns(table)
                 guard let goesOn = try takeOverlong(&postings, sharing: shared, source) else { break }
                 hasMore = goesOn
@@ -175,8 +185,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                 } while hasMore && isAdmitted && batch.count < batchSize
                     && postings.overlongPart == nil && dead.place(of: postings.term) == nil
                     && (traits.isEmpty || isAmbiguous || traits[postings.sourceNumber] == 0) && admits(postings.term)
-                // For a few rows it costs more than it saves.
-                let locates: Bool = batch.count >= (currency == nil ? 8 : 2) && hasOnePosting && scan.seen == nil
+                let locates: Bool =
+                    batch.count >= (currency == nil ? Self.locatedCountMin : 2) && (hasOnePosting || met != nil) && scan.seen == nil
                 if locates, currency == nil { currency = PostingCurrency(sources, of: table) }
                 do throws(StorageError) {
                     if try !take(&batch, isAdmitted: isAdmitted, locates ? currency : nil, source) { hasMore = true }
@@ -326,24 +336,30 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         if batch.count > 1, hasOnePosting || 2 * page.keysUnread <= page.keysExamined, let rows = source.table.active?.rows {
             batch.prefetchRows(in: rows)
         }
-        currency?.locateRows(of: batch)
+        let met = met
+        var repeats: UInt32 = 0
+        if let met, let currency {
+            repeats = findRepeats(in: batch, met, currency, source)
+        } else {
+            currency?.locateRows(of: batch)
+        }
         for number in 0..<batch.count {
             guard !isFull else { return false }
-            let isStale: Bool
+            var isStale = false
             do throws(StorageError) {
-                let (term, key, expecting): (ByteView, ByteView, Int) = (
-                    batch.term(number), batch.key(number), min(batch.count - number, rowsLeft)
-                )
-                if let currency, isAsked(key), let fragment = try currency.fragment(number, of: batch),
-                    source.terms.cell(in: fragment) != nil
-                {
-                    examinedBytes += fragment.count
-                    source.table.sampleRead(Key.partition(of: key))
-                    add(term, key: key, fragment: fragment, expecting: expecting)
-                    move(to: term, source)
-                    isStale = false
+                let isTaken: Bool
+                if repeats >> number & 1 == 1 {
+                    page.keysUnread += 1
+                    move(to: batch.term(number), source)
+                    isTaken = true
+                } else if let met {
+                    isTaken = try takeFirst(number, of: batch, met, currency, source)
                 } else {
-                    isStale = try take(term, key: key, source, expecting: isAdmitted ? expecting : nil)
+                    isTaken = try takeLocated(number, of: batch, currency, source)
+                }
+                if !isTaken {
+                    let expecting: Int? = isAdmitted ? min(batch.count - number, rowsLeft) : nil
+                    isStale = try take(batch.term(number), key: batch.key(number), source, expecting: expecting)
                 }
             } catch .wouldBlock {
                 // The other rows ask for their blocks too, so that the disk reads them all at once.
@@ -362,6 +378,24 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         return true
     }
 
+    /// Takes the row of a posting; false unless `currency` has located it.
+    @inline(__always)
+    func takeLocated(
+        _ number: Int,
+        of batch: borrowing PostingBatch,
+        _ currency: PostingCurrency?,
+        _ source: Source
+    ) throws(StorageError) -> Bool {
+        guard let currency, case let key = batch.key(number), isAsked(key), let fragment = try currency.fragment(number, of: batch),
+            source.terms.cell(in: fragment) != nil
+        else { return false }
+        examinedBytes += fragment.count
+        source.table.sampleRead(Key.partition(of: key))
+        add(batch.term(number), key: key, fragment: fragment, expecting: min(batch.count - number, rowsLeft))
+        move(to: batch.term(number), source)
+        return true
+    }
+
     func add(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
         page.rowsExamined += 1
         offer(term, key: key, fragment: fragment, expecting: expecting)
@@ -377,7 +411,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         give(term, key: key, fragment: page.rows.count < scan.skipCount ? .empty : fragment, expecting: expecting)
     }
 
-    private func give(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
+    func give(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
         guard !scan.isCount else {
             newBlocks?.add(term: term, key: key)
             return secondaryTokens.holds(key) ? page.secondaryTally.add(term: term) : page.tally.add(term: term)

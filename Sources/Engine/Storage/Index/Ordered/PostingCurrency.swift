@@ -46,6 +46,8 @@ final class PostingCurrency {
     /// Whether the data blocks of a whole batch may be held at once.
     private let hasSmallRows: Bool
     private let past: TableSnapshot.Sources?
+    /// The posting of the last call of `fragment`.
+    private var lastAsked: Int?
 
     init(_ sources: [PostingSource], of table: TableStore) {
         let memtables: [Memtable] = table.memtables.filter { !$0.isEmpty }
@@ -92,12 +94,16 @@ final class PostingCurrency {
     /// Finds the blocks with the rows of a batch's current postings, each in its posting's own source.
     ///
     /// All take one step before the next, so that their memory is waited for at once.
-    func locateRows(of batch: borrowing PostingBatch) {
+    ///
+    /// - Parameter wanted: a bit for each posting.
+    func locateRows(of batch: borrowing PostingBatch, among wanted: UInt32 = .max) {
         if cursors.isEmpty { cursors = Array(repeating: nil, count: PostingBatch.countMax) }
         var inFiles: UInt32 = 0
         (located, found) = (0, 0)
+        if let last = lastAsked.take() { cursors[last]?.borrow { $0.detach() } }
         // An error is met again by the ordinary read.
-        for number in 0..<batch.count where (try? isCurrent(batch.key(number), in: batch.source(number))) == true {
+        for number in 0..<batch.count where wanted >> number & 1 == 1 {
+            guard (try? isCurrent(batch.key(number), in: batch.source(number))) == true else { continue }
             guard let reader = origins[batch.source(number)]?.file?.reader else {
                 located |= 1 << number
                 continue
@@ -156,7 +162,7 @@ final class PostingCurrency {
     /// The row of a located posting, valid until the next call; nil if it must be read in the ordinary way. Ask in order.
     func fragment(_ number: Int, of batch: borrowing PostingBatch) throws(StorageError) -> ByteView? {
         // Blocks may be large.
-        if number > 0 { cursors[number - 1]?.borrow { $0.detach() } }
+        if let last = exchange(&lastAsked, with: number) { cursors[last]?.borrow { $0.detach() } }
         guard located >> number & 1 == 1, case let key = batch.key(number) else { return nil }
         if let place = origins[batch.source(number)]?.memtable { return memtables[place].row(key) }
         if found >> number & 1 == 1 { return cursors[number]?.borrow { $0.data.value } }
