@@ -40,11 +40,11 @@ import Testing
         try node.change(TestTables.keyspace, .putTable(table))
         let first = insert(0)
         let second = try #require((1...99).map(insert).first { node.shard($0.partition) !== node.shard(first.partition) })
-        first.bytes.withView { node.shard(first.partition).store.write($0, atOnce: true, timing: .unsynced) { #expect($0 == nil) } }
+        first.bytes.withView { node.shard(first.partition).store.writeInThisTurn($0, timing: .unsynced) { #expect($0 == nil) } }
         node.drain()
         #expect(try countAfterPowerLoss() == 0)
         let store = node.shard(second.partition).store
-        second.bytes.withView { store.write($0, atOnce: true, copy: first.bytes) { #expect($0 == nil) } }
+        second.bytes.withView { store.writeInThisTurn($0, copy: first.bytes) { #expect($0 == nil) } }
         node.drain()
         if freesLog { store.renewLog { #expect($0 == nil) } }
         node.drain()

@@ -23,7 +23,7 @@ import Testing
         let bytes = mutation.bytes
         let shard = node.node.shards[0]
         shard.executor.execute {
-            bytes.withView { shard.store.write($0, atOnce: true) { error in #expect(error == nil) } }
+            bytes.withView { shard.store.writeInThisTurn($0) { error in #expect(error == nil) } }
         }
         node.settleShards()
     }

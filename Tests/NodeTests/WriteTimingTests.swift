@@ -37,7 +37,7 @@ import Testing
     /// Writes to both tables, and lets the disk do nothing yet.
     private func start(_ timing: WriteTiming) {
         insert(into: [data, states]).bytes.withView { view in
-            store.write(view, atOnce: true, timing: timing) { [isAcknowledged] in isAcknowledged.value = $0 == nil }
+            store.writeInThisTurn(view, timing: timing) { [isAcknowledged] in isAcknowledged.value = $0 == nil }
         }
         node.settleShards()
     }

@@ -56,7 +56,7 @@ package enum CounterIncrements {
             case .failure(let error): done(.failure(error))
             case .success(let mutation):
                 mutation.withView { view in
-                    shard.store.write(view, atOnce: true) { error in
+                    shard.store.writeInThisTurn(view) { error in
                         done(error.map { .failure(.write($0)) } ?? .success(mutation))
                     }
                 }

@@ -54,7 +54,7 @@ final class Confirmations: @unchecked Sendable {  // Owner: the shard's executor
             PaxosStore.appendConfirmation(of: item.ballot, now: now, to: &row)
             PaxosStore.key(item.partition.key, item.partition.storageID).withView { mutation.add(key: $0, value: row.view) }
         }
-        shard.store.write(mutation.bytes.view, atOnce: true, timing: .unsynced) { _ in }
+        shard.store.writeInThisTurn(mutation.bytes.view, timing: .unsynced) { _ in }
         extendLifetime(mutation)
     }
 }

@@ -151,7 +151,7 @@ final class PaxosBatchStep: Sendable {
         if mutation.isEmpty, batch.round == .accept { return shard.store.whenDurable { done($0.map { RequestFailure($0) }) } }
         guard !mutation.isEmpty else { return done(nil) }
         mutation.withView { view in
-            shard.store.write(view, atOnce: true, timing: timing) { [self] error in
+            shard.store.writeInThisTurn(view, timing: timing) { [self] error in
                 // A hidden commit has become visible only now, so a new owner may have copied the rows without it.
                 if let failure = error.map({ RequestFailure($0) }) ?? service.staleness(of: terms) { return done(failure) }
                 shard.store.beforeTelling { done($0.map { RequestFailure($0) }) }

@@ -101,7 +101,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         guard !mutation.isEmpty else { return shard.store.whenDurable { [self] in finish($0) } }
         exchange(&mutation, with: []).withView { view in
             let timing: WriteTiming = exchange(&timing, with: .prompt)
-            shard.store.write(view, atOnce: true, usesReserve: message.usesReserve, viewChanges, timing: timing) { [self] error in
+            shard.store.writeInThisTurn(view, usesReserve: message.usesReserve, viewChanges, timing: timing) { [self] error in
                 if let error { return done(.failure(RequestFailure(error))) }
                 if case .committed(let ballot) = answer { shard.openPromises.noteCommit(ballot, in: partition) }
                 if message.isFinal, time != 0, case .committed(let ballot) = answer {

@@ -275,7 +275,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         let changes: ViewChanges? = chunk.viewChanges
         let needsSync: Bool = options.durable && !shard.store.syncsInGroups
         chunk.mutation.withView { view in
-            shard.store.write(view, atOnce: true, usesReserve: chunk.usesReserve, changes, for: home) {
+            shard.store.writeInThisTurn(view, usesReserve: chunk.usesReserve, changes, for: home) {
                 [self] error in
                 guard error == nil, needsSync else { return report(error.map { .write($0) }) }
                 shard.store.beforeTelling { failure in
@@ -309,7 +309,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         let refusal: Collected<WriteError?> = Collected(nil)
         if !rows.isEmpty {
             rows.withView {
-                shard.store.write($0, atOnce: true, usesReserve: chunk.usesReserve) { error in refusal.change { $0 = error } }
+                shard.store.writeInThisTurn($0, usesReserve: chunk.usesReserve) { error in refusal.change { $0 = error } }
             }
         }
         if let error = refusal.value {

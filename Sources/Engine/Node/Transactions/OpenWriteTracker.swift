@@ -173,8 +173,11 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         _ = keepsNewLists && keyspaces.values.contains { !$0.partitions.isEmpty } ? replaceOldLists(shard) : replaceLists(shard)
         guard !released.bytes.isEmpty else { return }
         let mutation: OpenWriteStore.Mutation = exchange(&released, with: OpenWriteStore.Mutation())
-        let hasRoom: Bool = shard.store.hasRoom
-        shard.store.write(mutation.bytes, atOnce: hasRoom, timing: hasRoom ? .unsynced : .prompt) { _ in }
+        if shard.store.hasRoom {
+            shard.store.writeInThisTurn(mutation.bytes, timing: .unsynced) { _ in }
+        } else {
+            shard.store.write(mutation.bytes) { _ in }
+        }
         extendLifetime(mutation)
     }
 
@@ -269,7 +272,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         if !record.isEmpty {
             let isWritten = Collected(false)
             record.withView {
-                shard.store.write($0, atOnce: true, usesReserve: true, timing: .unsynced) { error in
+                shard.store.writeInThisTurn($0, usesReserve: true, timing: .unsynced) { error in
                     isWritten.change { $0 = error == nil }
                 }
             }

@@ -234,7 +234,7 @@ extension ShardStore {
     /// Nobody waits for it: what is done twice does no harm.
     private func removeBatch(_ id: UUID, _ timestamp: Int64) {
         let removal = BatchTable.removal(id, timestamp, now: environment.clock.secondsSinceEpoch())
-        removal.mutation.withView { write($0, atOnce: true) { _ in } }
+        removal.mutation.withView { writeInThisTurn($0) { _ in } }
     }
 
     /// What a view gets of some of its table's rows in [lower, upper), and the last key if there may be more; nil if

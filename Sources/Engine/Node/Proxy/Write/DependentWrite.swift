@@ -132,7 +132,7 @@ extension StorageProxy {
             case .success(let (mutation, changes)?):
                 // What was read may not be durable yet, and nobody may hear of it before it is.
                 guard !mutation.isEmpty else { return shard.store.whenDurable { completion($0.map { .storage($0) }) } }
-                mutation.withView { shard.store.write($0, atOnce: true, changes) { completion($0.map { .write($0) }) } }
+                mutation.withView { shard.store.writeInThisTurn($0, changes) { completion($0.map { .write($0) }) } }
             }
         }
     }

@@ -316,7 +316,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
                 if prerequisites { commit.writeUnsynced(prerequisites: false) } else { commit.endCommitted() }
             }
             guard !mutation.isEmpty else { return done(nil) }
-            mutation.withView { share.shard.store.write($0, atOnce: true, usesReserve: true, copy: copy, completion: done) }
+            mutation.withView { share.shard.store.writeInThisTurn($0, usesReserve: true, copy: copy, completion: done) }
         }
     }
 
