@@ -159,17 +159,19 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     private func writeHere() {
         if request.isWrittenHere { return perform(operation.answered(by: route.view.local)) }
-        let isClearing = coordinator.replica.clearing.isClosed
-        let terms = RequestTerms(epoch: route.view.epoch, waitsForClearing: !(isClearing && handsOnViewDeletions))
-        // Of what follows from other writes, as rows of views, another shard may have the partition.
-        guard coordinator.node.shardMap.shard(of: request.token) == owner.index, !isClearing else {
-            return coordinator.replica.write(mutation, token: request.token, terms) { [self] failure in
-                owner.run { [self] _ in end(failure) }
+        let replica = coordinator.replica
+        // Another shard may own a derived write, such as a view's row. That, and any obstacle, needs a copy of the mutation.
+        if coordinator.node.shardMap.shard(of: request.token) == owner.index, !replica.clearing.isClosed {
+            let terms = RequestTerms(epoch: route.view.epoch, kind: .write)
+            let obstacle = replica.fencedWrite(message.view.dropFirst(mutationStart), on: owner, terms) { [self] in
+                end($0.map { RequestFailure($0) })
             }
+            if obstacle == nil { return }
         }
-        if let failure = coordinator.replica.staleness(of: terms) { return end(failure) }
-        owner.store.noteReplicatedWrite()
-        owner.store.write(message.view.dropFirst(mutationStart)) { [self] error in end(error.map { RequestFailure($0) }) }
+        let terms = RequestTerms(epoch: route.view.epoch, waitsForClearing: !(replica.clearing.isClosed && handsOnViewDeletions))
+        replica.write(mutation, token: request.token, terms) { [self] failure in
+            owner.run { [self] _ in end(failure) }
+        }
     }
 
     /// Whether it goes to all replicas of a view, as its deletions do before this node clears them.

@@ -164,26 +164,41 @@ final class ReplicaService: Sendable {
 
     // MARK: Writes
 
+    enum WriteObstacle {
+        case refused(RequestFailure)
+        /// The write must wait at the `ClearingGate`.
+        case clearing
+    }
+
+    /// Checks the epoch and the clearing gate, and writes in the same turn of the shard, so that no new owner misses the write.
+    ///
+    /// `done` is not called if an obstacle is returned, or the request has expired.
+    func fencedWrite(
+        _ mutation: ByteView,
+        on shard: Shard,
+        _ terms: RequestTerms,
+        isForeign: Bool = false,
+        done: @escaping @Sendable (WriteError?) -> Void
+    ) -> WriteObstacle? {
+        if let failure = staleness(of: terms) { return .refused(failure) }
+        if isExpired(terms) { return nil }
+        if isForeign, let failure = ReplicaService.refusal(of: mutation, on: shard) { return .refused(failure) }
+        if terms.waitsForClearing, clearing.covers(mutation, on: shard) { return .clearing }
+        if terms.kind == .write { shard.store.noteReplicatedWrite() }
+        shard.store.write(mutation, completion: done)
+        return nil
+    }
+
     /// Writes the body of a `WriteRequest` that has come now, from the message's own bytes, if this is the turn of the shard
     /// that has all of it.
     ///
     /// - Returns: false if it is for another turn, or to be refused: `handle` does both. `done` isn't called then.
-    func writesAtOnce(
-        _ body: ByteView,
-        under epoch: UInt64,
-        done: @escaping @Sendable (WriteError?) -> Void
-    ) -> Bool {
+    func writesAtOnce(_ body: ByteView, under epoch: UInt64, done: @escaping @Sendable (WriteError?) -> Void) -> Bool {
         var reader = ByteReader(body)
-        guard (try? reader.readVarint()) != nil, staleness(of: RequestTerms(epoch: epoch)) == nil, !clearing.isClosed else {
-            return false
-        }
+        guard (try? reader.readVarint()) != nil else { return false }
         let mutation = body.dropFirst(reader.offset)
-        guard mutation.count <= writeSizeMax, let owner = try? shard(ofAll: mutation), owner.executor.isCurrent,
-            ReplicaService.refusal(of: mutation, on: owner) == nil
-        else { return false }
-        owner.store.noteReplicatedWrite()
-        owner.store.write(mutation, completion: done)
-        return true
+        guard mutation.count <= writeSizeMax, let owner = try? shard(ofAll: mutation), owner.executor.isCurrent else { return false }
+        return fencedWrite(mutation, on: owner, RequestTerms(epoch: epoch, kind: .write), isForeign: true, done: done) == nil
     }
 
     /// The shard that has all that a mutation writes, as one shard nearly always does; nil if several do, or it is empty.
@@ -210,16 +225,14 @@ final class ReplicaService: Sendable {
         isForeign: Bool = false,
         done: @escaping @Sendable (RequestFailure?) -> Void
     ) {
-        run(on: token, terms, refused: done) { [self] shard in
-            if isForeign, let failure = ReplicaService.refusal(of: mutation, on: shard) { return done(failure) }
-            if terms.waitsForClearing, clearing.covers(mutation, on: shard) {
-                return clearing.hold(size: mutation.count, on: shard, refused: done) { [self] in
-                    write(mutation, token: token, terms, isForeign: isForeign, done: done)
-                }
+        node.shard(of: token).run { [self] shard in
+            let obstacle = mutation.withView { view in
+                fencedWrite(view, on: shard, terms, isForeign: isForeign) { done($0.map { RequestFailure($0) }) }
             }
-            if terms.kind == .write { shard.store.noteReplicatedWrite() }
-            mutation.withView { view in
-                shard.store.write(view) { done($0.map { RequestFailure($0) }) }
+            if case .refused(let failure) = obstacle { return done(failure) }
+            guard case .clearing = obstacle else { return }
+            clearing.hold(size: mutation.count, on: shard, refused: done) { [self] in
+                write(mutation, token: token, terms, isForeign: isForeign, done: done)
             }
         }
     }

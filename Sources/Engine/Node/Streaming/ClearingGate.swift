@@ -48,13 +48,16 @@ final class ClearingGate: Sendable {
     }
 
     /// Whether any entry of a well-formed mutation must wait. Call it on the shard's executor.
-    func covers(_ mutation: [UInt8], on shard: Shard) -> Bool {
+    func covers(_ mutation: ByteView, on shard: Shard) -> Bool {
         guard isClosed else { return false }
-        var isCovered = false
-        try? MutationReader.forEachEntry(of: mutation) { table, key, _ in
-            if !isCovered { isCovered = covers(table, Key.token(of: key), on: shard) }
+        var reader = MutationReader(mutation)
+        while let group = try? reader.nextGroup() {
+            for _ in 0..<group.count {
+                guard let key = try? reader.nextEntry().key else { return false }
+                if covers(group.storageID, Key.token(of: key), on: shard) { return true }
+            }
         }
-        return isCovered
+        return false
     }
 
     /// Calls `retry` on the shard's executor when the ranges have changed, or `refused` at once if too many writes wait.
