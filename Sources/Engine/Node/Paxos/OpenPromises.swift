@@ -34,7 +34,7 @@ final class OpenPromises: @unchecked Sendable {  // Owner: the shard's executor.
     @ShardOwned private var resetCount: Int = 0
     @ShardOwned private var flushedResetCount: Int = 0
 
-    func noteState(of partition: TablePartition) {
+    private func noteState(of partition: TablePartition) {
         guard partition.storageID != largeTable else { return }
         guard tokens[partition.storageID]?.count ?? 0 < Self.tokenCountMax else { return largeTable = partition.storageID }
         tokens[partition.storageID, default: []].insert(partition.key.withView { Key.token(of: $0) })

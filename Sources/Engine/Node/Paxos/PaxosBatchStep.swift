@@ -7,6 +7,8 @@ internal import Model
 internal import Storage
 
 /// A replica's work for a `PaxosBatch`. A run of items takes one turn of their shard, and one log record.
+///
+/// An item's answer is one number, so it refuses whatever needs more, such as an unfinished proposal. `PaxosStep` serves those.
 final class PaxosBatchStep: Sendable {
     /// What the coordinator's own replica needs to promise and accept in one step. The items' payloads are those of the prepare.
     struct Proposal: Sendable {
@@ -37,15 +39,6 @@ final class PaxosBatchStep: Sendable {
         var row: ByteWriter = ByteWriter(capacity: 1024)
         /// What the round `read` sends back. It is not written.
         var found: MutationWriter = MutationWriter(capacity: 0)
-    }
-
-    /// What the items of one table share.
-    private struct Table {
-        let schema: TableSchema
-        let rows: TableStore
-        let tracked: TrackedKeyspace?
-        /// Follows the partition in the key of a state, or in a probe of the document's row.
-        let suffix: [UInt8]
     }
 
     /// A run starts again when its blocks have come from the disk.
@@ -159,18 +152,15 @@ final class PaxosBatchStep: Sendable {
         }
     }
 
-    private func table(of item: PaxosBatch.Item, on shard: Shard) throws(RequestFailure) -> Table {
-        let id: UUID = item.partition.storageID
-        let schema: TableSchema = try shard.paxosTable(id, fence: item.indexFence)
-        let tracked: TrackedKeyspace? = shard.tracking(of: schema)
+    /// Also returns what follows the partition in the key of a state, or in a probe of the document's row.
+    private func table(of item: PaxosBatch.Item, on shard: Shard, now: Int64) throws(RequestFailure) -> (PaxosTable, [UInt8]) {
+        let table = try PaxosTable(item.partition.storageID, fence: item.indexFence, on: shard, now: now, isBatched: true)
         // This replica would have to raise its clock. The coordinator tries again, or keeps a hint.
-        guard tracked == nil || batch.coordinator != nil || batch.round == .probe else { throw .untracked }
-        guard schema.collection != nil, shard.store.syncsInGroups || batch.round == .unawaitedCommit else {
+        guard table.tracked == nil || batch.coordinator != nil || batch.round == .probe else { throw .untracked }
+        guard table.schema.collection != nil, shard.store.syncsInGroups || batch.round == .unawaitedCommit else {
             throw RequestFailure(.unknown, "batched rounds need a collection and commitlog_sync: group")
         }
-        guard let rows = shard.store.table(storageID: id) else { throw .unknownTable(id) }
-        let suffix: [UInt8] = batch.round == .probe ? [Key.clustered, Key.endRow] : PaxosStore.key([], id)
-        return Table(schema: schema, rows: rows, tracked: tracked, suffix: suffix)
+        return (table, batch.round == .probe ? [Key.clustered, Key.endRow] : PaxosStore.key([], item.partition.storageID))
     }
 
     private func plan(_ indices: ArraySlice<Int>, on shard: Shard) throws(RequestFailure) -> Run {
@@ -192,11 +182,11 @@ final class PaxosBatchStep: Sendable {
         var (votes, opened, key): ([UInt64], [TablePartition], [UInt8]) = ([], [], [])
         votes.reserveCapacity(indices.count)
         var failure: RequestFailure?
-        var table: Table = try table(of: batch.items[indices[indices.startIndex]], on: shard)
+        var (table, suffix) = try self.table(of: batch.items[indices[indices.startIndex]], on: shard, now: now)
         for index in indices {
             let item: PaxosBatch.Item = batch.items[index]
             if item.partition.storageID != table.schema.storageID || item.indexFence < table.schema.nextIndexID {
-                table = try self.table(of: item, on: shard)
+                (table, suffix) = try self.table(of: item, on: shard, now: now)
             }
             if !isOwn, batch.round.commits || batch.round == .accept,
                 let refusal = ReplicaService.refusal(of: item.payload, on: shard)
@@ -205,7 +195,7 @@ final class PaxosBatchStep: Sendable {
             }
             key.removeAll(keepingCapacity: true)
             key += item.partition.key
-            key += table.suffix
+            key += suffix
             // It goes on after a read that must wait for the disk, so that the blocks are read together.
             do throws(StorageError) {
                 let length: Int = item.partition.key.count
@@ -218,7 +208,7 @@ final class PaxosBatchStep: Sendable {
                     continue
                 }
                 let stored: PaxosState = try PaxosStore.read(key, partitionLength: length, in: states, now: now)
-                let vote: UInt64 = try vote(on: index, stored, at: key, of: table, now: now, shard, &plan)
+                let vote: UInt64 = try vote(on: index, stored, at: key, of: table, &plan)
                 votes.append(vote)
                 if vote != 0, opening != nil, table.tracked != nil { opened.append(item.partition) }
             } catch {
@@ -267,73 +257,53 @@ final class PaxosBatchStep: Sendable {
         on index: Int,
         _ stored: PaxosState,
         at key: [UInt8],
-        of table: Table,
-        now: Int64,
-        _ shard: Shard,
+        of table: PaxosTable,
         _ plan: inout Plan
     ) throws(StorageError) -> UInt64 {
-        let item: PaxosBatch.Item = batch.items[index]
-        var (stored, state): (PaxosState, PaxosState) = (stored, stored)
-        let floor: UInt64 = PaxosStore.floor(of: table.schema, now: now)
+        let item = batch.items[index]
+        var register = PaxosRegister(stored)
+        var answer: UInt64 = 1
         func vote(for value: [UInt8]) -> PaxosVote {
             PaxosVote(ballot: item.ballot, value: PaxosValue(origin: item.ballot, bytes: value))
         }
-        func add(_ state: PaxosState, to writer: inout MutationWriter, _ row: inout ByteWriter) {
-            row.removeAll()
-            PaxosStore.append(state, after: stored, lifetime: PaxosStore.lifetime(of: table.schema), now: now, to: &row)
-            key.withView { writer.add(key: $0, value: row.view) }
-        }
         switch batch.round {
         case .prepare, .read, .propose:
-            // Nobody inquires about the values of a batch, but its promise vouches for the last commit.
-            if let commit = stored.committed { shard.recentProposals.note(commit) }
+            // The promise vouches for the last commit.
+            if let commit = stored.committed { table.shard.recentProposals.note(commit) }
             // A lock holds until a later decision, whatever the rows say, and only `PaxosDriver` knows that.
             guard stored.accepted == nil, table.tracked?.isLock(stored.committed?.value.bytes ?? []) != true,
-                var next = PaxosAcceptor.prepare(item.ballot, isRead: false, state: stored, floor: floor).state,
-                let digest = try digest(ofRows: item, after: stored.committed?.ballot, on: shard, &plan)
+                register.step(.prepare(item.ballot, isRead: false), in: table).state != nil,
+                let digest = try digest(ofRows: item, after: stored.committed?.ballot, on: table.shard, &plan)
             else { return 0 }
             if let proposal {
-                guard let value = proposal.value(index, digest),
-                    let accepted = PaxosAcceptor.propose(vote(for: value), state: next, floor: floor).state
+                guard let value = proposal.value(index, digest), register.step(.propose(vote(for: value)), in: table).state != nil
                 else { return 0 }
-                next = accepted
-                note(value, in: item.partition, of: table, on: shard)
+                table.note(value, in: item.partition, node)
             } else if isOwn {
                 return digest
             }
-            add(next, to: &plan.states, &plan.row)
-            shard.openPromises.note(next, of: item.partition)
-            return digest
+            answer = digest
         case .accept:
-            let transition: PaxosTransition = PaxosAcceptor.propose(vote(for: item.payload), state: stored, floor: floor)
+            let transition = register.step(.propose(vote(for: item.payload)), in: table)
             if case .declined = transition.answer { return BatchProposer.declined }
-            guard let next = transition.state else { return 0 }
-            note(item.payload, in: item.partition, of: table, on: shard)
-            add(next, to: &plan.states, &plan.row)
-            shard.openPromises.note(next, of: item.partition)
-            return 1
+            guard transition.state != nil else { return 0 }
+            table.note(item.payload, in: item.partition, node)
         case .conclude:
-            guard let next = PaxosAcceptor.propose(vote(for: item.payload), state: stored, floor: floor).state else { return 0 }
-            add(next, to: &plan.interim, &plan.row)
-            (state, stored.accepted) = (next, next.accepted)
-        case .commit, .unawaitedCommit: break
+            _ = register.step(.propose(vote(for: item.payload)), in: table)
+            guard register.conclude(isFinal: item.isFinal, in: table, interim: &plan.row) != nil else { return 0 }
+            key.withView { plan.interim.add(key: $0, value: plan.row.view) }
+            if !isOwn { table.note(item.payload, in: item.partition, node) }
+        case .commit, .unawaitedCommit:
+            _ = register.step(.commit(vote(for: item.payload)), isFinal: item.isFinal, in: table)
+            // The own replica has noted the value when it accepted it.
+            if !isOwn || stored.accepted?.ballot != item.ballot { table.note(item.payload, in: item.partition, node) }
         case .probe, .release, .confirm: invariantFailure("a round without a step has reached the state of Paxos")
         }
-        if let next = PaxosAcceptor.commit(vote(for: item.payload), state: state, isFinal: item.isFinal).state {
-            add(next, to: &plan.states, &plan.row)
-            shard.openPromises.noteState(of: item.partition)
+        if register.save(item.partition, in: table, to: &plan.row) {
+            key.withView { plan.states.add(key: $0, value: plan.row.view) }
         }
-        // The own replica has noted the value when it accepted it.
-        if !isOwn || stored.accepted?.ballot != item.ballot { note(item.payload, in: item.partition, of: table, on: shard) }
-        plan.record += item.payload
-        return 1
-    }
-
-    private func note(_ value: [UInt8], in partition: TablePartition, of table: Table, on shard: Shard) {
-        guard let tracked = table.tracked else { return }
-        node.writeTimes.note(value, in: tracked)
-        guard partition.storageID == tracked.locks.storageID, tracked.isLock(value) else { return }
-        shard.openWrites.noteValue(ofSize: value.count, isHome: true, in: partition, of: table.schema.keyspace, node)
+        if batch.round.commits { plan.record += item.payload }
+        return answer
     }
 
     /// Never 0; nil if the rows are not of the item's partition, of no table here, or too large to send.

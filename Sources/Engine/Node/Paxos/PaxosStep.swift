@@ -27,7 +27,7 @@ extension ReplicaService {
     }
 }
 
-/// A replica's work for one message of Paxos: reads the state, writes the next in the same turn, and answers.
+/// A replica's work for one message of Paxos: reads the state, steps its `PaxosRegister` in the same turn, writes and answers.
 final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
     typealias Completion = @Sendable (Result<PaxosAnswer, RequestFailure>) -> Void
 
@@ -65,7 +65,8 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         shard.run { [self] _ in
             if let failure = service.staleness(of: terms) { return done(.failure(failure)) }
             guard !service.isExpired(terms) else { return }
-            if isInUnclearedRange { return waitForClearing() }
+            let token = message.partition.withView { Key.token(of: $0) }
+            if service.clearing.covers(message.storageID, token, on: shard) { return waitForClearing() }
             shard.store.read { [self] () throws(RequestFailure) in
                 try plan()
             } done: { [self] result in
@@ -73,11 +74,6 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
                 if case .failure(let failure) = result { done(.failure(failure)) } else { write() }
             }
         }
-    }
-
-    private var isInUnclearedRange: Bool {
-        service.clearing.isClosed
-            && service.clearing.covers(message.storageID, message.partition.withView { Key.token(of: $0) }, on: shard)
     }
 
     private func waitForClearing() {
@@ -126,19 +122,15 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
 
     /// Works out the answer and the mutation. It runs again if it has to wait for the disk.
     private func plan() throws(RequestFailure) {
-        let table: TableSchema = try shard.paxosTable(message.storageID, fence: message.indexFence)
-        let tracked: TrackedKeyspace? = shard.tracking(of: table)
-        let isTracked: Bool = tracked != nil
+        let now = node.environment.clock.secondsSinceEpoch()
+        let table = try PaxosTable(message.storageID, fence: message.indexFence, on: shard, now: now, isBatched: false)
         switch message.request {
-        case .prepare(_, isRead: false) where isTracked && message.coordinator == nil: throw .untracked
+        case .prepare(_, isRead: false) where table.tracked != nil && message.coordinator == nil: throw .untracked
         case .prepare, .inquire: break
         case .propose(let vote), .commit(let vote):
             if let failure = ReplicaService.refusal(of: vote.value.bytes, on: shard) { throw failure }
-            guard let tracked else { break }
-            time = TrackedKeyspace.latestTimestamp(in: vote.value.bytes, of: table)
-            let isHome: Bool = table.storageID == tracked.locks.storageID && tracked.isLock(vote.value.bytes)
-            shard.openWrites.noteValue(ofSize: vote.value.bytes.count, isHome: isHome, in: partition, of: table.keyspace, node)
-            node.writeTimes.note(vote.value.bytes, in: tracked)
+            if table.tracked != nil { time = TrackedKeyspace.latestTimestamp(in: vote.value.bytes, of: table.schema) }
+            table.note(vote.value.bytes, in: partition, node)
         }
         // A write may depend on rows of other tables that have the same partition key.
         let tables: [TableStore] = try message.reads.map { (read) throws(RequestFailure) in
@@ -146,34 +138,28 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
             return table
         }
         do throws(StorageError) {
-            try plan(in: table, isTracked: isTracked, reading: tables)
+            try plan(in: table, reading: tables)
         } catch {
             throw RequestFailure(error)
         }
     }
 
-    private func plan(in table: TableSchema, isTracked: Bool, reading tables: [TableStore]) throws(StorageError) {
-        let (now, lifetime): (Int64, Int64) = (node.environment.clock.secondsSinceEpoch(), PaxosStore.lifetime(of: table))
-        let key: [UInt8] = PaxosStore.key(message.partition, message.storageID)
-        var stored: PaxosState = try PaxosStore.read(key, partitionLength: message.partition.count, on: shard, now: now)
+    private func plan(in table: PaxosTable, reading tables: [TableStore]) throws(StorageError) {
+        let key = PaxosStore.key(message.partition, message.storageID)
+        var stored = try PaxosStore.read(key, partitionLength: message.partition.count, on: shard, now: table.now)
         if node.environment.planted.contains(.forgetPromise) { stored.promised = nil }
-        let floor: UInt64 = PaxosStore.floor(of: table, now: now)
-        var transition: PaxosTransition = shard.recentProposals.answer(message.request, state: stored, floor: floor)
-        if table.collection != nil, shard.store.syncsInGroups {
+        var register = PaxosRegister(stored)
+        var transition = register.step(message.request, isFinal: message.isFinal, in: table)
+        var row = ByteWriter(capacity: transition.state == nil ? 0 : 1024)
+        if table.schema.collection != nil, shard.store.syncsInGroups {
             if message.isUnawaited { timing = .unhurried }
             // A snapshot must be later than any visible write, so a majority's clocks cover a write before it is committed.
-            if message.concludes, case .propose(let vote) = message.request, let accepted = transition.state,
-                time == 0 || node.clock.covers(time)
+            if message.concludes, case .propose = message.request, transition.state != nil, time == 0 || node.clock.covers(time),
+                let commit = register.conclude(in: table, interim: &row)
             {
-                timing = .hiddenUntilDurable(
-                    interim: PaxosStore.mutation(accepted, after: stored, at: key, lifetime: lifetime, now: now, with: [])
-                )
-                stored.accepted = vote
-                transition = PaxosAcceptor.commit(vote, state: accepted)
+                timing = .hiddenUntilDurable(interim: PaxosStore.mutation(row, at: key, with: []))
+                transition = commit
             }
-        }
-        if message.isFinal, case .commit(let vote) = message.request {
-            transition = PaxosAcceptor.commit(vote, state: stored, isFinal: true)
         }
         answer = transition.answer
         mutation = transition.mutation ?? []
@@ -181,19 +167,17 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         if case .promised(let ballot, var promise) = transition.answer {
             promise.put(try answers(of: tables))
             if let known = message.knownDigest, promise.digest == known { promise = promise.abridged }
-            if isTracked, let coordinator = message.coordinator {
+            if table.tracked != nil, let coordinator = message.coordinator {
                 let write: OpenWrites.Write = node.newOpenWrite(ballot, of: coordinator)
                 promise.clock = write.clock
                 if transition.state != nil {
-                    opened = (write, table.keyspace)
+                    opened = (write, table.schema.keyspace)
                     mutation = OpenWriteStore.opening(write, in: [partition])
                 }
             }
             answer = .promised(ballot, promise)
         }
-        guard let state = transition.state else { return }
-        shard.openPromises.note(state, of: partition)
-        mutation = PaxosStore.mutation(state, after: stored, at: key, lifetime: lifetime, now: now, with: mutation)
+        if register.save(partition, in: table, to: &row) { mutation = PaxosStore.mutation(row, at: key, with: mutation) }
     }
 
     /// So many bytes of a serial read's runs are enough for one promise.
@@ -255,18 +239,6 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
             )
             return ReadAnswer(digest: ReadAnswer.Digest(row.digest, horizon), data: data)
         }
-    }
-}
-
-extension Shard {
-    /// The table of a step of Paxos, unless the step must be refused.
-    func paxosTable(_ storageID: UUID, fence: UInt32?) throws(RequestFailure) -> TableSchema {
-        guard let table = store.table(storageID: storageID)?.schema else { throw .unknownTable(storageID) }
-        guard store.hasRoom else { throw RequestFailure(.overloaded, "the memtables are full and being flushed; try again") }
-        if let fence, table.nextIndexID > fence {
-            throw RequestFailure(.staleSchema, "the table has an index that the write was planned without")
-        }
-        return table
     }
 }
 

@@ -203,26 +203,12 @@ package enum PaxosStore {
         now: Int64,
         with mutation: [UInt8]
     ) -> [UInt8] {
-        self.mutation(
-            state,
-            after: old,
-            at: key(partition, schema.storageID),
-            lifetime: lifetime(of: schema),
-            now: now,
-            with: mutation
-        )
+        var row = ByteWriter(capacity: 1024)
+        append(state, after: old, lifetime: lifetime(of: schema), now: now, to: &row)
+        return self.mutation(row, at: key(partition, schema.storageID), with: mutation)
     }
 
-    static func mutation(
-        _ state: PaxosState,
-        after old: PaxosState,
-        at key: [UInt8],
-        lifetime: Int64,
-        now: Int64,
-        with mutation: [UInt8]
-    ) -> [UInt8] {
-        var row = ByteWriter(capacity: 1024)
-        append(state, after: old, lifetime: lifetime, now: now, to: &row)
+    static func mutation(_ row: borrowing ByteWriter, at key: [UInt8], with mutation: [UInt8]) -> [UInt8] {
         var head = MutationWriter(capacity: key.count + 32)
         head.begin(table: table.storageID)
         key.withView { head.add(key: $0, value: .empty, missing: row.count) }
@@ -232,7 +218,6 @@ package enum PaxosStore {
         bytes.append(contentsOf: row.view.buffer)
         bytes.append(contentsOf: mutation)
         extendLifetime(head)
-        extendLifetime(row)
         return bytes
     }
 
