@@ -2,7 +2,7 @@
 
 internal import Bytes
 
-/// The metadata at the end of a Parquet file. The numbers are the field ids of `FileMetaData` and its parts in parquet.thrift.
+/// The metadata at the end of a Parquet file.
 struct ParquetFooter {
     /// A node of the schema.
     struct Element {
@@ -13,15 +13,17 @@ struct ParquetFooter {
         let isTimestampInNanoseconds: Bool
 
         fileprivate init(_ value: Thrift) {
-            name = value[4]?.text ?? ""
-            precision = value[8]?.number ?? 0
-            isINT96 = value[1]?.number == 3
-            isTimeInNanoseconds = value[10]?[7]?[2]?[3] != nil
-            isTimestampInNanoseconds = value[10]?[8]?[2]?[3] != nil
+            name = value[SchemaField.name]?.text ?? ""
+            precision = value[SchemaField.precision]?.number ?? 0
+            isINT96 = value[SchemaField.type]?.number == ParquetFooter.int96Type
+            let type = value[SchemaField.logicalType]
+            isTimeInNanoseconds = type?[TypeField.time]?[TypeField.unit]?[TypeField.nanoseconds] != nil
+            isTimestampInNanoseconds = type?[TypeField.timestamp]?[TypeField.unit]?[TypeField.nanoseconds] != nil
         }
     }
 
     static let magic: [UInt8] = Array("PAR1".utf8)
+    private static let int96Type: Int = 3
 
     private var root: Thrift
     /// Where it begins.
@@ -39,21 +41,23 @@ struct ParquetFooter {
         self.root = root
     }
 
-    var rowCount: Int? { root[3]?.number }
+    var rowCount: Int? { root[FileField.rowCount]?.number }
 
     /// For each column, its own node and those below it.
     var columns: [[Element]] {
         var columns: [[Element]] = []
         var missing = 0
-        for node in (root[2]?.elements ?? []).dropFirst() {
+        for node in (root[FileField.schema]?.elements ?? []).dropFirst() {
             if missing == 0 { columns.append([]) } else { missing -= 1 }
             columns[columns.count - 1].append(Element(node))
-            missing += Int(UInt32(clamping: node[5]?.number ?? 0))
+            missing += Int(UInt32(clamping: node[SchemaField.childCount]?.number ?? 0))
         }
         return columns
     }
 
-    func metadata(_ key: String) -> String? { root[5]?.elements.last { $0[1]?.text == key }?[2]?.text }
+    func metadata(_ key: String) -> String? {
+        root[FileField.metadata]?.elements.last { $0[FileField.key]?.text == key }?[FileField.value]?.text
+    }
 
     /// The types in a column whose values before 1582 are Julian dates, as in Spark 2 and in its later rebase mode `LEGACY`.
     func julianScalars(in column: [Element]) -> Set<ParquetType.Scalar> {
@@ -69,25 +73,27 @@ struct ParquetFooter {
 
     /// Where the pages of each column chunk are.
     var chunks: [(column: String, range: Range<Int>)] {
-        let groups = root[4]?.elements ?? []
-        let chunks = groups.compactMap { $0[1] }.map(\.elements).joined()
+        let groups = root[FileField.rowGroups]?.elements ?? []
+        let chunks = groups.compactMap { $0[ChunkField.chunks] }.map(\.elements).joined()
         return chunks.compactMap { (entry: Thrift) in
-            guard let chunk = entry[3] else { return nil }
+            guard let chunk = entry[ChunkField.metadata] else { return nil }
             // Some writers give a missing dictionary the offset 0.
-            let starts = [chunk[9]?.number, chunk[11]?.number].compactMap { $0 }.filter { $0 > 0 && $0 < offset }
-            guard let start = starts.min(), let size = chunk[7]?.number, size > 0 else { return nil }
-            return (chunk[3]?.elements.first?.text ?? "", start..<start + min(size, offset - start))
+            let starts = [chunk[ChunkField.dataOffset]?.number, chunk[ChunkField.dictionaryOffset]?.number]
+                .compactMap { $0 }.filter { $0 > 0 && $0 < offset }
+            guard let start = starts.min(), let size = chunk[ChunkField.compressedSize]?.number, size > 0 else { return nil }
+            return (chunk[ChunkField.path]?.elements.first?.text ?? "", start..<start + min(size, offset - start))
         }
     }
 
     /// Renames fields in the schema and in the paths of the column chunks.
     mutating func rename(_ names: [String: String]) {
-        root = root.replacing(at: [2, 4], with: names).replacing(at: [4, 1, 3, 3], with: names)
+        root = root.replacing(at: [FileField.schema, SchemaField.name], with: names)
+            .replacing(at: [FileField.rowGroups, ChunkField.chunks, ChunkField.metadata, ChunkField.path], with: names)
     }
 
     mutating func addMetadata(_ key: String, _ value: String) {
-        let entry = Thrift.record([1: .binary(Array(key.utf8)), 2: .binary(Array(value.utf8))])
-        root[5] = .list((root[5]?.elements ?? []) + [entry], elementType: Thrift.recordType)
+        let entry = Thrift.record([FileField.key: .binary(Array(key.utf8)), FileField.value: .binary(Array(value.utf8))])
+        root[FileField.metadata] = .list((root[FileField.metadata]?.elements ?? []) + [entry], elementType: Thrift.recordType)
     }
 
     /// The bytes from `offset` to the end of the file.
@@ -97,4 +103,41 @@ struct ParquetFooter {
         output.appendLittleEndian(UInt32(output.count))
         return output.array + Self.magic
     }
+}
+
+/// Field ids of `FileMetaData` and `KeyValue` in parquet.thrift.
+private enum FileField {
+    static let schema: Int16 = 2
+    static let rowCount: Int16 = 3
+    static let rowGroups: Int16 = 4
+    static let metadata: Int16 = 5
+    static let key: Int16 = 1
+    static let value: Int16 = 2
+}
+
+/// Field ids of `SchemaElement`.
+private enum SchemaField {
+    static let type: Int16 = 1
+    static let name: Int16 = 4
+    static let childCount: Int16 = 5
+    static let precision: Int16 = 8
+    static let logicalType: Int16 = 10
+}
+
+/// Field ids of `LogicalType`, its time types and `TimeUnit`.
+private enum TypeField {
+    static let time: Int16 = 7
+    static let timestamp: Int16 = 8
+    static let unit: Int16 = 2
+    static let nanoseconds: Int16 = 3
+}
+
+/// Field ids of `RowGroup`, `ColumnChunk` and `ColumnMetaData`.
+private enum ChunkField {
+    static let chunks: Int16 = 1
+    static let metadata: Int16 = 3
+    static let path: Int16 = 3
+    static let compressedSize: Int16 = 7
+    static let dataOffset: Int16 = 9
+    static let dictionaryOffset: Int16 = 11
 }

@@ -6,10 +6,11 @@ internal import Environment
 internal import Model
 internal import Storage
 
-/// Lets a group's decision share a round and a sync with the locks that have the same shard and chain (docs/internals/transactions.md).
+/// Saves one Paxos round and one sync in a commit (docs/internals/transactions.md).
 ///
-/// The partner promises the home with those locks. The own replica commits them without a sync, since the same log gets its
-/// acceptance of the decision next. A decision that takes any other way waits for `afterLocksAreDurable`.
+/// The second replica promises the commit record's ballot together with the row locks that have the same shard and replicas.
+/// The local replica does not sync those locks: the commit record follows in the same log, so its sync covers them.
+/// A commit record that is written in any other way must wait for `afterLocksAreDurable`.
 final class PreparedHome: Equatable, @unchecked Sendable {  // Owner: the executor of the home's shard.
     struct Promise {
         let group: BatchChains.Group
