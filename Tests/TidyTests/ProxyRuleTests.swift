@@ -15,7 +15,7 @@ import Testing
 
     private static func violations(in file: SourceFile) -> [Violation] {
         guard file.isSwift, file.target == "CQL" || file.target == "Documents" else { return [] }
-        var words: [String] = ["store.write("]
+        var words: [String] = ["store.write(", "store.writeInThisTurn("]
         if !mayUseCoordinator.contains(where: file.path.hasPrefix) { words += ["coordinator", "Coordinator"] }
         return words.filter(file.has).flatMap { word in
             file.code.indices.filter { file.code[$0].contains(word) }.map {

@@ -9,6 +9,7 @@ internal import Storage
 /// A replica's work for a `PaxosBatch`. A run of items takes one turn of their shard, and one log record.
 ///
 /// An item's answer is one number, so it refuses whatever needs more, such as an unfinished proposal. `PaxosStep` serves those.
+/// A range with a pending replica gets no batches (`PaxosRoute.isThrifty`), so they need not wait at the `ClearingGate`.
 final class PaxosBatchStep: Sendable {
     /// What the coordinator's own replica needs to promise and accept in one step. The items' payloads are those of the prepare.
     struct Proposal: Sendable {

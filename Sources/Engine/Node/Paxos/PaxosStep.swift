@@ -7,13 +7,6 @@ internal import Model
 internal import Storage
 
 extension ReplicaService {
-    /// Throws if what another node wants read can't be.
-    static func check(_ message: PaxosMessage) throws(MalformedBytes) {
-        guard message.reads.allSatisfy(\.hasStart) else {
-            throw MalformedBytes(offset: 0, expected: "runs of keys that begin with a token")
-        }
-    }
-
     /// Takes a step of Paxos and answers when what follows from it is durable. On any thread.
     ///
     /// - Parameter isVolatile: answers a prepare before that (`ThriftyRounds.hasVolatilePromise`).

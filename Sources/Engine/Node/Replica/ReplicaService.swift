@@ -135,7 +135,9 @@ final class ReplicaService: Sendable {
                 findNearest(request, terms(request.timeout)) { $0.tell(as: .nearestAnswer, answer) }
             case .paxos:
                 let step = try PaxosMessage(decoding: message.body)
-                try ReplicaService.check(step)
+                guard step.reads.allSatisfy(\.hasStart) else {
+                    throw MalformedBytes(offset: 0, expected: "runs of keys that begin with a token")
+                }
                 paxos(step, terms(step.timeout)) { $0.tell(as: .paxosAnswer, answer) }
             case .paxosBatch:
                 let batch: PaxosBatch = try PaxosBatch(decoding: message.body)
@@ -197,7 +199,8 @@ final class ReplicaService: Sendable {
         var reader = ByteReader(body)
         guard (try? reader.readVarint()) != nil else { return false }
         let mutation = body.dropFirst(reader.offset)
-        guard mutation.count <= writeSizeMax, let owner = try? shard(ofAll: mutation), owner.executor.isCurrent else { return false }
+        guard mutation.count <= writeSizeMax, let owner = try? shard(ofAll: mutation), owner.executor.isCurrent
+        else { return false }
         return fencedWrite(mutation, on: owner, RequestTerms(epoch: epoch, kind: .write), isForeign: true, done: done) == nil
     }
 
