@@ -93,10 +93,11 @@ struct RowComparison: Encodable {
             while let cell = try fragment.nextCell() {
                 guard cell.isLive(at: now), let name = table.column(id: cell.column)?.name, table.collection == nil || name == "doc"
                 else { continue }
-                // A restore adds the id of the saved table to a counter's host id (`RowTranslation`).
-                let era = table.isCounter && cell.path.count == 16 ? table.id.bytes.suffix(8) : []
+                // A restore adds the id of the saved table to a counter's host id (`RowTranslation`). A spare cell has one byte more.
+                var path = cell.path.array
+                if table.isCounter, (16...17).contains(path.count) { path.insert(contentsOf: table.id.bytes.suffix(8), at: 16) }
                 let expiry = cell.flags.contains(.expiring) ? cell.localTime : nil
-                values.insert(Value(column: name, path: cell.path.array + era, bytes: cell.value.array, expiry: expiry))
+                values.insert(Value(column: name, path: path, bytes: cell.value.array, expiry: expiry))
             }
             return values
         }
