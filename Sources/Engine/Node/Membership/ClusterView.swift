@@ -139,7 +139,11 @@ package final class ClusterView: Sendable {
 
     /// A sentence in which the address follows each node's id: people know nodes by that.
     package func withAddresses(_ sentence: String) -> String {
-        nodes.reduce(sentence) { $0.replacing("\($1.id)", with: "\($1.id) (\($1.address))") }
+        nodes.reduce(sentence) { text, node in
+            let named = "\(node.id) (\(node.address))"
+            // An id in a path names a folder of hints.
+            return text.replacing("\(node.id)", with: named).replacing("/\(named)", with: "/\(node.id)")
+        }
     }
 
     /// Where a keyspace's rows are; nil for a keyspace of which every node has its own, as the system's.
