@@ -452,6 +452,10 @@ package final class Coordinator: Sendable {
         case .write, .read, .paxos, .paxosBatch, .counter, .repair, .stream, .orderedRead, .nearest, .clock, .survey, .intent:
             // The sender may know tables and nodes that this one has yet to hear of.
             if serves(message.epoch) { return serve(message, from: address) }
+            // A counter's leader waits for every replica, and one with a bad disk is unlikely to catch up.
+            if message.kind == .read, node.diskWatch.isFailing, (try? ReadRequest(decoding: message.body))?.timestampsFrom != nil {
+                return refuseBehind(message, from: address)
+            }
             catchUp(message.epoch, address) { [self] isAtEpoch in
                 guard isAtEpoch else { return refuseBehind(message, from: address) }
                 serve(message, from: address)
