@@ -3,9 +3,12 @@
 
 import contextlib
 import itertools
+import re
 import subprocess
+import timeit
 import urllib.error
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cql_frames import ALL, EXECUTE, QUORUM, Connection, frame, sized
@@ -31,7 +34,9 @@ def start(new_node, count, prefix=()):
     nodes[-1].prefix = prefix
     for node in nodes:
         node.settings["seeds"] = f"127.0.0.1:{nodes[0].storage_port}"
-        node.start()
+        node.launch()
+    for node in nodes:
+        node.wait_until_ready()
     await_all(nodes)
     first = connect(nodes[0])
     first.query(f"CREATE KEYSPACE k WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {count}}}")
@@ -49,13 +54,19 @@ def get(node, path):
         return reply.read().decode()
 
 
+def attempt_transaction(client):
+    """A transaction needs the node's stored clock, so it only has to get an answer."""
+    with contextlib.suppress(OperationFailure), client.start_session() as session, session.start_transaction():
+        client.k.items.insert_one({"u": -2}, session=session)
+
+
 @pytest.mark.parametrize("fault", ["DISK_FAILS", "DISK_HANGS"])
 def test_requests_through_a_node_with_a_bad_disk_succeed_by_the_others(new_node, tmp_path, fault):
     library = tmp_path / "failing-disk.so"
     subprocess.run(["cc", "-shared", "-fPIC", "-o", library, ROOT / "tools/lib/failing-disk.c"], check=True)
     first, _, bad = start(new_node, 3, ["env", f"LD_PRELOAD={library}", f"{fault}={tmp_path / fault}"])
     healthy, through = connect(first), connect(bad)
-    with bad.connect(retryWrites=False, socketTimeoutMS=60_000) as client:
+    with bad.connect(retryWrites=False, socketTimeoutMS=60_000) as client, ThreadPoolExecutor(1) as pool:
         items = client.k.items
         items.create_index("u", unique=True)
         with client.start_session() as session:
@@ -68,24 +79,27 @@ def test_requests_through_a_node_with_a_bad_disk_succeed_by_the_others(new_node,
             through.query(text.format(key), QUORUM)
         assert sum(through.numbers("SELECT v FROM k.rows", QUORUM)) == 20
         assert healthy.numbers("SELECT n FROM k.counts", QUORUM) == [1] * 5
+        # A wait for the bad replica would take a second or more each time.
+        assert min(timeit.repeat(lambda: healthy.query(INCREMENT.format(0), QUORUM), number=1, repeat=5)) < 0.9
         items.insert_many({"u": key} for key in range(10))
         assert items.update_one({"u": 1}, {"$set": {"v": 1}}).modified_count == 1
         assert items.count_documents({}) == 11
-        # A transaction needs the node's stored clock, so it only has to get an answer.
-        with contextlib.suppress(OperationFailure), client.start_session() as session, session.start_transaction():
-            items.insert_one({"u": -2}, session=session)
-    with pytest.raises(urllib.error.HTTPError, match="503"):
-        get(bad, "ready")
-    assert "\ntholos_commit_log_failed_shards 1" in get(bad, "metrics")
-    doctor = [bad.binary, "admin", "--port", str(bad.admin_port), "doctor"]
-    assert "Check the disk" in subprocess.run(doctor, capture_output=True, text=True, timeout=30, check=False).stdout
-    # The node cannot learn of this, so it must acknowledge no more writes to the old table.
-    healthy.query("TRUNCATE k.rows")
-    with pytest.raises(RuntimeError):
-        through.query(WRITES[0].format(0))
+        # It waits for a timeout, as the last write does.
+        transaction = pool.submit(attempt_transaction, client)
+        with pytest.raises(urllib.error.HTTPError, match="503"):
+            get(bad, "ready")
+        assert "\ntholos_commit_log_failed_shards 1" in get(bad, "metrics")
+        doctor = [bad.binary, "admin", "--port", str(bad.admin_port), "doctor"]
+        assert b"Check the disk" in subprocess.run(doctor, capture_output=True, timeout=30, check=False).stdout
+        # The node cannot learn of this, so it must acknowledge no more writes to the old table.
+        healthy.query("TRUNCATE k.rows")
+        with pytest.raises(RuntimeError):
+            through.query(WRITES[0].format(0))
+        transaction.result()
+    assert not re.search(r"/hints/[-0-9a-f]+ \(", bad.read_log())
 
 
-def test_another_replica_counts_for_a_damaged_file_or_a_full_disk(new_node):
+def test_another_replica_counts_for_a_damaged_file_or_a_full_disk(new_node, tmp_path):
     nodes = start(new_node, 3)
     bad = nodes[2]
     connect(bad).query(INCREMENT.format(0), ALL)
@@ -100,6 +114,13 @@ def test_another_replica_counts_for_a_damaged_file_or_a_full_disk(new_node):
         connect(bad).query(INCREMENT.format(0), QUORUM)
         bad.kill()
         assert connect(nodes[0]).numbers("SELECT n FROM k.counts", QUORUM) == [total]
+    # An outage leaves a spare cell, which a restore's plan must recognize in the restored table.
+    connect(nodes[0]).query(INCREMENT.format(1), QUORUM)
+    bad.start()
+    await_all(nodes)
+    nodes[0].admin("backup", tmp_path / "backup")
+    for _ in range(2):
+        assert "loses" not in nodes[0].admin("restore", tmp_path / "backup", "k.counts", "--replace")
 
 
 def test_the_journal_drops_overwritten_rows_and_keeps_late_ones(new_node):
