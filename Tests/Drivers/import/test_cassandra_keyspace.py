@@ -91,3 +91,30 @@ def test_doubtful_folders_are_refused_before_a_write(run, cluster, tmp_path):
     shutil.rmtree(snapshot(tmp_path, "counters").parent)
     assert "has no schema.cql" in run(code=2)
     assert not list(cluster.connect().execute("SELECT * FROM system_schema.keyspaces WHERE keyspace_name = 'fixtures'"))
+
+
+def test_each_run_names_a_missing_index(run, cluster, tmp_path):
+    with (snapshot(tmp_path, "empty") / "schema.cql").open("a") as schema:
+        schema.write("ALTER TABLE fixtures.empty ADD w int;\nCREATE CUSTOM INDEX \"Own\" ON fixtures.empty (w) USING 'a.B';")
+    for _ in range(2):
+        assert run(code=1).count("fixtures.empty lacks an index") == 1
+    cluster.connect().execute('CREATE INDEX "Own" ON fixtures.empty (w)')
+    run()
+
+
+def test_one_run_names_the_unloadable_partitions_of_all_tables(run, cluster, tmp_path):
+    for table in ("a", "z"):
+        folder = shutil.copytree(FIXTURES / "deletions", snapshot(tmp_path, table))
+        text = (snapshot(tmp_path, "deletions") / "schema.cql").read_text().replace("fixtures.deletions", f"fixtures.{table}")
+        alter = f"ALTER TABLE fixtures.{table}"
+        (folder / "schema.cql").write_text(f"{text};\n{alter} DROP v USING TIMESTAMP 1;\n{alter} ADD v int;")
+    output = run(code=3)
+    assert output.count("partitions cannot be loaded") == 2 and "cannot import fixtures.a, fixtures.z;" in output
+    assert not rows(cluster.connect("fixtures"), "counters")
+
+
+@pytest.mark.parametrize("day", [11, 12])
+def test_a_stale_snapshot_of_one_node_gets_a_warning(run, tmp_path, day):
+    for number, own in ((1, 1), (2, day)):
+        (snapshot(tmp_path, "deletions", number) / "manifest.json").write_text(f'{{"created_at": "2024-01-{own:02}T00:00:00Z"}}')
+    assert ("gc_grace_seconds (864,000) apart" in run()) == (day == 12)

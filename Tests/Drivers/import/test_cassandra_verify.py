@@ -208,6 +208,17 @@ def test_one_table_is_compared_with_only_its_own_types(move):
     assert [line.split(":")[0] for line in move.verify(path="k.t", code=1)[:-1]] == ["type k.point"]
 
 
+@pytest.mark.parametrize(("path", "options"), [("k.t", ()), ("k", ("--exclude", "k.u"))])
+def test_views_and_types_go_with_their_table(move, path, options):
+    move.both("CREATE TABLE t (p int PRIMARY KEY, v point)")
+    move.source.execute("CREATE TYPE line (a frozen<point>)")
+    move.source.execute("CREATE TABLE u (p int PRIMARY KEY, v line)")
+    move.source.execute("ALTER TYPE point ADD z int")
+    for table in "tu":
+        move.source.execute(f"CREATE MATERIALIZED VIEW of_{table} AS SELECT p FROM {table} WHERE p IS NOT NULL PRIMARY KEY (p)")
+    assert [line.split(":")[0] for line in move.verify(*options, path=path, code=1)[:-1]] == ["k.of_t", "type k.point"]
+
+
 @pytest.mark.parametrize("authorizer", ["CassandraAuthorizer", "AllowAllAuthorizer"])
 def test_a_mask_hides_no_difference(move, fresh_node, tmp_path, authorizer):
     fresh_node.start(secured(tmp_path).replace("CassandraAuthorizer", authorizer))

@@ -17,6 +17,8 @@ internal import ToolSupport
 struct CassandraImport {
     private static let batchBytes: Int = 256 << 10
     private static let checkpointInterval: UInt64 = 1_000_000_000
+    /// Ends the error of a check of the files.
+    static let nothingWritten: String = "\nNothing was written."
     static let ringWarning: String =
         "SSTables do not show the ring. Rows are missing unless you name the folders of all nodes, and deleted rows return unless "
         + "`nodetool cleanup` has run since the ring last changed"
@@ -185,7 +187,7 @@ struct CassandraImport {
                     output.warn(refusal.description)
                 }
             }
-            while try reading("\nNothing was written.", step) {
+            while try reading(Self.nothingWritten, step) {
                 guard !interruption.isRequested else { throw .interrupted("interrupted; nothing was written") }
                 progress.update(now: now, rows: rows + verifier.rowCount, rejected: 0, bytes: bytes + scanner.bytesRead)
             }
@@ -199,7 +201,7 @@ struct CassandraImport {
         guard refusedCount == 0 else {
             throw .failure(
                 "\(Text.count(refusedCount, "partition")) cannot be loaded; correct or delete each in Cassandra, compact, and take a "
-                    + "new snapshot\nNothing was written."
+                    + "new snapshot\(Self.nothingWritten)"
             )
         }
         warnings.forEach(output.line)

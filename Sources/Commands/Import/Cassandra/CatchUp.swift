@@ -37,9 +37,17 @@ struct CatchUp {
         }
         // Incremental backups have every flushed tombstone, however old they are.
         let snapshots = folders.filter { FilePath.name(of: InputStore.resolved($0.path)) != "backups" }
-        if !hasData { begun.snapshotTime = snapshots.compactMap(\.time).min() }
+        let times = snapshots.compactMap(\.time)
+        if !hasData { begun.snapshotTime = times.min() }
         completed = begun
-        if hasData, !snapshots.isEmpty { compareTimes(of: snapshots, table) }
+        let grace = snapshots.compactMap { $0.schema?.graceSeconds }.min() ?? Int(table.options.gcGraceSeconds)
+        if hasData, !snapshots.isEmpty { compareTimes(of: snapshots, grace: grace) }
+        if let first = times.min(), let last = times.max(), Double(last) - Double(first) > Double(grace) * 1e6 {
+            warnings.append(
+                "the snapshots of \(Self.text(first)) and \(Self.text(last)) are more than gc_grace_seconds (\(grace.grouped)) "
+                    + "apart, so rows that were deleted in between may return; take the snapshots of all nodes together"
+            )
+        }
     }
 
     private mutating func warnOfDrop(of name: String, at time: Int64, in table: TableSchema) {
@@ -54,9 +62,8 @@ struct CatchUp {
         )
     }
 
-    private mutating func compareTimes(of snapshots: [SnapshotFolder], _ table: TableSchema) {
+    private mutating func compareTimes(of snapshots: [SnapshotFolder], grace: Int) {
         let times = snapshots.compactMap(\.time)
-        let grace = snapshots.compactMap { $0.schema?.graceSeconds }.min() ?? Int(table.options.gcGraceSeconds)
         let effect =
             "the table may have rows that were deleted in between; for an exact copy, TRUNCATE it and import one whole snapshot"
         guard let previous = begun.snapshotTime, let oldest = times.min(), times.count == snapshots.count else {

@@ -47,6 +47,13 @@ struct KeyspaceImport {
         }
         let tables = found.filter { !$0.isView && !views.contains($0.name) }
         var code = ImportExit.complete
+        let indexes = try await names("SELECT keyspace_name, index_name FROM system_schema.indexes", bulk)
+        for table in tables where existing.contains(table.name) {
+            for index in table.indexes(missingIn: indexes) {
+                output.warn("\(table.name) lacks an index; create one with the name in `\(index)`, or remove that from schema.cql")
+                code = ImportExit.someRejected
+            }
+        }
         for (name, statements) in try tables.filter({ !existing.contains($0.name) }).map({ ($0.name, try $0.statements()) }) {
             guard let bulk, !options.dryRun else {
                 output.line("Dry run: \(name) would be created; its SSTables are not checked")
@@ -60,25 +67,40 @@ struct KeyspaceImport {
                 }
             }
         }
-        guard var bulk else { return code }
-        for table in tables where !options.dryRun || existing.contains(table.name) {
+        if let bulk { try await loadRows(of: tables.filter { !options.dryRun || existing.contains($0.name) }, through: bulk) }
+        return code
+    }
+
+    /// Once the files of a table are refused, it only checks the other tables, so that one new snapshot can correct them all.
+    private func loadRows(of tables: [SnapshotTable], through connection: BulkConnection) async throws {
+        var bulk = connection
+        var refused: [String] = []
+        for table in tables {
             bulk.table = table.name
-            let job = job(for: table)
+            let job = job(for: table, onlyChecks: !refused.isEmpty)
             if job.options.files.isEmpty {
                 output.line("Skipping \(table.name), which is empty")
                 if await bulk.hasRows() { job.output.warn("the snapshot is empty, but the table has rows; TRUNCATE removes them") }
             } else {
                 output.line("Table \(table.name):")
-                try await job.run(job.findSSTables(), bulk)
+                do throws(ImportError) { try await job.run(job.findSSTables(), bulk) } catch {
+                    if case .interrupted = error { throw error }
+                    guard !refused.isEmpty || error.description.hasSuffix(CassandraImport.nothingWritten) else { throw error }
+                    job.output.warn(error.description.replacing(CassandraImport.nothingWritten, with: ""))
+                    refused.append(table.name.description)
+                }
             }
         }
+        if let first = refused.first {
+            throw ImportError.failure("cannot import \(refused.joined(separator: ", ")); no rows were written from \(first) on")
+        }
         for table in tables where !options.dryRun { try? job(for: table).stateFile.remove() }
-        return code
     }
 
-    private func job(for table: SnapshotTable) -> CassandraImport {
+    private func job(for table: SnapshotTable, onlyChecks: Bool = false) -> CassandraImport {
         var own = options
         own.table = table.name
+        own.dryRun = options.dryRun || onlyChecks
         own.files = table.folders.filter(\.hasSSTables).map(\.path)
         own.statePath = options.statePath.map { "\($0).\(table.name)" }
         var named = output

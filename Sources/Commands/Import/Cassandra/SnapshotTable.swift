@@ -114,6 +114,21 @@ struct SnapshotTable {
         if schema.isEmpty { schema = other.schema }
     }
 
+    private var statementTexts: [String] {
+        // Cassandra 5 puts a compact table into a comment, and gives even its hidden clustering column an order.
+        var text = schema.replacing(#/(?s)/\*\nWarning: Table .*?\n\n(CREATE TABLE .*)\*//#) { $0.1 }
+        if !text.contains(#/\n\s*column1 /#) { text.replace("AND CLUSTERING ORDER BY (column1 ASC)", with: "") }
+        return text.matches(of: #/[^;\s](?:'[^']*'|"[^"]*"|[^;])*/#).map { String($0.output) }
+    }
+
+    /// The statements of the indexes that are not among `existing`.
+    func indexes(missingIn existing: Set<TableName>) -> [String] {
+        statementTexts.filter {
+            guard case .createIndex(let index)? = try? CQLParser.parse($0).statement, let own = index.name else { return false }
+            return !existing.contains(TableName(keyspace: name.keyspace, table: own.name))
+        }
+    }
+
     /// The statements that create the table with its types, and those of its indexes.
     ///
     /// They run with the user's permissions, so any other statement in the file is refused.
@@ -122,11 +137,7 @@ struct SnapshotTable {
         var indexes: [String] = []
         func isOwn(_ other: QualifiedName) -> Bool { other.keyspace?.name == name.keyspace && other.name.name == name.table }
         let place = FilePath.join(folders[0].path, "schema.cql")
-        // Cassandra 5 puts a compact table into a comment, and gives even its hidden clustering column an order.
-        var text = schema.replacing(#/(?s)/\*\nWarning: Table .*?\n\n(CREATE TABLE .*)\*//#) { $0.1 }
-        if !text.contains(#/\n\s*column1 /#) { text.replace("AND CLUSTERING ORDER BY (column1 ASC)", with: "") }
-        for match in text.matches(of: #/[^;\s](?:'[^']*'|"[^"]*"|[^;])*/#) {
-            let statement = String(match.output)
+        for statement in statementTexts {
             do {
                 switch try CQLParser.parse(statement).statement {
                 case .createType:

@@ -112,8 +112,16 @@ struct CassandraVerification {
         let keyspaces = Set(try await source.records(of: "system_schema.keyspaces").map { $0["keyspace_name"] }).subtracting(
             excluded
         )
-        func includes(_ name: TableName) -> Bool {
-            guard keyspaces.contains(name.keyspace), !excluded.contains(name.description) else { return false }
+        let views = try await source.records(of: "system_schema.views").map { view in
+            ["view_name", "base_table_name"].map { TableName(keyspace: view["keyspace_name"], table: view[$0]) }
+        }
+        let baseTables = Dictionary(views.map { ($0[0], $0[1]) }) { $1 }
+        func includes(_ own: TableName) -> Bool {
+            // A view is selected and excluded with its table.
+            let name = baseTables[own] ?? own
+            guard keyspaces.contains(name.keyspace), excluded.isDisjoint(with: [own.description, name.description]) else {
+                return false
+            }
             guard let selection, selection != name.keyspace else { return true }
             return name.table.isEmpty ? selection.hasPrefix(name.description) : selection == name.description
         }
@@ -124,10 +132,10 @@ struct CassandraVerification {
             )
         }
         var copy = try await ClusterCatalog(of: target, includes: includes)
-        if selection?.contains(".") == true {
-            original.removeUnusedTypes()
-            copy.removeUnusedTypes()
-        }
+        let unrelated = try await original.typesOfOtherTables().union(copy.typesOfOtherTables())
+        let isOneTable = selection?.contains(".") == true
+        original.removeUnusedTypes { isOneTable || unrelated.contains($0) }
+        copy.removeUnusedTypes { isOneTable || unrelated.contains($0) }
         if !migration.arguments.skipUnsupported { try await original.readUnsupported() }
         if !migration.arguments.noUsers {
             // By default, `system_auth` has one replica in the whole cluster, which may be in another data center.

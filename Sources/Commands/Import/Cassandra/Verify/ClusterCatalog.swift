@@ -80,17 +80,31 @@ struct ClusterCatalog {
         return unknown
     }
 
-    /// Forgets the types that no column uses, directly or through another type.
-    mutating func removeUnusedTypes() {
+    /// The types of the tables that are not compared.
+    func typesOfOtherTables() async throws(ImportError) -> Set<String> {
+        let columns = try await cluster.records(of: "system_schema.columns").filter {
+            includes(TableName(keyspace: $0["keyspace_name"], table: ""))
+                && !includes(TableName(keyspace: $0["keyspace_name"], table: $0["table_name"]))
+        }
+        return types(in: columns.map { ($0["keyspace_name"], $0["type"]) })
+    }
+
+    mutating func removeUnusedTypes(where isUnrelated: (String) -> Bool) {
+        let used = types(in: tables.flatMap { name, columns in columns.map { (name.keyspace, $0.definition) } })
+        schema = schema.filter { !$0.key.hasPrefix("type ") || used.contains($0.key) || !isUnrelated($0.key) }
+    }
+
+    /// The types that pairs of a keyspace and a column's definition use, directly or through another type.
+    private func types(in definitions: [(String, String)]) -> Set<String> {
         var used: Set<String> = []
-        var pending = tables.flatMap { name, columns in columns.map { (name.keyspace, $0.definition) } }
+        var pending = definitions
         while let (keyspace, definition) = pending.popLast() {
             for match in definition.matches(of: #/"((?:[^"]|"")*)"|\w+/#) {
                 let subject = "type \(keyspace).\(match.1?.replacing("\"\"", with: "\"") ?? match.0)"
                 if let parts = schema[subject], used.insert(subject).inserted { pending += parts.values.map { (keyspace, $0) } }
             }
         }
-        schema = schema.filter { !$0.key.hasPrefix("type ") || used.contains($0.key) }
+        return used
     }
 
     /// Adds what Tholos cannot hold.
