@@ -16,6 +16,15 @@ extension PartitionWrite {
         let ranges: [KeyBounds]
         /// Above the ranges that were read so far.
         let timestampMin: Int64
+        var overflow: Overflow?
+    }
+
+    /// How a write reads more rows and ranges than one message can name.
+    enum Overflow: Sendable {
+        /// The latest timestamp of the partition stands in for theirs.
+        case wholePartition
+        /// The largest timestamp masks the others, so each attempt reads some of the remainder beside the write's own `keys`.
+        case steps(keys: [RowKey], rows: ArraySlice<[UInt8]>, ranges: ArraySlice<KeyBounds>)
     }
 
     private static let rereadsMax: Int = 256
@@ -36,8 +45,14 @@ extension PartitionWrite {
         if stored.hasLargestTimestamp, try keys().contains(where: { !$0.omittedColumns.isEmpty }) {
             return ConditionalWrite(mutation: nil, answer: nil, lacksColumns: true)
         }
+        if stored.hasLargestTimestamp, case .wholePartition = overflow {
+            let written = Overwritten.rows(writtenBy: mutation, of: table)
+            let deleted = Overwritten.ranges(deletedBy: mutation, of: table)
+            let first = step(keys: try keys(), rows: written[...], ranges: deleted[...], timestampMin: timestampMin)
+            return ConditionalWrite(mutation: nil, answer: nil, unread: first)
+        }
         if stored.hidesWrite { throw .hiddenWrite(to: table) }
-        if !stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty, isAhead || readsOverwritten {
+        if overflow != nil || (!stored.unreadRanges.isEmpty || !stored.unreadRows.isEmpty) && (isAhead || readsOverwritten) {
             if let unread = try unread(after: stored, now: now) {
                 return ConditionalWrite(mutation: nil, answer: nil, unread: unread)
             }
@@ -77,19 +92,35 @@ extension PartitionWrite {
             )
         }
         var least = timestampMin
-        if let latest = stored.latest, !stored.unreadRanges.isEmpty {
+        if let latest = stored.latest, !stored.unreadRanges.isEmpty || overflow != nil {
             // Each conditional write between two attempts can raise a row from the future by a microsecond.
             let margin = latest > now + WriteClock.leadMax ? WriteClock.leadMax : 1
             least = max(least, min(latest, .max - margin) + margin)
         }
-        var next = Unread(ranges: stored.unreadRanges, timestampMin: least)
+        if case .steps(let keys, let rows, var ranges) = overflow {
+            ranges += stored.unreadRanges
+            return rows.isEmpty && ranges.isEmpty ? nil : step(keys: keys, rows: rows, ranges: ranges, timestampMin: least)
+        }
+        var next = Unread(ranges: stored.unreadRanges, timestampMin: least, overflow: overflow)
         guard rereadCount == 0 else { return next.ranges.isEmpty ? nil : next }
         next.rows = stored.unreadRows
         if (try? reading(next).rowKeys()) != nil { return next }
         // One message cannot name so many rows, so the whole partition stands in for them.
-        let whole = Unread(ranges: [partition.withView { KeyBounds(partition: $0) }], timestampMin: least)
+        let bounds = partition.withView { KeyBounds(partition: $0) }
+        let whole = Unread(ranges: [bounds], timestampMin: least, overflow: .wholePartition)
         _ = try reading(whole).rowKeys()
         return whole
+    }
+
+    private func step(keys: [RowKey], rows: ArraySlice<[UInt8]>, ranges: ArraySlice<KeyBounds>, timestampMin: Int64) -> Unread {
+        let room = max(Self.rowsMax(of: table) - keys.count, 1)
+        let rowCount = min(rows.count, room)
+        return Unread(
+            rows: Array(rows.prefix(rowCount)),
+            ranges: Array(ranges.prefix(room - rowCount)),
+            timestampMin: timestampMin,
+            overflow: .steps(keys: keys, rows: rows.dropFirst(rowCount), ranges: ranges.dropFirst(room - rowCount))
+        )
     }
 
     /// The same write, which also reads the rows and ranges that it only writes.
@@ -98,8 +129,10 @@ extension PartitionWrite {
         write.rereadCount += 1
         write.ranges = unread.ranges
         write.timestampMin = unread.timestampMin
+        write.overflow = unread.overflow
+        if case .steps(let own, _, _) = unread.overflow { write.keys = { own } }
         guard !unread.rows.isEmpty else { return write }
-        write.keys = { [keys, table] () throws(CQLError) in
+        write.keys = { [keys = write.keys, table] () throws(CQLError) in
             let rows = try keys()
             let added = Set(unread.rows).subtracting(rows.map(\.key)).map { RowKey(table, $0) }
             return (rows + added).sorted { $0.key.lexicographicallyPrecedes($1.key) }

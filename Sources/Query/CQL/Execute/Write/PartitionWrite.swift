@@ -82,6 +82,7 @@ struct PartitionWrite: Sendable {
     /// Once it has: the deleted ranges that are still to be read, and a timestamp above those that were.
     var ranges: [KeyBounds] = []
     var timestampMin: Int64 = .min
+    var overflow: Overflow?
 
     func start() {
         let meter: ReadMeter = ReadMeter()
