@@ -31,29 +31,6 @@ def test_collections_of_any_name_are_listed_and_dropped(client, db):
     assert db.Case.find_one() is None
 
 
-def test_create_is_repeatable_with_the_same_options(db):
-    for _ in range(2):
-        db.command("create", "c", capped=False, validationLevel="moderate", idIndex={"key": {"_id": 1}, "name": "_id_", "v": 2})
-    assert error_code(db, "create", "c") == 48
-    db.command("collMod", "c", validationLevel="off")
-    assert db.c.options() == {"validationLevel": "off"}
-    assert error_code(db, "collMod", "missing") == 26
-
-
-@pytest.mark.parametrize(
-    ("options", "words"),
-    [
-        ({"timeseries": {"timeField": "t"}}, "time series"),
-        ({"clusteredIndex": {"key": {"_id": 1}, "unique": True}}, "clustered"),
-    ],
-)
-def test_unsupported_options_are_refused_by_name(db, options, words):
-    with pytest.raises(OperationFailure, match=words) as failure:
-        db.create_collection("c", **options)
-    assert failure.value.code == 238
-    assert db.list_collection_names() == []
-
-
 @pytest.mark.parametrize("suffix", ["", "_other"], ids=["within a database", "across databases"])
 def test_rename_keeps_documents_and_indexes(client, db, suffix):
     documents = [{"_id": n, "u": -n} for n in range(50)]

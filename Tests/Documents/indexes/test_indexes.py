@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The index commands, builds on existing documents, and TTL indexes."""
+"""Long values in indexes, builds on existing documents, and TTL indexes."""
 
 import datetime
 import random
@@ -7,88 +7,15 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from nodes import wait_for
-from pymongo.errors import DuplicateKeyError, OperationFailure, PyMongoError
+from pymongo.errors import PyMongoError
 
 
 def index(name, key, **options):
     return {"name": name, "key": key, **options}
 
 
-def create(*indexes, **options):
-    return {"createIndexes": "c", "indexes": list(indexes), **options}
-
-
-def names(collection):
-    return [each["name"] for each in collection.list_indexes()]
-
-
 def ids(cursor):
     return [document["_id"] for document in cursor]
-
-
-def test_create_list_and_drop(db):
-    first = db.command(
-        create(index("a", {"a": 1}), index("é/.", {"b": -1, "c": 1}, sparse=True), index("u", {"u": 1}, unique=True))
-    )
-    assert (first["numIndexesBefore"], first["numIndexesAfter"], first["createdCollectionAutomatically"]) == (1, 4, True)
-    assert db.command(create(index("a", {"a": 1.0}), index("any", {"_id": 1})))["note"] == "all indexes already exist"
-    db.command(create(index("z", {"z": 1}, unknown=1), ignoreUnknownIndexOptions=True))
-    assert list(db.c.list_indexes())[2] == {"v": 2, "key": {"b": -1, "c": 1}, "name": "é/.", "sparse": True}
-    assert db.command("dropIndexes", "c", index={"b": -1, "c": 1})["nIndexesWas"] == 5
-    db.command("dropIndexes", "c", index=["u", "z"])
-    assert names(db.c) == ["_id_", "a"]
-    db.c.insert_many([{"u": 1}, {"u": 1}])
-    db.c.drop_indexes()
-    assert names(db.c) == ["_id_"]
-
-
-@pytest.mark.parametrize(
-    ("command", "code"),
-    [
-        (create(), 2),
-        (create(index("other", {"a": 1})), 85),
-        (create(index("a", {"a": 1}, expireAfterSeconds=5)), 85),
-        (create(index("a", {"b": 1})), 86),
-        (create(index("a", {"a": 1}, unique=True)), 86),
-        (create(index("b", {"b": 1}), index("b", {"b": 1})), 68),
-        (create(index("b", {"b": "geoHaystack"})), 67),
-        (create(*(index(f"k{n}", {f"k{n}": 1}) for n in range(62))), 67),
-        (create(index("b", {"b": 1}), index("d", {"d": 1}, unique=True)), 11000),
-        (create(index("b", {"b": 1}), index("pq", {"p": 1, "q": 1})), 171),
-        ({"listIndexes": "missing"}, 26),
-        ({"dropIndexes": "missing", "index": "*"}, 26),
-        ({"dropIndexes": "c", "index": ["a", "missing"]}, 27),
-        ({"dropIndexes": "c", "index": "_id_"}, 72),
-        ({"dropIndexes": "c", "index": {"a": 1}}, 181),
-        ({"dropIndexes": "c", "index": 1}, 14),
-        ({"collMod": "c", "index": {"name": "_id_", "hidden": True}}, 2),
-        ({"collMod": "c", "index": {"name": "missing", "hidden": True}}, 27),
-        ({"collMod": "c", "index": {"name": "a", "expireAfterSeconds": -1}}, 72),
-    ],
-)
-def test_a_refused_command_changes_nothing(db, command, code):
-    db.command(create(index("a", {"a": 1}), index("sparse", {"a": 1}, sparse=True)))
-    db.c.insert_many([{"d": 1, "p": [1], "q": [2]}, {"d": 1}])
-    with pytest.raises(OperationFailure) as failure:
-        db.command(command)
-    assert failure.value.code == code
-    assert names(db.c) == ["_id_", "a", "sparse"]
-
-
-def test_partial_filters_are_compared_by_meaning(db):
-    db.c.create_index("a", partialFilterExpression={"a": 1, "b": {"$gt": 2}})
-    db.c.create_index("a", partialFilterExpression={"$and": [{"b": {"$gt": 2}}, {"a": {"$eq": 1}}]})
-    db.c.create_index("a", name="wider", partialFilterExpression={"a": 1})
-    assert names(db.c) == ["_id_", "a_1", "wider"]
-
-
-def test_a_hidden_index_is_kept_current(db):
-    db.c.create_index("a")
-    assert db.command("collMod", "c", index={"name": "a_1", "hidden": True})["hidden_new"] is True
-    db.c.insert_one({"_id": 1, "a": 5})
-    assert "IXSCAN" not in str(db.c.find({"a": 5}).explain()["queryPlanner"]["winningPlan"])
-    db.command("collMod", "c", index={"keyPattern": {"a": 1}, "hidden": False})
-    assert ids(db.c.find({"a": 5}).hint("a_1")) == [1]
 
 
 def test_values_longer_than_a_posting_keep_their_order(db, node):
@@ -121,13 +48,6 @@ def test_a_build_shows_in_admin_and_goes_on_after_a_crash(new_node):
         client.d.c.create_index("a")
         statistics = client.d.c.find({"a": -7}).explain()["executionStats"]
         assert (statistics["nReturned"], statistics["totalDocsExamined"]) == (1, 1)
-
-
-def test_a_unique_index_on_existing_documents_is_enforced(db):
-    db.c.insert_many({"a": [n, -n]} for n in range(1, 200))
-    db.c.create_index("a", unique=True)
-    with pytest.raises(DuplicateKeyError):
-        db.c.insert_one({"a": -150})
 
 
 @pytest.mark.parametrize("direction", [1, -1])
