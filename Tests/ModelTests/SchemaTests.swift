@@ -80,8 +80,8 @@ struct SchemaTests {
     }
 
     @Test("columns that make no table aren't read as one")
-    func incompleteColumns() {
-        func isRead(_ columns: [ColumnSchema], nextColumnID: UInt32 = 2) -> Bool {
+    func incompleteColumns() throws {
+        func read(_ columns: [ColumnSchema], nextColumnID: UInt32 = 2) throws -> [String] {
             let table = TableSchema(
                 id: UUID(high: 1, low: 1),
                 keyspace: "k",
@@ -92,15 +92,19 @@ struct SchemaTests {
             var writer = ByteWriter()
             table.encode(to: &writer)
             var reader = ByteReader(writer.view)
-            return (try? TableSchema.decode(from: &reader)) != nil
+            return try TableSchema.decode(from: &reader).columns.map(\.name)
+        }
+        func isIncomplete(_ columns: [ColumnSchema], nextColumnID: UInt32 = 2) -> Bool {
+            let error = #expect(throws: MalformedBytes.self) { try read(columns, nextColumnID: nextColumnID) }
+            return error?.expected == "the columns of a table"
         }
         let key = ColumnSchema(id: 0, name: "p", type: .int, kind: .partitionKey)
-        #expect(isRead([key]))
-        #expect(isRead([key, ColumnSchema(id: 1, name: "c", type: .int, kind: .clustering)]))
-        #expect(!isRead([]))
-        #expect(!isRead([key, ColumnSchema(id: 2, name: "v", type: .int, kind: .regular)]))
-        #expect(!isRead([key, ColumnSchema(id: 1, name: "c", type: .int, kind: .clustering, position: 1)]))
-        #expect(!isRead([key], nextColumnID: (1 << 24) + 1))
+        #expect(try read([key]) == ["p"])
+        #expect(try read([key, ColumnSchema(id: 1, name: "c", type: .int, kind: .clustering)]) == ["p", "c"])
+        #expect(isIncomplete([]))
+        #expect(isIncomplete([key, ColumnSchema(id: 2, name: "v", type: .int, kind: .regular)]))
+        #expect(isIncomplete([key, ColumnSchema(id: 1, name: "c", type: .int, kind: .clustering, position: 1)]))
+        #expect(isIncomplete([key], nextColumnID: (1 << 24) + 1))
     }
 
     /// Who doesn't know of COMPACT STORAGE would insert rows that are there without a value.

@@ -6,6 +6,7 @@ import shutil
 import types
 
 import pytest
+from command_line import Tools
 from nodes import BINARY
 from object_storage import fill
 from pymongo.errors import DuplicateKeyError, OperationFailure
@@ -170,8 +171,12 @@ def test_a_time_that_is_not_covered_or_not_clear_is_refused(node, db):
     assert len(db.list_collection_names()) == 1
 
 
-def test_a_followed_backup_gives_each_time_and_names_its_damage(node, client, db, remote_tools, tmp_path):
-    folder = tmp_path / "b"
+@pytest.fixture(scope="module")
+def followed(node, client, tmp_path_factory):
+    """A backup whose follower paused twice, the database's states by time, and a time in the gap that a restore left."""
+    db = client.followed
+    folder = tmp_path_factory.mktemp("followed") / "b"
+    remote_tools = Tools(folder.parent, db.name, node)
     command = [BINARY, "admin", "--port", node.admin_port, "backup", "--follow", folder, db.name]
     db.a.insert_many({"_id": n} for n in range(3))
     db.create_collection("log", capped=True, size=10_000, max=3).insert_one({"_id": 9})
@@ -200,21 +205,33 @@ def test_a_followed_backup_gives_each_time_and_names_its_damage(node, client, db
     note()
     with following(command, folder) as wait_until_saved:
         wait_until_saved(max(states))
-    for time, expected in states.items():
-        report = admin(node, "restore", "--at", time, folder, db.name, "--as", "copy")
+    remote_tools.query("DROP KEYSPACE followed")
+    return types.SimpleNamespace(folder=folder, states=states, during_gap=during_gap, tools=Tools(folder.parent, "copy", node))
+
+
+def test_a_followed_backup_gives_each_time(node, client, followed):
+    for time, expected in followed.states.items():
+        report = admin(node, "restore", "--at", time, followed.folder, "followed", "--as", "copy")
         assert (contents(client.copy), list(client.copy.log.find())) == expected
         assert [warning for warning in report["warnings"] if "plain has no history" in warning]
-        remote_tools.query("DROP KEYSPACE copy")
-    assert "is covered only before" in admin(node, "restore", "--at", during_gap, folder, "--replace", code=1)
+        followed.tools.query("DROP KEYSPACE copy")
+
+
+def test_a_followed_backup_knows_which_times_it_covers(node, followed):
+    folder = followed.folder
+    assert "is covered only before" in admin(node, "restore", "--at", followed.during_gap, folder, "--replace", code=1)
     assert " covers 2" in admin(node, "restore", "--at", "2020-01-01T00:00Z", folder, code=1)
     assert admin(None, "listbackups", folder)["backups"][0]["latest"] == admin(None, "verifybackup", folder)["latest"]
+
+
+@pytest.mark.parametrize("damage", [lambda f: f.write_bytes(f.read_bytes()[:-1]), pathlib.Path.unlink], ids=["cut", "lost"])
+def test_a_followed_backup_names_its_damaged_segment(node, client, followed, tmp_path, damage):
+    folder = shutil.copytree(followed.folder, tmp_path / "b")
     segment = sorted(folder.glob("history/*.segment"))[1]
-    for damage in lambda: segment.write_bytes(segment.read_bytes()[:-1]), segment.unlink:
-        damage()
-        assert segment.name in admin(None, "verifybackup", folder, code=1)
-        assert segment.name in admin(node, "restore", "--at", max(states), folder, db.name, "--as", "copy", code=1)
+    damage(segment)
+    assert segment.name in admin(None, "verifybackup", folder, code=1)
+    assert segment.name in admin(node, "restore", "--at", max(followed.states), folder, "followed", "--as", "copy", code=1)
     assert "copy" not in client.list_database_names()
-    remote_tools.query("DROP TABLE t; DROP TABLE plain")
 
 
 def test_times_between_a_backup_and_the_start_of_its_history_are_refused(node, db, tmp_path):

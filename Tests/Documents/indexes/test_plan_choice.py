@@ -185,8 +185,12 @@ def test_a_queue_comes_to_use_the_index_of_its_state(db):
     db.jobs.create_index("priority")
     db.jobs.insert_many({"_id": n, "state": "new", "priority": n} for n in range(800))
     db.jobs.update_many({"_id": {"$lt": 795}}, {"$set": {"state": "done"}})
-    runs = (explain(db.jobs, filter={"state": "new"}, sort={"priority": 1}, limit=1) for _ in range(30))
-    assert any(run["executionStats"]["totalKeysExamined"] < 50 for run in runs)
+    runs = [explain(db.jobs, filter={"state": "new"}, sort={"priority": 1}, limit=1) for _ in range(35)]
+    # The first runs pass the stale postings of the finished jobs.
+    for run in runs[29:]:
+        assert leaves(run["queryPlanner"]["winningPlan"]) == ["state_1"]
+        assert run["executionStats"]["totalKeysExamined"] < 50
+    assert db.jobs.find_one({"state": "new"}, sort={"priority": 1})["_id"] == 795
 
 
 def test_a_jump_hides_no_document_from_later_scans(new_node):
