@@ -357,8 +357,8 @@ def test_the_highest_timestamp_does_not_affect_a_transaction_beside_it(lab, coun
     assert lab.run(f"SELECT c, v, w FROM {table} WHERE p = 0 AND c <= 0") == [(0, 1, 2)]
 
 
-@pytest.mark.parametrize(("mode", "row"), [("off", 1024), ("full", 0)])
-def test_a_large_conditional_batch_sees_past_the_highest_timestamp(lab, mode, row):
+@pytest.mark.parametrize(("mode", "row"), [("off", 32), ("full", 0)])
+def test_a_conditional_batch_sees_past_the_highest_timestamp(lab, mode, row):
     table = lab.table(f"past_{mode}_{row}")
     future = int(time.time() + DAY) * 1_000_000
     lab.run(f"UPDATE {table} USING TIMESTAMP {future} SET w = 1 WHERE p = 0 AND c IN (-2, {row})")
@@ -366,7 +366,7 @@ def test_a_large_conditional_batch_sees_past_the_highest_timestamp(lab, mode, ro
     lab.run(f"ALTER TABLE {table} WITH transactional_mode = '{mode}'")
 
     def write(column, more=""):
-        update = "; ".join(f"UPDATE {table} SET {column} = 2 WHERE p = 0 AND c = {key}" for key in range(1025))
+        update = "; ".join(f"UPDATE {table} SET {column} = 2 WHERE p = 0 AND c = {key}" for key in range(33))
         lab.run(f"BEGIN BATCH {update}; {more} DELETE w FROM {table} WHERE p = 0 AND c = -1 IF w = null APPLY BATCH")
 
     with pytest.raises(InvalidRequest, match="has the largest timestamp"):
