@@ -74,6 +74,12 @@ def test_a_folder_gives_a_table_for_each_file_or_set_of_parts(load, db):
     assert "would both be" in load("--replace in/cats.csv cats.json", {"cats.json": "{}"}, code=2)
 
 
+def test_numbered_names_are_reported_once(load, db):
+    said = load("t.csv", {"t.csv": "a,a,,\n" + "1,2,3,4\n" * 2})
+    assert said.count("are numbered") == 1 and "numbered: a_1, field3, field4" in said
+    assert stored(db.t) == [{"a": 1, "a_1": 2, "field3": 3, "field4": 4}] * 2
+
+
 def test_dots_in_ordinary_names_make_no_paths(load, db):
     load("t.csv", {"t.csv": "Avg. Temp,sum,sum.usd,at.town\n" + "1,2,3,Oslo\n" * 2})
     assert stored(db.t) == [{"Avg. Temp": 1, "sum": 2, "sum.usd": 3, "at": {"town": "Oslo"}}] * 2

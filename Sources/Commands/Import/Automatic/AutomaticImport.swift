@@ -192,12 +192,24 @@ final class AutomaticImport {
             output.line("\(set.path) becomes the collection \(job.options.table), because \(reason)")
             guard documents != nil || command.dryRun else { throw .usage("a collection needs the node's --document-port") }
             job = try self.job(for: set.argument, named: set.name, asDocuments: true)
+            if choice != nil { job.output = outputWithoutHeaderNotes }
             summary = try await job.run(try reopen(set, for: job), sample: nil)
         }
         guard !command.dryRun else { return summary.exitCode }
         if summary.rejected > 0 { output.line("to load them, correct the file or the options, and add --replace") }
         output.line("to look at it: " + (try shellCommand(for: job.options)))
         return summary.exitCode
+    }
+
+    /// The numbered names were all reported when the files were opened for a table.
+    private var outputWithoutHeaderNotes: ImportOutput {
+        var filtered = ImportOutput(
+            isTerminal: output.isTerminal,
+            line: { [output] in if !$0.contains(HeaderNames.noteStart) { output.line($0) } },
+            progress: output.progress
+        )
+        filtered.warn = { [output] in if !$0.contains(HeaderNames.noteStart) { output.warn($0) } }
+        return filtered
     }
 
     /// Parquet and some CSV files are read in another way for documents.
@@ -211,7 +223,7 @@ final class AutomaticImport {
         let files = documentFiles[set.argument, default: []].filter { paths.contains($0.path) }
         guard files.count == set.files.count else { throw .usage("the files of \(set.path) have changed; run the import again") }
         for note in Set(files.flatMap(\.notes)).subtracting(set.files.flatMap(\.notes)).sorted() {
-            output.line("\(set.path): \(note)")
+            job.output.line("\(set.path): \(note)")
         }
         return files
     }

@@ -2,6 +2,8 @@
 
 /// Numbers the repeated and the empty names of a header row.
 enum HeaderNames {
+    static let noteStart: String = "repeated or empty names in the header are numbered"
+
     /// A second `score` becomes `score_1`, since a query would read pandas' `score.1` as a path.
     static func numbered(_ names: [String], options: ImportOptions) -> [String] {
         // Fields without a column are dropped, and a number could give them one.
@@ -25,6 +27,6 @@ enum HeaderNames {
     }
 
     static func note(on numbered: [String]) -> String {
-        "repeated or empty names in the header are numbered: \(FieldName.list(numbered)). If that row is a title, pass --skip"
+        "\(noteStart): \(FieldName.list(numbered)). If that row is a title, pass --skip"
     }
 }
