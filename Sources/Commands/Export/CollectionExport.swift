@@ -40,7 +40,7 @@ struct CollectionExport: Sendable {
         var count = 0
         try await forEachBatch { batch throws(ExportError) in
             count += batch.count
-            let bytes = style.format == .csv ? csv.records(batch) : try lines(batch, parquet)
+            let bytes = style.format == .csv ? csv.records(batch) { ExportRun.say("Warning: " + $0) } : try lines(batch, parquet)
             try write(ExportChunk(bytes: bytes, rowCount: batch.count, share: total.map { Double(count) / Double(max($0, 1)) }))
         }
     }

@@ -10,6 +10,7 @@ package struct DocumentCSV {
     /// The columns as bytes, since `String` takes different spellings of an accented letter for equal.
     private var seen: Set<[UInt8]>
     private let csv: CSVWriter
+    private var ambiguousColumns: Set<Int> = []
 
     package init(_ style: ExportStyle, columns: [String] = []) {
         self.columns = columns
@@ -31,12 +32,18 @@ package struct DocumentCSV {
         }
     }
 
-    package func records(_ batch: ArraySlice<Document>) -> [UInt8] {
+    /// Warns once of each column that two fields of one document share, as in `{a: {b: 1}, "a.b": 2}`.
+    package mutating func records(_ batch: ArraySlice<Document>, warn: (String) -> Void) -> [UInt8] {
         var out = ByteWriter()
         for document in batch {
             for (index, column) in columns.enumerated() {
                 if index > 0 { out.append(csv.style.delimiter) }
-                guard case (var text, let content)? = Self.value(at: column[...], in: .document(document)).flatMap(Self.cell) else {
+                var isAmbiguous = false
+                let value = Self.value(at: column[...], in: .document(document), isAmbiguous: &isAmbiguous)
+                if isAmbiguous, ambiguousColumns.insert(index).inserted {
+                    warn("a document has several fields with the path \(column), and that column holds only one; JSON keeps all")
+                }
+                guard case (var text, let content)? = value.flatMap(Self.cell) else {
                     csv.appendNull(to: &out)
                     continue
                 }
@@ -50,17 +57,20 @@ package struct DocumentCSV {
     /// Follows a dotted path.
     ///
     /// A field's own name may contain dots.
-    private static func value(at path: Substring, in parent: Value) -> Value? {
+    private static func value(at path: Substring, in parent: Value, isAmbiguous: inout Bool) -> Value? {
         func child(_ name: Substring) -> Value? {
             guard case .array(let values) = parent else { return parent.asDocument?[String(name)] }
             return Int(name).flatMap { values.indices.contains($0) ? values[$0] : nil }
         }
-        if let found = child(path) { return found }
+        var first = child(path)
         for dot in path.utf8.indices where path.utf8[dot] == UInt8(ascii: ".") {
             let rest = path[path.utf8.index(after: dot)...]
-            if let inner = child(path[..<dot]), let found = value(at: rest, in: inner) { return found }
+            guard let inner = child(path[..<dot]), let found = value(at: rest, in: inner, isAmbiguous: &isAmbiguous) else {
+                continue
+            }
+            if first == nil { first = found } else { isAmbiguous = true }
         }
-        return nil
+        return first
     }
 
     /// A value as mongoexport writes it in CSV, and what it is to a spreadsheet; nil for null.

@@ -20,7 +20,7 @@ struct DocumentCSVPrinter {
         var documents = values.compactMap(\.asDocument)
         if documents.count < values.count { documents = values.map { ["value": $0] } }
         for document in documents { csv.addColumns(of: document) }
-        if !documents.isEmpty { write(csv.header + csv.records(documents[...])) }
+        if !documents.isEmpty { write(csv.header + csv.records(documents[...], warn: shell.warn)) }
     }
 
     mutating func show(_ cursor: inout DocumentCursor, from runner: OperationRunner) async throws(ShellError) {
@@ -41,7 +41,7 @@ struct DocumentCSVPrinter {
                         + "of documents, so the header lacks it; use `tholos export` or the format json"
                 )
             }
-            write(csv.records(batch))
+            write(csv.records(batch, warn: shell.warn))
         }
     }
 

@@ -54,7 +54,10 @@ final class DocumentSession {
         let statement: String = input.text
         let words = Self.words(of: statement)
         let topic = words.count == 2 && words[0].lowercased() == "show" ? words[1].lowercased() : ""
-        if await isAnsweredByCQL(topic) { return await shell.send("DESCRIBE \(topic)", place: place) }
+        if await isAnsweredByCQL(topic) {
+            // DESCRIBE prints the text of cqlsh in every format, but CSV and JSON need its rows.
+            return await shell.send("DESCRIBE \(topic)", as: shell.settings.format == .table ? .describe : .other, place: place)
+        }
         let isListing = ["dbs", "databases", "collections", "tables", "users", "roles"].contains(topic)
         guard isListing || (input.isJavaScript && Self.usedName(in: statement) == nil) else { return nil }
         let first: String = InputLanguage.word(statement.utf8)

@@ -10,9 +10,9 @@ internal import TextFormat
 
 extension ShellSession {
     /// Sends a statement to the database and shows what it yields; whether it succeeded.
-    func send(_ statement: String, place: ScriptPlace?) async -> Bool {
+    func send(_ statement: String, as kind: StatementKind? = nil, place: ScriptPlace?) async -> Bool {
         let started = clock.monotonicNanoseconds()
-        let kind = StatementKind(statement)
+        let kind = kind ?? StatementKind(statement)
         var options = options(for: kind)
         let isTraced = options.isTraced
         let database = DocumentSession.usedName(in: statement)
