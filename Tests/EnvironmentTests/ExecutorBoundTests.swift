@@ -37,7 +37,8 @@ import Testing
             let counter = Counter()
             for executor in [ManualExecutor(), ManualExecutor()] { counter.increment(on: executor) }
         }
-        #expect(String(decoding: result?.standardErrorContent ?? [], as: UTF8.self).contains("used from another"))
+        let errors = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
+        #expect(errors.contains("used from another"))
     }
 
     @Test func aPlainThreadMayNotUseTheStateOfARunningExecutor() async {

@@ -24,6 +24,7 @@ import Testing
         let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
             try OwnershipTests.lookUpTable(from: 1)
         }
-        #expect(String(decoding: result?.standardErrorContent ?? [], as: UTF8.self).contains("used from another"))
+        let errors = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
+        #expect(errors.contains("used from another"))
     }
 }
