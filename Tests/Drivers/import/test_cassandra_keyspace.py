@@ -118,3 +118,19 @@ def test_a_stale_snapshot_of_one_node_gets_a_warning(run, tmp_path, day):
     for number, own in ((1, 1), (2, day)):
         (snapshot(tmp_path, "deletions", number) / "manifest.json").write_text(f'{{"created_at": "2024-01-{own:02}T00:00:00Z"}}')
     assert ("gc_grace_seconds (864,000) apart" in run()) == (day == 12)
+
+
+def test_empty_backups_are_no_error(run, tmp_path):
+    folder = snapshot(tmp_path, "counters").parents[1] / "backups"
+    folder.mkdir()
+    assert "nothing to import" in run(folders=[folder])
+
+
+def test_an_old_snapshot_gets_a_warning_the_second_time_and_when_that_resumes(run, tmp_path):
+    folders = [snapshot(tmp_path, table) for table in ("altered", "counters")]
+    (folders[0] / "manifest.json").write_text('{"created_at": "2024-01-01T00:00:00Z"}')
+    assert "keeps tombstones" not in run(folders=folders[:1])
+    (folders[1] / "me-2-big-Data.db").write_text("damaged")
+    for resumes in (False, True):
+        output = run(folders=folders, code=3)
+        assert "keeps tombstones" in output and ("Resuming" in output) == resumes

@@ -311,3 +311,12 @@ def test_a_comparison_that_would_prove_nothing_is_refused(move):
     assert "the same cluster" in move.verify(code=2)[0]
     move.address = f"app:se/cret@{NET}.2"
     assert "cret" not in move.verify(code=2)[0]
+
+
+def test_a_row_without_values_gets_a_warning_and_an_empty_key_is_no_null(move):
+    move.both(*(f"CREATE TABLE {table} (p int, c int, s int static, v int, PRIMARY KEY (p, c))" for table in "ab"))
+    move.insert(["INSERT INTO a (p, s) VALUES (1, 1)", "INSERT INTO a (p, c, v) VALUES (2, 1, 1)"])
+    move.source.execute("INSERT INTO b (p, c) VALUES (1, blobasint(0x))")
+    with move.start() as process:
+        output = process.communicate()[0]
+    assert f"{KEYS_ONLY}: k.b" in output and "k.a" not in output and "c = blobasint(0x) is missing" in output

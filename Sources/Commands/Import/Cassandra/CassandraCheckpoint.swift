@@ -2,6 +2,8 @@
 
 internal import Bytes
 internal import CassandraSSTable
+internal import Model
+internal import ToolSupport
 
 /// How far an import of SSTables has come: every partition before these offsets is written.
 ///
@@ -13,6 +15,8 @@ struct CassandraCheckpoint {
     let fingerprint: Int
     var counts: SSTableMerge.Counts = SSTableMerge.Counts()
     var offsets: [Int] = []
+    /// Those of the first run. A later run cannot find them again, because the table already remembers the snapshot.
+    var warnings: [String] = []
 
     init(describing parts: [String]) { fingerprint = Self.hash(parts.joined(separator: "\n")) }
 
@@ -30,12 +34,14 @@ struct CassandraCheckpoint {
         let named = lines[1].firstMatch(of: #/live=(\d+) deleted=(\d+)/#)
         counts.liveRows = named.flatMap { Int($0.1) } ?? counts.rows
         counts.deletedRows = named.flatMap { Int($0.2) } ?? 0
+        warnings = lines[1].matches(of: #/warning=(\S+)/#).map { $0.1.percentDecoded }
     }
 
     var text: String {
         let numbers = [fingerprint, counts.partitions, counts.rows, counts.partitionDeletions, counts.rangeDeletions] + offsets
         let words = numbers.map(String.init) + ["live=\(counts.liveRows)", "deleted=\(counts.deletedRows)"]
-        let body = Self.title + words.joined(separator: " ")
+        let encoded = warnings.map { "warning=" + $0.utf8.map { "%\(TextDigits.hexadecimal([$0]))" }.joined() }
+        let body = Self.title + (words + encoded).joined(separator: " ")
         return "\(body)\n\(Self.hash(body))\n"
     }
 

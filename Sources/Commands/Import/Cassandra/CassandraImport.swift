@@ -94,7 +94,7 @@ struct CassandraImport {
         let folders = try Set(finder.sstables.map(\.folder)).sorted().map { (path) throws(ImportError) in
             try SnapshotFolder(path, environment.fileSystem)
         }
-        let catchUp = CatchUp(of: destination.table, hasRows: await connection.hasRows(), from: folders)
+        let catchUp = CatchUp(of: destination.table, hasRows: await connection.hasRows(), from: folders, clock: environment.clock)
         for (column, time) in catchUp.begun.dropTimes { destination.noteDrop(of: column, at: time) }
         let scanners = try finder.sstables.map { (sstable) throws(ImportError) in try scanner(sstable, destination) }
         let keyWarnings = try folders.map { (folder) throws(ImportError) in try folder.compareKey(with: destination.table) }
@@ -114,9 +114,10 @@ struct CassandraImport {
             output.line("Resuming after \(Text.count(saved.counts.rows, "row")); --fresh starts over")
         } else {
             try verify(finder.sstables, destination, size: size)
-            (Set(keyWarnings.compactMap(\.self)).sorted() + catchUp.warnings).forEach(output.warn)
-            if !isOneOfSeveral { output.warn(Self.ringWarning) }
+            checkpoint.warnings = Set(keyWarnings.compactMap(\.self)).sorted() + catchUp.warnings
         }
+        checkpoint.warnings.forEach(output.warn)
+        if !isOneOfSeveral { output.warn(Self.ringWarning) }
         let merge = try reading { () throws(CassandraError) in
             try SSTableMerge(scanners, table: destination.table, from: checkpoint.offsets, counts: checkpoint.counts)
         }

@@ -14,7 +14,7 @@ struct CatchUp {
     private(set) var completed: SourceRecord = SourceRecord()
     private(set) var warnings: [String] = []
 
-    init(of table: TableSchema, hasRows: Bool, from folders: [SnapshotFolder]) {
+    init(of table: TableSchema, hasRows: Bool, from folders: [SnapshotFolder], clock: any Clock) {
         begun = SourceRecord(of: table)
         let hasData = hasRows || begun != SourceRecord()
         let ids = Set(folders.map { $0.schema?.tableID ?? SnapshotFolder.tableID(in: $0.path) } + [hasRows ? begun.tableID : nil])
@@ -42,6 +42,13 @@ struct CatchUp {
         completed = begun
         let grace = snapshots.compactMap { $0.schema?.graceSeconds }.min() ?? Int(table.options.gcGraceSeconds)
         if hasData, !snapshots.isEmpty { compareTimes(of: snapshots, grace: grace) }
+        let kept = Int(table.options.gcGraceSeconds)
+        if hasData, let first = times.min(), Double(clock.microsecondsSinceEpoch()) - Double(first) > Double(kept) * 1e6 {
+            warnings.append(
+                "the snapshot of \(Self.text(first)) is older than the \(kept.grouped) s for which the table keeps tombstones, so rows "
+                    + "that a catch-up or a client has deleted since may return; TRUNCATE it and import a new snapshot"
+            )
+        }
         if let first = times.min(), let last = times.max(), Double(last) - Double(first) > Double(grace) * 1e6 {
             warnings.append(
                 "the snapshots of \(Self.text(first)) and \(Self.text(last)) are more than gc_grace_seconds (\(grace.grouped)) "

@@ -38,7 +38,8 @@ extension ImportCommand {
         }
         if let format = reading.format { return format == .cassandra }
         return ([table] + files).contains {
-            (try? SnapshotTable.folders(in: $0, fileSystem))?.contains(where: \.hasSSTables) == true
+            if SnapshotTable.isBackups($0), SnapshotFolder.tableID(in: $0) != nil { return true }
+            return (try? SnapshotTable.folders(in: $0, fileSystem))?.contains(where: \.hasSSTables) == true
         }
     }
 

@@ -17,6 +17,10 @@ struct KeyspaceImport {
     /// Returns the exit code.
     func run(excluding excluded: [String], embedded: String?, node: ClientSettings) async throws -> Int32 {
         let tables = try SnapshotTable.find(in: options.files, excluding: excluded, environment.fileSystem)
+        guard !tables.isEmpty else {
+            output.warn("the backups have nothing to import; writes appear there after `nodetool enablebackup` and a flush")
+            return ImportExit.complete
+        }
         output.warn(CassandraImport.ringWarning)
         let nodeCount = tables.map { $0.folders.count(where: \.isSnapshot) }.max() ?? 0
         for table in tables where table.folders.count < nodeCount && !table.isView {

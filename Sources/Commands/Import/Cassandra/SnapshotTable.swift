@@ -66,6 +66,11 @@ struct SnapshotTable {
         return try (hasSSTables || isSnapshot ? [own] : []) + below.flatMap { try folders(in: $0, fileSystem, depth: depth + 1) }
     }
 
+    /// Whether the path is a `backups` folder, which is empty until Cassandra flushes a write.
+    static func isBackups(_ path: String) -> Bool {
+        FilePath.name(of: InputStore.resolved(path)) == "backups"
+    }
+
     /// Finds the tables in `paths`, in the order of their names.
     static func find(in paths: [String], excluding excluded: [String], _ fileSystem: any FileSystem) throws -> [SnapshotTable] {
         func isWanted(_ name: TableName) -> Bool {
@@ -75,7 +80,7 @@ struct SnapshotTable {
         for path in paths {
             guard try fileSystem.kind(path) == .directory else { throw ImportError.usage("\(path) is not a folder") }
             let own = try folders(in: path, fileSystem)
-            guard !own.isEmpty || FilePath.name(of: InputStore.resolved(path)) == "backups" else {
+            guard !own.isEmpty || isBackups(path) else {
                 throw ImportError.usage("found no snapshot in \(path); `nodetool snapshot` writes one")
             }
             found += own.filter { $0.owner.map(isWanted) ?? true }
@@ -87,7 +92,9 @@ struct SnapshotTable {
             try SnapshotFolder.checkManifest(in: folder.path, fileSystem)
             if tables[table.name] == nil { tables[table.name] = table } else { try tables[table.name]?.add(table) }
         }
-        guard !tables.isEmpty else { throw ImportError.usage("found no table to import in \(paths.joined(separator: ", "))") }
+        guard !tables.isEmpty || paths.allSatisfy(isBackups) else {
+            throw ImportError.usage("found no table to import in \(paths.joined(separator: ", "))")
+        }
         return tables.values.sorted { $0.name.description < $1.name.description }
     }
 

@@ -63,10 +63,27 @@ struct ComparedTable: Sendable {
 
     func isStatic(_ key: RowKey) -> Bool { key.count == partitionKeyCount && key.count < keys.count }
 
+    /// Whether a page has a row whose regular columns are all null; false if the table has none.
+    func hasRowWithoutValues(_ page: ByteView) -> Bool {
+        guard columns.contains(where: { $0.column.kind == .regular }) else { return false }
+        var cells = ElementReader(tuple: page)
+        while !cells.isAtEnd {
+            var hasOnlyKey = true
+            for (column, hasTimes) in columns {
+                // A null in the key marks a partition that has only static values.
+                if cells.nextField() == nil ? column.isKey : column.kind == .regular { hasOnlyKey = false }
+                if hasTimes { _ = (cells.nextField(), cells.nextField()) }
+            }
+            if hasOnlyKey { return true }
+        }
+        return false
+    }
+
     /// The key as a WHERE clause has it.
     func text(of key: RowKey) -> String {
         zip(keys, key).map { column, value in
-            let literal = value.withView(column.type.literal)
+            let plain = value.withView(column.type.literal)
+            let literal = plain == "null" ? "blobas\(column.type)(0x)" : plain
             return "\(CQLIdentifier.quotedIfNeeded(column.name)) = \(literal.prefix(200))\(literal.count > 200 ? "…" : "")"
         }.joined(separator: " AND ")
     }

@@ -13,6 +13,7 @@ struct RowComparison: Sendable {
         var rowCount: Int = 0
         var extraRowCount: Int = 0
         var byteCount: Int = 0
+        var hasRowWithoutValues: Bool = false
         /// The rows that differ, perhaps only because a write was in flight.
         var suspects: [ComparedTable.RowKey] = []
     }
@@ -96,10 +97,12 @@ struct RowComparison: Sendable {
 
     /// Fetches the pages that are due, and compares rows until one side needs another.
     mutating func step(pageSize: Int) async throws -> Findings {
+        let isNewPage = source.needsPage
         try await fetch(pageSize: pageSize)
         let pages = (source.cells, target.cells)
         let before = (rows: source.rowsLeft, bytes: source.offset + target.offset)
         var findings = pages.0.withView { originals in pages.1.withView { merge(originals, $0) } }
+        findings.hasRowWithoutValues = isNewPage && pages.0.withView { table.hasRowWithoutValues($0) }
         findings.rowCount = before.rows - source.rowsLeft
         findings.byteCount = source.offset + target.offset - before.bytes
         return findings
