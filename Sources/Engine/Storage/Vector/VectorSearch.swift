@@ -44,8 +44,8 @@ package final class VectorSearch: @unchecked Sendable {  // Owner: the shard's e
     @ShardOwned private var tieCount: Int = 0
     @ShardOwned private var isScanDone: Bool = false
     @ShardOwned private var unitsLeft: Int = 0
-    /// A row at which the filter has used up its turn.
-    @ShardOwned private var costlyRow: VectorMatch?
+    /// A row at which the filter has used up its turn. It is tested off the shard.
+    private var costlyRow: VectorMatch?
 
     package private(set) var nearest: NearestMatches
     /// How many rows were read, and how many of them failed the filter.

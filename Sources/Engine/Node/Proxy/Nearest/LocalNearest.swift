@@ -9,14 +9,14 @@ internal import Storage
 /// Reading a row costs more than finding it. So the shards first only estimate distances, and then read the candidates that are
 /// among the nearest of the whole node. A last round follows if some of those were stale or farther than estimated.
 final class LocalNearest: @unchecked Sendable {  // Each shard uses its own part; the last that ends a round reads all.
-    private final class Part: @unchecked Sendable {  // Owner: the shard's executor.
+    private final class Part: @unchecked Sendable {  // Owner: the shard's executor, during a round.
         let shard: Shard
         let tokens: [TokenRange]
         let memory: MemoryReservation
-        @ShardOwned var search: VectorSearch?
-        @ShardOwned var estimates: [Double] = []
-        @ShardOwned var horizon: Double = -.infinity
-        @ShardOwned var usage: ReadUsage = ReadUsage()
+        var search: VectorSearch?
+        var estimates: [Double] = []
+        var horizon: Double = -.infinity
+        var usage: ReadUsage = ReadUsage()
 
         init(_ shard: Shard, _ tokens: [TokenRange], _ budget: MemoryBudget) {
             self.shard = shard

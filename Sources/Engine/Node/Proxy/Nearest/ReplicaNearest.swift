@@ -10,7 +10,7 @@ internal import Storage
 ///
 /// A replica may be behind, so the merged rows are measured and filtered again. If too few are left, the replicas are asked for
 /// more; at last all rows are scanned. A node that fails or is slow is replaced by other replicas.
-final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the shard's executor.
+final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the shard's executor; `filterRows` may run off it.
     static let messages: (request: MessageKind, answer: MessageKind) = (.nearest, .nearestAnswer)
     static let patience: UInt64 = 2_000_000_000
     private static let keysPerReadMax: Int = 256
@@ -27,12 +27,12 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
     @ShardOwned private var wanted: Int
     /// Starts small and follows the size of the rows.
     @ShardOwned private var keysPerRead: Int = 16
-    @ShardOwned private var nearest: NearestMatches
+    private var nearest: NearestMatches
     private let memory: MemoryReservation
-    @ShardOwned private var result: NearestResult = NearestResult()
+    private var result: NearestResult = NearestResult()
     @ShardOwned private var seen: Set<[UInt8]> = []
     /// Rows that were read and are near enough, and have yet to be filtered; nearest last.
-    @ShardOwned private var unfiltered: [VectorMatch] = []
+    private var unfiltered: [VectorMatch] = []
 
     init(
         _ search: NearestSearch,
