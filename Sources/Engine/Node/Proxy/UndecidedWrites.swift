@@ -64,9 +64,7 @@ private struct UndecidedWrites: Sendable {
 
     /// The request carries this node's epoch, so the member answers only once it has the schema, and with it the fence.
     private func ask(_ request: ReadRequest) async -> InternodeMessage? {
-        await withUnsafeContinuation { continuation in
-            ask(request, restarts: 0) { continuation.resume(returning: $0) }
-        }
+        await completion { done in ask(request, restarts: 0) { done($0) } }
     }
 
     private func ask(_ request: ReadRequest, restarts: Int, done: @escaping @Sendable (InternodeMessage?) -> Void) {

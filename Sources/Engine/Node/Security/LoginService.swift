@@ -89,9 +89,7 @@ package struct LoginService: Sendable {
     }
 
     package func makeVerifier(password: String, sha1User: String? = nil) async -> Result<PasswordVerifier, LoginFailure> {
-        await withCheckedContinuation { continuation in
-            makeVerifier(password: password, sha1User: sha1User) { continuation.resume(returning: $0) }
-        }
+        await completion { done in makeVerifier(password: password, sha1User: sha1User) { done($0) } }
     }
 
     // MARK: Passwords in plain text

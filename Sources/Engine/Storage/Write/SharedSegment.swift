@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Environment
 internal import Synchronization
 
 /// A segment of one shard's commit log that has *shared records*, whose rows go into the memtables of any shard.

@@ -4,7 +4,6 @@ internal import Access
 internal import Bytes
 internal import CQLProtocol
 internal import Model
-import Synchronization
 
 /// Adapts a request on a table with masks for a role without UNMASK.
 struct MaskedRequest {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import BSON
 internal import Bytes
 internal import CPCRE2
 internal import Environment

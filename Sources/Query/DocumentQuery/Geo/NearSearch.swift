@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
-internal import Bytes
 internal import CSphere
 internal import Synchronization
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
-internal import Bytes
 
 extension KeyPattern {
     /// How a field gets its values, if they are not simply those at its path.

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import BSON
-
 /// The constraints of a filter, worked out once for all indexes.
 struct AnalyzedFilter {
     /// A branch of an `$or`, and what it adds to the shared constraints.

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import BSON
 internal import Environment
 
 /// `charge` and `allocate` for code that does not throw.

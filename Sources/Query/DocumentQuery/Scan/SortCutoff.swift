@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
-internal import Bytes
 internal import Environment
 
 /// The last key that a top-k sort has kept so far. A scan skips the documents that sort after it.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
-internal import Bytes
 
 /// A sort specification such as `{age: -1, name: 1}`.
 package final class SortOrder: Sendable {

@@ -97,9 +97,7 @@ extension StorageProxy {
     }
 
     package func findNearest(_ search: NearestSearch) async throws(ProxyError) -> NearestResult {
-        let result: Result<NearestResult, ProxyError> = await withUnsafeContinuation { continuation in
-            findNearest(search) { continuation.resume(returning: $0) }
-        }
+        let result = await completion { done in findNearest(search) { done($0) } }
         return try result.get()
     }
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
 internal import Model
 
 /// Counts with the totals that earlier counts have left in `CountedBlocks`.

@@ -3,7 +3,6 @@
 internal import Bytes
 internal import CQLProtocol
 internal import Cluster
-internal import Environment
 internal import Model
 internal import Node
 internal import Storage

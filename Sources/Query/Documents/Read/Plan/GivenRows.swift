@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
-internal import Bytes
 internal import DocumentQuery
 internal import Environment
 internal import Storage
