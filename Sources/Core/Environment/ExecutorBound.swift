@@ -35,8 +35,8 @@
     }
 #else
     // Even a wrapper without a check makes the optimizer copy large values. This macro of the toolchain expands to nothing.
-    @attached(accessor)
+    @attached(accessor, names: named(willSet))
     package macro ShardOwned() = #externalMacro(module: "ObservationMacros", type: "ObservationIgnoredMacro")
-    @attached(accessor)
+    @attached(accessor, names: named(willSet))
     package macro MemberOwned() = #externalMacro(module: "ObservationMacros", type: "ObservationIgnoredMacro")
 #endif
