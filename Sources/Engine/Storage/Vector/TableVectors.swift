@@ -45,6 +45,7 @@ final class TableVectors: @unchecked Sendable {  // Owner: the shard's executor,
     @ShardOwned var hasWarned: Bool = false
     /// The bytes of the active memtable's vectors at the last tick.
     @ShardOwned var lastMemtableBytes: Int = 0
+    @ShardOwned var isTicking: Bool = false
 
     init(memory: VectorMemory, limit: Int) { (self.memory, memoryLimit) = (memory, limit) }
 

@@ -20,9 +20,7 @@ struct VectorIndexer: Sendable {
     /// Call it whenever the table's SSTables or indexes have changed.
     static func update(_ table: TableStore, in store: ShardStore) {
         if table.vectors == nil, store.has(table), table.schema.indexes.contains(where: table.schema.isVectorIndex) {
-            let state: TableVectors = TableVectors(memory: store.files.vectorMemory, limit: store.options.vectorMemory)
-            table.vectors = state
-            VectorIndexer(store: store, table: table, state: state).scheduleTick()
+            table.vectors = TableVectors(memory: store.files.vectorMemory, limit: store.options.vectorMemory)
         }
         if let state = table.vectors { VectorIndexer(store: store, table: table, state: state).update() }
     }
@@ -44,6 +42,8 @@ struct VectorIndexer: Sendable {
         }
         if indexes.isEmpty { table.vectors = nil }
         guard store.log != nil, !store.isClosed else { return }
+        // An earlier tick would race with the recovery, which does not run on the executor.
+        if !exchange(&state.isTicking, with: true) { scheduleTick() }
         let now: UInt64 = store.environment.clock.monotonicNanoseconds()
         let room: Int = state.memoryLimit - state.memory.byteCount
         let ready: [FileVectors] = live.filter {
