@@ -471,7 +471,7 @@ import Testing
                 _ = try? node.write(small)
                 _ = try? node.flush()
             }
-            fileCount.value = node.sstablePaths(other).count
+            fileCount.value = CurrentExecutor.betweenJobs { node.sstablePaths(other).count }
         }
         try startCompaction(node)
         let result = Box<StorageError??>(nil)

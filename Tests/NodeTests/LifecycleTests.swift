@@ -452,7 +452,7 @@ import Testing
         let isOnShard = Box(false)
         faults.onOperation = { operation, path in
             if shard.executor.isCurrent { isOnShard.value = true }
-            if operation == .rename, path.hasSuffix(".sst.tmp") { shard.store.removeTables([id]) }
+            if operation == .rename, path.hasSuffix(".sst.tmp") { CurrentExecutor.betweenJobs { shard.store.removeTables([id]) } }
         }
         try node.flush()
         #expect(sstables() == [])

@@ -37,6 +37,14 @@ package enum CurrentExecutor {
         body()
     }
 
+    /// Lets a test use the state of stepped executors from within a job of another one.
+    package static func betweenJobs<Result>(_ body: () -> Result) -> Result {
+        let outer = pthread_getspecific(key)
+        defer { pthread_setspecific(key, outer) }
+        pthread_setspecific(key, nil)
+        return body()
+    }
+
     /// Makes all that the calling thread does from now on the work of `executor`.
     package static func enter(_ executor: AnyObject, isStepped: Bool = false) {
         let address = UInt(bitPattern: ObjectIdentifier(executor))

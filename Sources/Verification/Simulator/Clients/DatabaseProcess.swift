@@ -26,7 +26,7 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
     package var isReady: Bool { hasStarted && !isInOtherCluster && node.member?.outage != .superseded }
 
     /// Whether it has founded or joined another cluster than the one that clients use.
-    var isInOtherCluster: Bool { cluster != nil && (node.member?.identity ?? cluster) != cluster }
+    var isInOtherCluster: Bool { cluster != nil && CurrentExecutor.betweenJobs { node.member?.identity ?? cluster } != cluster }
 
     /// Opens the node's files.
     ///
