@@ -98,6 +98,36 @@ import Testing
         #expect(member.membership.repairCount == 0)
     }
 
+    @Test func aFutureTimestampDoesNotEndTheHoldOfAnExpiredValue() throws {
+        let cluster = try makeCluster(east: 1, west: 1, options: "gc_grace_seconds = 0")
+        let timestamp = try cluster.member(cluster.machines[0]).wallTime + 3_600_000_000
+        try cluster.execute("UPDATE k.t SET v = 1 WHERE id = 0")
+        try cluster.stop(cluster.machines[1])
+        try cluster.execute("UPDATE k.t USING TTL 30 AND TIMESTAMP \(timestamp) SET v = 2 WHERE id = 0", at: .one)
+        run(seconds: 3)
+        try cluster.start(cluster.machines[1])
+        run(seconds: 40)
+        for _ in 0..<2 { #expect(try filesAfterCompaction(cluster) == 1) }
+        #expect(try rows(cluster).isEmpty)
+    }
+
+    @Test func aReplicaWithABadDiskCountsAsAbsent() throws {
+        let cluster = try makeCluster(east: 1, west: 1)
+        let bad = cluster.machines[1]
+        let node = try cluster.member(bad).node
+        node.diskWatch.start(node) { _ in }
+        try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0)")
+        run(seconds: 10)
+        bad.disk.writeErrorShare = 1
+        try cluster.execute("DELETE FROM k.t WHERE id = 0", at: .one)
+        run(seconds: 20)
+        #expect(try filesAfterCompaction(cluster) == 1)
+        bad.crash(.none)
+        bad.disk.writeErrorShare = 0
+        try cluster.start(bad)
+        #expect(try rows(cluster).isEmpty)
+    }
+
     @Test func theLowestHostIDPrevailsIfEqualSidesHaveBothPurged() throws {
         let cluster = try makeCluster(east: 1, west: 1)
         let members = try cluster.machines.map(cluster.member).sorted { $0.id < $1.id }

@@ -54,6 +54,8 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
     package static let lostRowsAt: StateKey = StateKey(rawValue: 22)
     /// The peers for which the node has dropped hints: the first 8 characters of their host ids, separated by commas.
     package static let droppedHints: StateKey = StateKey(rawValue: 23)
+    /// "true" while the node cannot store writes.
+    package static let diskFailing: StateKey = StateKey(rawValue: 24)
 
     /// The value of `status` after a clean stop.
     package static let shutdownStatus = "shutdown"
@@ -64,7 +66,7 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
         "STATUS", "LOAD", "SCHEMA", "DC", "RACK", "RELEASE_VERSION", "HOST_ID", "RPC_ADDRESS",
         "METADATA_EPOCH", "SHARDS", "SEVERITY", "SETTLED", "BUILT_VIEWS", "RPC_READY", "READ_USAGE",
         "FEATURE_LEVEL", "CLUSTER_LEVEL", "REPLICA_SET", "SUPPORTED_LEVEL", "UNREPAIRED_SINCE", "MISSED_PURGES", "LEFTOVERS",
-        "LOST_ROWS_AT", "DROPPED_HINTS",
+        "LOST_ROWS_AT", "DROPPED_HINTS", "DISK_FAILING",
     ]
 
     /// The name that users of `nodetool gossipinfo` know.

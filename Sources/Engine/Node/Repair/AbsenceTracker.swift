@@ -101,6 +101,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     }
 
     private func observe(_ peer: NodeID, now: Int64, _ member: ClusterMember) {
+        // A peer with a bad disk misses deletions although its heartbeats go on.
+        if member.gossip.gossiper.state(of: peer)?[.diskFailing] == "true" { return absences.noteAway(peer, startedAt: startedAt) }
         let isReachable = member.coordinator.isReachable(peer)
         if let heard = absences.lastHeard[peer], now - heard > Self.silenceMax { absences.noteAway(peer, startedAt: startedAt) }
         if let state = member.gossip.gossiper.state(of: peer),
@@ -136,6 +138,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             member.gossip.say(.lostRowsAt, "")
             try? lostRows.take()?.noteRepaired()
         }
+        member.gossip.say(.diskFailing, member.node.diskWatch.isFailing ? "true" : "")
         staleRanges.tick(member)
         droppedHints.tick(member, hasAbsences: !absences.gaps.isEmpty)
         member.gossip.say(.unrepairedSince, absences.gaps.values.map(\.start).min().map { String($0) } ?? "")

@@ -26,6 +26,8 @@ extension TableStore {
         // Compaction removes the TTL of an expired value, and then only its timestamp tells.
         let mayLackTTLs = statistics.expiringCellCount > 0 && statistics.cellTombstoneCount > 0
         if mayLackTTLs, statistics.minTimestamp / 1_000_000 < presence.lowerBound { return true }
+        // A client's timestamp that lies beyond the expiry is not the time of the write.
+        if mayLackTTLs, statistics.maxTimestamp / 1_000_000 > statistics.maxLocalTime { return true }
         return !isLater || file.hasTimes(from: PurgeHorizon(presence.upperBound), to: horizon)
     }
 
