@@ -25,6 +25,8 @@ final class StaleRanges: @unchecked Sendable {  // Owner: the member's control e
     @MemberOwned private var nextAttempt: Int64 = 0
     @MemberOwned private var isRunning: Bool = false
     @MemberOwned private var lastFailure: String?
+    /// The tables that were checked for future timestamps.
+    @MemberOwned private var checked: Set<UUID> = []
 
     /// Stops the reads of all replicated ranges of the tables whose grace period is short enough for the missed purge.
     func withhold(_ member: ClusterMember) {
@@ -71,6 +73,7 @@ final class StaleRanges: @unchecked Sendable {  // Owner: the member's control e
         guard let table = member.node.schema.table(storageID: storageID), let map = view.placement(of: table.keyspace)?.map else {
             return set([], of: storageID, member)
         }
+        await warnOfFutureTimestamps(in: table, member)
         let lost = view.nodes.filter(\.isLost).map(\.id)
         var failure: String?
         var compared: [TokenRange] = []
@@ -95,6 +98,17 @@ final class StaleRanges: @unchecked Sendable {  // Owner: the member's control e
         guard let failure, exchange(&lastFailure, with: failure) != failure else { return }
         LogLevel.warning.write(
             "Cannot compare \(table.qualifiedName) with its other replicas; will retry: \(failure)",
+            to: member.notice
+        )
+    }
+
+    /// Such a value cannot be told from a write that is still on its way to the others, so it stays.
+    private func warnOfFutureTimestamps(in table: TableSchema, _ member: ClusterMember) async {
+        guard table.keepsLastCopies, checked.insert(table.storageID).inserted else { return }
+        let files = await member.node.sstableStatistics(of: [table])
+        guard files.contains(where: { $0.maxTimestamp > $0.createdAt + Self.pause }) else { return }
+        LogLevel.error.write(
+            "Deleted rows of \(table.qualifiedName) may return, because it has timestamps in the future; repeat its recent deletions",
             to: member.notice
         )
     }
