@@ -70,12 +70,15 @@ import Testing
         #expect(try rows(cluster) == [2: 7])
     }
 
-    @Test func aTimeoutPurgesExpiredRowsWhileAReplicaIsDown() throws {
+    @Test func aTimeoutKeepsAnExpiredValueThatAReplicaHasMissed() throws {
         let cluster = try makeCluster(east: 1, west: 1)
+        try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 1)")
         try cluster.stop(cluster.machines[1])
         try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0) USING TTL 2", at: .one)
         run(seconds: 10)
-        #expect(try filesAfterCompaction(cluster) == 0)
+        #expect(try filesAfterCompaction(cluster) == 1)
+        try cluster.start(cluster.machines[1])
+        #expect(try rows(cluster).isEmpty)
     }
 
     @Test(arguments: [false, true]) func aHoldCoversOnlyTheWritesOfTheAbsence(missesWrite: Bool) throws {

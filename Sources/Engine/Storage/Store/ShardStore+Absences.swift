@@ -4,17 +4,6 @@ internal import Environment
 package import Model
 
 extension TableStore {
-    /// An explicit timeout lets expired values go while a replica is down, but no tombstone that the replica may lack.
-    ///
-    /// Without the tombstone, nobody could tell a deleted row from one that only that replica has.
-    private func purgesByTimeout(now: Int64) -> Bool {
-        guard schema.purging.isExplicit, schema.purging.heedsAbsences, schema.view == nil, absenceHorizon != nil else {
-            return false
-        }
-        let graceHorizon = schema.purging.graceHorizon(now: now)
-        return !sstables.contains { $0.reader.statistics.tombstoneCount > 0 && isHeld($0, before: graceHorizon) }
-    }
-
     /// Whether a replica may have missed a tombstone of a file, or a value that expires, with a time before `horizon`.
     func isHeld(_ file: LiveSSTable, before horizon: Int64) -> Bool {
         guard let absenceHorizon else { return true }
@@ -31,14 +20,9 @@ extension TableStore {
         return !isLater || file.hasTimes(from: PurgeHorizon(presence.upperBound), to: horizon)
     }
 
-    /// Like `purgeHorizon`, which reads go by, but with `purgesByTimeout`.
-    func compactionHorizon(now: Int64) -> PurgeHorizon {
-        purgesByTimeout(now: now) ? PurgeHorizon(schema.purging.graceHorizon(now: now)) : purgeHorizon(now: now)
-    }
-
     /// Estimates the bytes of tombstones and expired values that are kept only for a replica that was down.
     func heldTombstoneBytes(now: Int64) -> Int {
-        guard schema.purging.heedsAbsences, !purgesByTimeout(now: now), absenceHorizon != nil else { return 0 }
+        guard schema.purging.heedsAbsences, absenceHorizon != nil else { return 0 }
         let graceHorizon = schema.purging.graceHorizon(now: now)
         return sstables.reduce(0) { sum, sstable in
             let statistics = sstable.reader.statistics
