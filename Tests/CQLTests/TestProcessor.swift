@@ -4,6 +4,7 @@ import Access
 import Bytes
 import CQL
 import CQLProtocol
+@testable import ControlPlane
 import Environment
 import Model
 import Node

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+@testable import ControlPlane
 import Environment
 import FaultInjection
 import Model

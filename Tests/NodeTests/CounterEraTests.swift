@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Bytes
+@testable import ControlPlane
 import Environment
 import Model
 @testable import ModelTest

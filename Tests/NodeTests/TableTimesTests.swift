@@ -44,7 +44,7 @@ import Testing
             timeout: 1_000_000
         )
         let answers = Box(0)
-        ReplicaService(node.node).read(request, RequestTerms(epoch: 1)) { _ in answers.value += 1 }
+        ReplicaService(node.node, serveOther: node.node.serve).read(request, RequestTerms(epoch: 1)) { _ in answers.value += 1 }
         node.settleShards()
         node.clock.advance(nanoseconds: 2000)
         node.drain()

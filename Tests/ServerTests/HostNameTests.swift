@@ -4,6 +4,7 @@ import Model
 import Node
 import Testing
 
+@testable import ControlPlane
 @testable import Server
 
 /// Names of machines in a configuration, in place of their addresses.

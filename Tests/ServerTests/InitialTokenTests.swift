@@ -4,6 +4,7 @@ import Model
 import Node
 import Testing
 
+@testable import ControlPlane
 @testable import Server
 
 /// What `initial_token` may say. A cluster would refuse the rest without a word of where it comes from.

@@ -3,6 +3,7 @@
 import Bytes
 @testable import CQL
 import CQLProtocol
+@testable import ControlPlane
 import Environment
 import Model
 @testable import Node

@@ -45,12 +45,12 @@ import Testing
         let processor = QueryProcessor(node: node, system: SystemContext(hostID: node.hostID))
         let outcome = Box<StatementOutcome?>(nil)
         home.executor.execute {
-            coordinator.adopt(alone)
+            coordinator.messenger.adopt(alone)
             let parameters = QueryParameters(consistency: .all)
             processor.query("INSERT INTO k.t (p, v) VALUES (1, 1)", parameters, StatementOrigin(shard: home)) {
                 outcome.value = $0
             }
-            coordinator.adopt(view)
+            coordinator.messenger.adopt(view)
         }
         _ = cluster.world.run(for: SimulatedTime.minute) { outcome.value != nil }
         guard case .success? = outcome.value?.result else {

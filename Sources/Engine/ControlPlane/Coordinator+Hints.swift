@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 extension Coordinator {
@@ -51,16 +52,5 @@ extension Coordinator {
         let set = placement.map.replicas(of: place.token)
         let isOwner = set.pending.isEmpty && set.natural.contains(id)
         return (rest.bytes.array, isOwner && !toAllOwners ? [id] : set.natural + set.pending)
-    }
-
-    /// Where a mutation of one partition writes to: the table's data, and the token; nil if it can't be decoded.
-    static func place(of mutation: [UInt8]) -> (table: UUID, token: Token)? {
-        mutation.withView { view -> (table: UUID, token: Token)? in
-            var reader = MutationReader(view)
-            guard let group = try? reader.nextGroup(), group.count > 0,
-                let (key, _) = try? reader.nextEntry()
-            else { return nil }
-            return (group.storageID, Key.token(of: key))
-        }
     }
 }

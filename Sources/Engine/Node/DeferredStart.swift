@@ -57,7 +57,7 @@ final class DeferredStart: Sendable {
         try node.rewriteMetadataIfNeeded()
         try node.files.manifest.recover()
         try logs.recordLosses(node.files)
-        if !logs.gaps.isEmpty { node.member?.noteLostRows() }
+        if !logs.gaps.isEmpty { node.control?.note(.lostRows) }
         for directory in logs.directories {
             _ = try CommitLog.recover(directory: directory, environment: node.environment) { _, _ in }
         }

@@ -30,7 +30,7 @@ extension Node {
     }
 
     /// The edits that must precede the loss of some keyspaces' receipts.
-    func refusingRetries(in keyspaces: [String], of schema: Schema) -> [SchemaEdit] {
+    package func refusingRetries(in keyspaces: [String], of schema: Schema) -> [SchemaEdit] {
         keyspaces.compactMap { name -> SchemaEdit? in
             guard let end = schema.keyspaces[name].flatMap(retryEnd),
                 end - Self.extensionMin > schema.retryRefusalEnd(of: name) ?? 0

@@ -92,21 +92,21 @@ extension Node {
         done: @escaping @Sendable (StorageError?) -> Void
     ) {
         // Also before: after a crash in the middle no rebuild may pass over what is gone.
-        member?.transferNotes.restartRebuilds()
+        control?.note(.removingRows)
         onEachTable(
             tables,
             { [self] store, table, finish in
                 let keyspace = table.schema.keyspace
                 // Asked on the shard: what it takes of tokens that it gets later comes later.
                 let kept = { @Sendable [self, id = table.schema.storageID] () -> [TokenRange]? in
-                    guard let member, let own = member.coordinator.view.rangesKept(of: keyspace) else { return nil }
-                    return member.leftovers.lastCopies(of: id).reduce(own, TokenRange.union)
+                    guard let control, let own = clusterView?.rangesKept(of: keyspace) else { return nil }
+                    return control.lastCopies(of: id).reduce(own, TokenRange.union)
                 }
                 cleanUp(table, in: store, keeping: kept, merges: merges, done: finish)
             },
             done: { [self] error in
-                member?.transferNotes.restartRebuilds()
-                if let member, error == nil { member.control.execute { member.leftovers.lookAgain() } }
+                control?.note(.removingRows)
+                if error == nil { control?.note(.cleanedUp) }
                 renewLogs(after: error, done: done)
             }
         )
@@ -115,7 +115,7 @@ extension Node {
     /// Removes what tables have of some tokens, by storage id, as a cleanup does with those that other nodes own.
     ///
     /// - Parameter isWanted: asked on each shard before anything of a table goes; all of it stays if not.
-    func remove(
+    package func remove(
         _ ranges: [UUID: [TokenRange]],
         while isWanted: @escaping @Sendable () -> Bool,
         done: @escaping @Sendable (StorageError?) -> Void
@@ -166,7 +166,7 @@ extension Node {
     }
 
     /// Hands on what was deleted from views, in ranges that others own now.
-    func handOnDeletions(of views: [UUID], done: @escaping @Sendable (StorageError?) -> Void) {
+    package func handOnDeletions(of views: [UUID], done: @escaping @Sendable (StorageError?) -> Void) {
         onEachTable(
             views,
             { [self] store, view, finish in
@@ -216,7 +216,7 @@ extension Node {
     ) {
         let found = Collected<[UUID: [SSTableSalvage]]>([:])
         // As for a cleanup.
-        member?.transferNotes.restartRebuilds()
+        control?.note(.removingRows)
         onEachTable(
             damaged.keys.sorted(),
             { store, table, finish in
@@ -229,8 +229,8 @@ extension Node {
                 )
             },
             done: { [self] error in
-                member?.transferNotes.restartRebuilds()
-                if found.value.values.joined().contains(where: { !$0.lost.isEmpty || $0.isLostWhole }) { member?.noteLostRows() }
+                control?.note(.removingRows)
+                if found.value.values.joined().contains(where: { !$0.lost.isEmpty || $0.isLostWhole }) { control?.note(.lostRows) }
                 done(found.value, error)
             }
         )
@@ -270,7 +270,7 @@ extension Node {
     }
 
     /// The bytes of all SSTables. One that shards share is counted once.
-    func measureSize(done: @escaping @Sendable (Int) -> Void) {
+    package func measureSize(done: @escaping @Sendable (Int) -> Void) {
         let sizes = Collected<[UInt64: Int]>([:])
         onEachShard({ shard, finish in
             let own = shard.store.allTables.flatMap { table in table.sstables.map { ($0.number, $0.reader.count) } }
@@ -304,7 +304,7 @@ extension Node {
     /// What the shards' requests wait for, by shard.
     package func measureWaiting(done: @escaping @Sendable ([WaitingRequests]) -> Void) {
         let found = Collected([WaitingRequests](repeating: WaitingRequests(), count: shards.count))
-        let pending = coordinator?.pending
+        let pending = coordinator?.messenger.pending
         onEachShard({ shard, finish in
             let own = WaitingRequests(
                 heldWrites: shard.store.heldWriteCount,
@@ -341,7 +341,7 @@ extension Node {
     /// Limits a table's snapshot to this node's ranges.
     func withoutLeftovers(_ table: Snapshots.Table) -> Snapshots.Table {
         var limited = table
-        limited.ranges = member?.leftovers.keptRanges(of: table.schema.keyspace) ?? [.all]
+        limited.ranges = control?.keptRanges(of: table.schema.keyspace) ?? [.all]
         limited.origin = snapshotOrigin(of: table.schema.keyspace)
         return limited
     }

@@ -4,19 +4,6 @@ internal import Environment
 package import Model
 package import Storage
 
-/// How tables leave their rows behind when they are dropped or truncated.
-package struct AutoSnapshotOptions: Sendable {
-    /// The statements that make a table, to be put beside its files.
-    package var statements: @Sendable (TableSchema) -> String
-    /// How long a snapshot is kept, in seconds; nil until somebody clears it.
-    package var lifetime: Int64?
-
-    package init(statements: @escaping @Sendable (TableSchema) -> String, lifetime: Int64? = nil) {
-        self.statements = statements
-        self.lifetime = lifetime
-    }
-}
-
 /// Before a change of the schema takes rows away, they are kept as a snapshot: it is durable before the change is, so
 /// whatever a crash leaves has the table or the snapshot.
 extension Node {
@@ -28,7 +15,7 @@ extension Node {
 
     /// The tables whose rows edits of `schema` take away, and that leave a snapshot behind. Views don't: they are made of
     /// other tables.
-    func tablesToKeep(before edits: [SchemaEdit], of schema: Schema) -> [(table: TableSchema, isDropped: Bool)] {
+    package func tablesToKeep(before edits: [SchemaEdit], of schema: Schema) -> [(table: TableSchema, isDropped: Bool)] {
         guard options.autoSnapshots != nil, !edits.isEmpty else { return [] }
         var next = schema
         for edit in edits { next.apply(edit, version: schema.version) }
@@ -115,12 +102,14 @@ extension Node {
             if isFirst { try snapshots.noteWarning(of: snapshot, at: now) }
         }
     }
+
+    package static let lastCopiesPrefix: String = "last-copies-"
 }
 
 extension SnapshotFacts {
     /// Whether the node made it for rows that the other replicas may lack.
     package var holdsLastCopies: Bool {
-        let prefix = ClusterMember.lastCopiesPrefix
+        let prefix = Node.lastCopiesPrefix
         // The milliseconds tell it from a name that an operator has chosen.
         return name.hasPrefix(prefix) && name.count >= prefix.count + 13 && name.dropFirst(prefix.count).allSatisfy(\.isNumber)
     }

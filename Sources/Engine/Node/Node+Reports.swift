@@ -31,13 +31,13 @@ extension Node {
             let view: ClusterView = coordinator.view
             let peers: [NodeID] = view.nodes.filter { $0.id != view.local && $0.state != .left }.map(\.id)
             let isSupported: Bool = view.featureLevel >= ClusterFeature.nodeReports.level
-            let asked: [NodeID] = isSupported ? peers.filter(coordinator.isAlive) : []
-            let round: Round = Round(of: asked, view, coordinator, owner: shards[0]) { answers in
+            let asked: [NodeID] = isSupported ? peers.filter(coordinator.peers.isAlive) : []
+            let round: Round = Round(of: asked, view, coordinator.messenger, owner: shards[0]) { answers in
                 let others: [MemberReport] = peers.map { id in
                     if let message = answers[id]?.message, message.kind == .reportAnswer, !message.body.isEmpty {
                         return MemberReport(hostID: id.uuid, answer: .success(message.body))
                     }
-                    let failure: MemberReport.Failure = !coordinator.isAlive(id) ? .down : isSupported ? .silent : .upgrading
+                    let failure: MemberReport.Failure = !coordinator.peers.isAlive(id) ? .down : isSupported ? .silent : .upgrading
                     return MemberReport(hostID: id.uuid, answer: .failure(failure))
                 }
                 done([own] + others)

@@ -7,17 +7,12 @@ package import Environment
 package import Model
 package import Storage
 import Synchronization
+internal import TextFormat
 
 /// One node: its shards, its schema and its data folder.
 ///
 ///     DATA/lock  DATA/metadata/  DATA/manifest/  DATA/commitlog/SHARD/  DATA/data/KEYSPACE/TABLE-ID/
-package final class Node: Sendable {
-    package let environment: Environment
-    package let options: NodeOptions
-    package let shards: [Shard]
-    package let shardMap: ShardMap
-    /// Names the node for good.
-    package let hostID: UUID
+package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCoordinator` is mutable.
     /// What recovery found, for the start message.
     package let recovery: RecoveryReport
     /// The snapshots of the tables, those that are gone too.
@@ -25,15 +20,11 @@ package final class Node: Sendable {
     package let scanPrograms = ScanPrograms()
     /// Fills new materialized views.
     package let viewBuilder: ViewBuilder
-    /// Gives the timestamps of all writes that this node coordinates.
-    package let writeClock: WriteClock
-    /// Gives those of tracked keyspaces.
-    package let clock: HybridClock
-    let transactions: TransactionRegistry = TransactionRegistry()
-    let commits: LocalCommits
-    let writeTimes: WriteTimes = WriteTimes()
+    /// The groups that are applied, and whose homes still have their locks.
+    let unfinishedGroups: DeferredBatch<GroupDriver> = DeferredBatch(delay: TransactionRegistry.finishDelay)
+    package let commits: LocalCommits
     let removals: RemovalTimes
-    let predecessors: Predecessors = Predecessors()
+    package let predecessors: Predecessors = Predecessors()
     package let intents: WriteIntents = WriteIntents()
     private let recorder: Mutex<(any ChangeRecorder)?> = Mutex(nil)
     /// Set by the document layer at the start.
@@ -50,28 +41,19 @@ package final class Node: Sendable {
     /// What requests may take of the memory: a quarter.
     package let memory: MemoryBudget
     package let computePool: ComputePool
-    package let audit: AuditLog
-    let loginMemory: LoginMemory
     private let privilegeCache: PrivilegeCache = PrivilegeCache()
-    let files: TableFiles
-    let folderVersion: FolderVersion
     private let lock: any FileLock
     private let deferredStart: DeferredStart?
     private let state: Mutex<State>
-    /// The schema for readers, who don't wait for a change that is being made durable.
-    private let published: Mutex<Schema>
-    private let publishedEpoch: Atomic<UInt64>
 
-    /// Written once, before `isInCluster` is set, and read only after that: each request asks.
-    private nonisolated(unsafe) var clusterPart: ClusterMember?  // Published by `isInCluster`.
-    private let isInCluster = Atomic(false)
+    /// Written once, before `isInCluster` is set, and read only after that.
+    private var clusterCoordinator: Coordinator?
     /// The keyspaces that every node has for itself.
     private let systemKeyspaces: Set<String>
     /// Whether the schema is the server's to change, which isn't running: it makes all of it what its cluster has decided.
     private let isSchemaKept: Bool
     /// Lines for the operator about writes that this start has found missing.
     package let commitLogWarnings: [String]
-    package let diskWatch: DiskWatch = DiskWatch()
     let scanSnapshots: ScanSnapshots = ScanSnapshots()
 
     private struct State {
@@ -83,15 +65,8 @@ package final class Node: Sendable {
     }
 
     init(_ parts: NodeOpener.Parts) {
-        environment = parts.environment
-        options = parts.options
-        shards = parts.shards
-        shardMap = parts.shardMap
-        hostID = parts.metadata.hostID
         recovery = parts.recovery
         commitLogWarnings = parts.commitLogWarnings
-        writeClock = WriteClock(parts.environment)
-        clock = parts.clock
         commits = LocalCommits(clock: parts.environment.clock, timers: parts.shards[0].executor)
         removals = RemovalTimes(start: parts.environment.clock.monotonicNanoseconds())
         memory = MemoryBudget(size: (parts.options.memory ?? 8 << 30) / 4)
@@ -104,12 +79,8 @@ package final class Node: Sendable {
             ordinaryMax: max(answerShare, min(answerShare / 8, 16 << 20) + parts.options.store.mutationSizeMax),
             overflow: MemoryBudget(size: memory.size, hasShares: false)
         )
-        audit = AuditLog(parts.environment, parts.options.security.audit)
-        loginMemory = LoginMemory(hashing: parts.options.security.hashing ?? parts.environment.background)
-        files = parts.files
         snapshots = Snapshots(parts.files)
         viewBuilder = ViewBuilder(parts.environment, dataDirectory: parts.options.dataDirectory)
-        folderVersion = parts.version
         lock = parts.lock
         deferredStart = parts.deferred
         systemKeyspaces = parts.systemKeyspaces
@@ -119,8 +90,8 @@ package final class Node: Sendable {
         // Handed to the mutex at once; nobody else has seen it.
         nonisolated(unsafe) let owned = State(schema: schema, metadata: metadata)
         state = Mutex(owned)
-        published = Mutex(schema)
-        publishedEpoch = Atomic(schema.epoch)
+        let shards = (parts.shards, parts.shardMap)
+        super.init(parts.environment, parts.options, shards, metadata.hostID, parts.clock, parts.version, parts.files, schema)
     }
 
     /// Opens the data folder: reads the schema and the manifest, removes what a crash left behind,
@@ -158,33 +129,18 @@ package final class Node: Sendable {
     }
 
     /// What carries requests to other nodes; nil while this node is on its own.
-    package var coordinator: Coordinator? { member?.coordinator }
-
-    /// The node's part in its cluster; nil while there is none.
-    package var member: ClusterMember? { isInCluster.load(ordering: .acquiring) ? clusterPart : nil }
+    package var coordinator: Coordinator? { isInCluster ? clusterCoordinator : nil }
 
     /// Makes the node a part of a cluster. Once.
-    func join(_ member: ClusterMember) {
-        invariant(self.member == nil, "a node becomes part of a cluster once")
-        clusterPart = member
-        isInCluster.store(true, ordering: .releasing)
+    package func join(_ control: any ClusterControl, _ coordinator: Coordinator) {
+        invariant(!isInCluster, "a node becomes part of a cluster once")
+        clusterCoordinator = coordinator
+        publish(coordinator.peers.latest, control)
         for shard in shards { shard.run { $0.store.joinCluster() } }
     }
 
-    /// The shard that owns a token.
-    package func shard(of token: Token) -> Shard { shards[shardMap.shard(of: token)] }
-
-    /// The flushes and compactions that run, and how the shards take writes.
-    package var tasks: BackgroundTasks { files.tasks }
-
     /// What is known to be damaged in the SSTables.
     package var quarantine: Quarantine { files.quarantine }
-
-    /// The schema as of the last change for which the stores of all shards are ready.
-    package var schema: Schema { published.withLock { $0 } }
-
-    /// The epoch of `schema`, without its lock: for caches that each request checks.
-    package var schemaEpoch: UInt64 { publishedEpoch.load(ordering: .acquiring) }
 
     /// Checks and hashes passwords.
     package var logins: LoginService { LoginService(node: self) }
@@ -197,6 +153,43 @@ package final class Node: Sendable {
     /// How far an index of a table is built.
     package func progress(of index: IndexSchema, _ table: TableSchema) -> IndexBuilds.Progress {
         files.indexBuilds.progress(of: index.id, table: table, shardCount: shards.count)
+    }
+
+    package var proxy: StorageProxy { StorageProxy(node: self) }
+
+    /// Where a keyspace's rows are; nil if this node's store alone has them.
+    package func placement(of keyspace: String, on shard: Shard? = nil) -> ClusterView.Placement? {
+        if let shard { return coordinator?.placement(of: keyspace, owner: shard) }
+        guard let view = coordinator?.view, !view.isAlone else { return nil }
+        return view.placement(of: keyspace)
+    }
+
+    /// Whether `StorageProxy.scanIndex` may be given a snapshot.
+    package var hasScanSnapshots: Bool {
+        (coordinator == nil || featureLevel >= .exactAnswers) && !environment.planted.contains(.loseMovedRow)
+    }
+
+    /// Lines for the operator about the files that this start, or an earlier one, has set aside.
+    package var orphanWarnings: [String] {
+        let all = recovery.orphans + recovery.earlierOrphans
+        guard let first = all.first else { return [] }
+        let lines = recovery.orphans.map { "Set aside \($0): the manifest and the schema do not account for it" }
+        return lines + [
+            "The data folder has \(all.count) set-aside \(all.count == 1 ? "file" : "files") (\(first)\(all.count == 1 ? "" : ", …")). "
+                + "A crash can leave these, and so can a damaged log. If rows or tables are missing, stop the node and run "
+                + "'tholos sstable recover --orphans \(ShellWords.joined([options.dataDirectory]))'; "
+                + "otherwise delete the files *\(FolderSweep.orphanSuffix)"
+        ]
+    }
+
+    override func settle(_ extremes: [OpenWrites.Write], openedBy time: UInt64, on shard: Shard) async {
+        let settlement = Settlement(proxy)
+        // Listing the partitions of a large commit in every sweep would cost more than the commit itself.
+        guard await !settlement.areRunning(extremes) else { return }
+        let candidates: [Settlement.Candidate] = await withUnsafeContinuation { continuation in
+            shard.run { continuation.resume(returning: $0.openWrites.overdue(openedBy: time, $0, self)) }
+        }
+        await settlement.run(candidates)
     }
 
     // MARK: Schema changes
@@ -216,7 +209,7 @@ package final class Node: Sendable {
             guard options.commitLog.sync != .group else { return change() }
             onEachShard({ shard, finish in shard.store.whenDurable(finish) }, done: { (_: StorageError?) in change() })
         }
-        if let member { return afterSync { member.changeSchema(completed, done: done) } }
+        if let control { return afterSync { control.changeSchema(completed, done: done) } }
         guard !isSchemaKept else {
             let text = "a cluster manages the schema of the data folder \(options.dataDirectory): the node would undo this"
                 + " change at its next start, and drop new tables with their rows; start it and make the change there"
@@ -227,11 +220,17 @@ package final class Node: Sendable {
         afterSync { [self] in changeHere(completed, version: version, isDecided: false, done: done) }
     }
 
+    /// Explains why a node outside a cluster must not make some edits yet; nil if it may.
+    private func raiseNeeded(for edits: [SchemaEdit]) -> String? {
+        guard let feature = ClusterMetadata().feature(neededBy: edits), feature.level > featureLevel else { return nil }
+        return feature.refusal(at: featureLevel)
+    }
+
     /// The keyspaces and tables that aren't the system's, as edits of an empty schema.
-    var userSchemaEdits: [SchemaEdit] { Schema().edits(toBecome: schema, keeping: systemKeyspaces) }
+    package var userSchemaEdits: [SchemaEdit] { Schema().edits(toBecome: schema, keeping: systemKeyspaces) }
 
     /// Makes all of the schema that isn't the system's what the cluster has decided.
-    func follow(
+    package func follow(
         _ wanted: Schema,
         done: @escaping @Sendable (Result<[SchemaEdit], StorageError>) -> Void
     ) {
@@ -255,7 +254,7 @@ package final class Node: Sendable {
     }
 
     /// Whether all that the cluster has decided beyond this node's schema is that tables are gone, and types and keyspaces.
-    func onlyLosesTables(to wanted: Schema) -> Bool {
+    package func onlyLosesTables(to wanted: Schema) -> Bool {
         let schema = schema
         // Most changes take none away, and to compare everything takes longer.
         let isAnyGone = schema.tables.contains { table in
@@ -320,14 +319,7 @@ package final class Node: Sendable {
             shard.prepare(for: new)
             finish(nil)
         }, done: { [self] _ in
-            // Another that came after it may have overtaken it.
-            published.withLock { schema in
-                if new.epoch > schema.epoch {
-                    removals.note(from: schema, to: new, at: environment.clock.monotonicNanoseconds())
-                    schema = new
-                }
-                publishedEpoch.store(schema.epoch, ordering: .releasing)
-            }
+            publish(new) { removals.note(from: $0, to: new, at: environment.clock.monotonicNanoseconds()) }
             schemaObserver.value?()
             let all = Countdown<Never>(shards.count) { _ in done() }
             let gates = shards.map { shard in
@@ -361,7 +353,7 @@ package final class Node: Sendable {
                     return .failure(.refused(error))
                 }
                 guard !edits.isEmpty else { return .success((old, old)) }
-                if member == nil, let reason = raiseNeeded(for: edits) { return .failure(.untimely(reason)) }
+                if !isInCluster, let reason = raiseNeeded(for: edits) { return .failure(.untimely(reason)) }
                 do throws(StorageError) {
                     try state.metadata.append(edits, version: version, to: old)
                 } catch {
@@ -426,17 +418,6 @@ package final class Node: Sendable {
         guard !gone.isEmpty else { return }
         environment.background.execute { [files] in
             for table in gone { files.removeAll(of: table) }
-        }
-    }
-
-    /// Calls `done` when every shard has run `body`.
-    package func onEachShard(
-        _ body: @escaping @Sendable (Shard, @escaping @Sendable (StorageError?) -> Void) -> Void,
-        done: @escaping @Sendable (StorageError?) -> Void
-    ) {
-        let gate = Countdown(shards.count, done: done)
-        for shard in shards {
-            shard.executor.execute { body(shard) { gate.finish($0) } }
         }
     }
 

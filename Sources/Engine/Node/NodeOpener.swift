@@ -7,28 +7,6 @@ internal import Model
 internal import Storage
 internal import TextFormat
 
-/// What a node found in its data folder when it was opened.
-package struct RecoveryReport: Sendable, Equatable {
-    /// The records of the commit logs that were replayed.
-    package var replayedRecords = 0
-    /// The bytes of them.
-    package var replayedBytes = 0
-    /// The torn tails of commit logs: writes that were under way at a crash and not acknowledged.
-    package var tornTails: [String] = []
-    /// The files of unfinished flushes, compactions and drops that were removed.
-    package var removedFiles: [String] = []
-    /// The new paths of the files that no log accounted for and that were set aside.
-    package var orphans: [String] = []
-    /// The files that earlier starts have set aside.
-    package var earlierOrphans: [String] = []
-    /// The SSTables that can't be opened, and why: what they may have can't be read.
-    package var unreadableFiles: [String] = []
-    /// The SSTables that are live.
-    package var sstableCount = 0
-
-    package init() {}
-}
-
 /// Opens a data folder step by step.
 struct NodeOpener {
     struct Parts {
@@ -186,7 +164,7 @@ struct NodeOpener {
             for shard in shards { shard.openPromises.reset() }
         }
         if report.replayedRecords > 0 {
-            try storing { () throws(FileError) in try RepairProofs.noteReplay(environment, dataDirectory: root) }
+            try storing { () throws(FileError) in try StoredProofs.noteReplay(environment, dataDirectory: root) }
         }
         let clock: HybridClock = try HybridClock(environment, dataDirectory: root)
         if let diskFull {

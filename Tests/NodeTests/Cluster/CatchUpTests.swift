@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Cluster
+@testable import ControlPlane
 import Environment
 import Model
 @testable import ModelTest
@@ -96,7 +97,7 @@ import Testing
     /// Else a slow disk would have the more to do the more have given up.
     @Test func readsThatWaitForTheDiskEndWhenNobodyWaitsForThem() throws {
         let (node, request) = try nodeThatHasToRead()
-        let replica = ReplicaService(node.node)
+        let replica = ReplicaService(node.node, serveOther: node.node.serve)
         let result = Box<Result<ReadAnswer, RequestFailure>?>(nil)
         let terms = RequestTerms(epoch: 1, deadline: node.clock.monotonicNanoseconds() + 1000)
         replica.read(request, terms) { result.value = $0 }
@@ -117,7 +118,7 @@ import Testing
             let index = IndexSchema(id: 9, name: "i", column: 3, part: .whole)
             request.conditions = [RowCondition(index, terms: [[1]], ranges: [])]
         }
-        let replica = ReplicaService(node.node)
+        let replica = ReplicaService(node.node, serveOther: node.node.serve)
         let result = Box<Result<ReadAnswer, RequestFailure>?>(nil)
         replica.read(request, RequestTerms(epoch: 1)) { result.value = $0 }
         node.settleShards()

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Cluster
+@testable import ControlPlane
 import Environment
 import Model
 @testable import ModelTest
@@ -100,7 +101,7 @@ import Testing
         let (id, version) = (UUID(high: 9, low: 9), UUID(high: 9, low: 8))
         other.send(InternodeMessage(.adopted, epoch: 1, body: id.bytes + version.bytes).bytes, to: first.address)
         cluster.settle()
-        #expect(first.member.coordinator.schemaVersion(of: NodeID(id)) == nil)
+        #expect(first.member.coordinator.peers.schemaVersion(of: NodeID(id)) == nil)
     }
 
     /// Its writes, other movements and repairs would wait for ever.
@@ -127,7 +128,7 @@ import Testing
     private func remove(_ lost: TestCluster.Member, from cluster: TestCluster) throws {
         let first = cluster.members[0].member
         cluster.network.lost = [lost.address]
-        try cluster.run("the loss is noticed") { !first.coordinator.isAlive(lost.member.id) }
+        try cluster.run("the loss is noticed") { !first.coordinator.peers.isAlive(lost.member.id) }
         first.removeNode(lost.member.id) { _ in }
         try cluster.run("the node is gone") { first.coordinator.view.node(lost.member.id)?.state == .left }
     }
@@ -166,7 +167,7 @@ import Testing
         try cluster.restart(2)
         cluster.network.lost = []
         try cluster.run("it joins anew") {
-            first.coordinator.view.node(id)?.state == .normal && first.coordinator.isAlive(id)
+            first.coordinator.view.node(id)?.state == .normal && first.coordinator.peers.isAlive(id)
         }
     }
 
@@ -194,7 +195,7 @@ import Testing
         let cluster = try TestCluster(count: 3, replicas: 2)
         let (first, lost) = (cluster.members[0], cluster.members[2])
         cluster.lose(2)
-        try cluster.run("the loss is noticed") { !first.member.coordinator.isAlive(lost.member.id) }
+        try cluster.run("the loss is noticed") { !first.member.coordinator.peers.isAlive(lost.member.id) }
         try cluster.join {
             $0.address = lost.address
             $0.clientAddress = lost.address
@@ -208,7 +209,7 @@ import Testing
         let cluster = try TestCluster(count: 3, replicas: 2)
         let (first, lost) = (cluster.members[0], cluster.members[2])
         cluster.lose(2)
-        try cluster.run("the loss is noticed") { !first.member.coordinator.isAlive(lost.member.id) }
+        try cluster.run("the loss is noticed") { !first.member.coordinator.peers.isAlive(lost.member.id) }
         _ = try cluster.begin {
             $0.replaces = lost.address
             $0.location = NodeLocation(dataCenter: "dc2", rack: "r1")

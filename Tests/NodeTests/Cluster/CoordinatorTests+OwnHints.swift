@@ -3,6 +3,7 @@
 @testable import Cluster
 import Environment
 import Model
+@testable import ControlPlane
 @testable import ModelTest
 @testable import Node
 import Storage

@@ -85,7 +85,7 @@ import Testing
         #expect(try test.has(1))
         let first = try #require(test.network.takeSent().first?.message)
         try test.change(owners: [1, 3, 2, 4], epoch: 11)
-        test.coordinator.note(test.id(3), isAlive: false)
+        test.coordinator.peers.note(test.id(3), isAlive: false)
         test.give(failure(.staleEpoch, to: first.request, epoch: 11), from: 2)
         #expect(outcomes.value == [.timeout(received: 0, required: 2, hasData: false)])
     }
@@ -135,7 +135,7 @@ import Testing
     /// given up.
     @Test func aHintIsAsOldAsItsWrite() throws {
         let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4])
-        test.coordinator.note(test.id(2), isAlive: false)
+        test.coordinator.peers.note(test.id(2), isAlive: false)
         test.node.node.shard(of: TestCoordinator.token).run { [coordinator = test.coordinator] shard in
             coordinator.write(
                 TestCoordinator.insert(1),
@@ -156,7 +156,7 @@ import Testing
     @Test(arguments: [HintOutcome.kept, .refused, .failed])
     func aWriteIsNotSettledWhileAHintCannotBeKeptForNow(outcome: HintOutcome) throws {
         let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4])
-        test.coordinator.note(test.id(2), isAlive: false)
+        test.coordinator.peers.note(test.id(2), isAlive: false)
         test.hints.outcome = outcome
         let outcomes = Box<[ReplicaOutcome]>([])
         test.node.node.shard(of: TestCoordinator.token).run { [coordinator = test.coordinator] shard in
@@ -177,7 +177,7 @@ import Testing
     /// As when rows move between the look at the view and this node's own part.
     @Test func aWriteThatBeginsAnewKeepsOneHintForWhoIsDownAndOneForItself() throws {
         let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4])
-        test.coordinator.note(test.id(2), isAlive: false)
+        test.coordinator.peers.note(test.id(2), isAlive: false)
         test.coordinator.replica.fence(11)
         guard case .failure(received: 0, required: 1, let failures, hasData: false) = test.write(1, .one).value.first else {
             Issue.record("it was taken")
@@ -208,12 +208,12 @@ import Testing
         let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4])
         _ = test.write(1, .one)
         #expect(test.network.takeSent().map(\.peer) == [TestCoordinator.address(2)])
-        test.coordinator.note(test.id(2), isAlive: false)
+        test.coordinator.peers.note(test.id(2), isAlive: false)
         #expect(test.write(2, .all).value == [.unavailable(required: 2, alive: 1)])
         #expect(test.write(3, .one).value == [.success])
         #expect(test.network.takeSent().isEmpty)
         #expect(test.hints.nodes == [test.id(2)])
-        test.coordinator.note(test.id(2), isAlive: true)
+        test.coordinator.peers.note(test.id(2), isAlive: true)
         _ = test.write(4, .one)
         #expect(test.network.takeSent().map(\.peer) == [TestCoordinator.address(2)])
     }
@@ -517,7 +517,7 @@ import Testing
         let question = write(1, epoch: 10)
         for (count, kind) in [(1 << 20, MessageKind.readAnswer), (InternodeFrame.payloadMax + 1, .failure)] {
             let body = [UInt8](repeating: 0, count: count)
-            test.coordinator.answer(question, from: TestCoordinator.address(2), under: 10, .readAnswer, body)
+            test.coordinator.messenger.answer(question, from: TestCoordinator.address(2), under: 10, .readAnswer, body)
             #expect(test.network.takeSent().map(\.message.kind) == [kind])
         }
     }
@@ -648,10 +648,10 @@ import Testing
         metadata.nodes = nodes.sorted { $0.id < $1.id }
         metadata.schema = schema
         metadata.epoch = 11
-        test.coordinator.adopt(
+        test.coordinator.messenger.adopt(
             ClusterView(local: test.id(1), metadata: metadata, after: test.coordinator.view)
         )
-        test.coordinator.fence(11)
+        test.coordinator.messenger.fence(11)
     }
 
     /// The other one hears of it, and is waited for as far as the write's own level asks.
@@ -754,7 +754,7 @@ import Testing
     @Test func whoLacksADecisionGetsAHintThoughItIsSentToOthersOnceMore() throws {
         let test = try TestCoordinator(replicas: 3, owners: [2, 3, 4, 1])
         spread(test, near: [2, 3, 5])
-        test.coordinator.note(test.id(5), isAlive: true)
+        test.coordinator.peers.note(test.id(5), isAlive: true)
         let left = unfinished(test, secondsAgo: 1)
         let outcomes = begin(test, .localSerial, .localQuorum)
         var first: Ballot?
@@ -779,7 +779,7 @@ import Testing
     /// It may have been deleted since, and the deletion is purged sooner than a hint of now would be given up.
     @Test(arguments: [false, true]) func aHintIsAsOldAsTheAttemptThatIsFinished(isDown: Bool) throws {
         let test = try TestCoordinator(replicas: 3, owners: [2, 3, 4, 1])
-        if isDown { test.coordinator.note(test.id(4), isAlive: false) }
+        if isDown { test.coordinator.peers.note(test.id(4), isAlive: false) }
         let now = test.node.clock.secondsSinceEpoch()
         let left = unfinished(test, secondsAgo: 86_400)
         let outcomes = begin(test)

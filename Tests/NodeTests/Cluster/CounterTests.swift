@@ -130,7 +130,7 @@ import Testing
 
     @Test func nothingIsCountedWhenTooFewReplicasAreAlive() throws {
         let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4])
-        test.coordinator.note(test.id(2), isAlive: false)
+        test.coordinator.peers.note(test.id(2), isAlive: false)
         #expect(increment(test, 5, .all).value == [.unavailable(required: 2, alive: 1)])
         test.give(request(7, adding: 5), from: 3)
         let answer = try #require(test.network.takeSent().last?.message)
@@ -149,7 +149,7 @@ import Testing
         // It is counted, and on its way to the disk.
         test.node.settleShards()
         #expect(test.network.takeSent().isEmpty)
-        test.coordinator.note(test.id(2), isAlive: false)
+        test.coordinator.peers.note(test.id(2), isAlive: false)
         test.node.drain()
         let answer = try #require(test.network.takeSent().last?.message)
         #expect(try ReplicaOutcome(decoding: answer.body) == .timeout(received: 1, required: 2, hasData: false))

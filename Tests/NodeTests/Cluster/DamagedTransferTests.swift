@@ -2,6 +2,7 @@
 
 import Bytes
 import Cluster
+@testable import ControlPlane
 import Environment
 import Model
 @testable import ModelTest
@@ -120,7 +121,7 @@ import Testing
         let notes = member.transferNotes.begin(.rebuild(keyspace: "k"))
         let job = try #require(TransferPlan(.rebuild(keyspace: "k"), member, notes).copies.first)
         cluster.network.lost = Set(cluster.members.filter { $0.member.id == job.part.source }.map(\.address))
-        try cluster.run("the loss is noticed") { !member.coordinator.isAlive(job.part.source) }
+        try cluster.run("the loss is noticed") { !member.coordinator.peers.isAlive(job.part.source) }
         let failures = Box<[String?]>([])
         SSTableFetch(job, member.coordinator, isCancelled: { false }, progress: { _, _ in }) { failures.value.append($0.failure) }
             .start()

@@ -122,9 +122,9 @@ import Testing
             #expect(Set(keepers).count == 2)
             #expect(!keepers.contains(test.id(1)))
         }
-        test.coordinator.note(test.id(2), isAlive: false)
+        test.coordinator.peers.note(test.id(2), isAlive: false)
         #expect(Set(test.coordinator.batchKeepers()) == [test.id(3), test.id(4)])
-        for number in 3...4 { test.coordinator.note(test.id(number), isAlive: false) }
+        for number in 3...4 { test.coordinator.peers.note(test.id(number), isAlive: false) }
         #expect(test.coordinator.batchKeepers() == [])
     }
 }

@@ -2,6 +2,7 @@
 
 import Bytes
 import Cluster
+@testable import ControlPlane
 import Environment
 import FaultInjection
 import Model
@@ -128,7 +129,7 @@ import Testing
         let old = try newRow(of: third)
         try first.node.write(insert(old))
         cluster.network.lost = [third.address]
-        try cluster.run("the loss is noticed") { !first.member.coordinator.isAlive(third.member.id) }
+        try cluster.run("the loss is noticed") { !first.member.coordinator.peers.isAlive(third.member.id) }
         first.member.removeNode(third.member.id) { _ in }
         try cluster.run("the node is gone") { first.member.coordinator.view.node(third.member.id)?.state == .left }
         #expect(try first.node.get(Self.table, row(old)) != nil)
@@ -140,7 +141,7 @@ import Testing
         let (first, third) = (cluster.members[0], cluster.members[2])
         let number = try newRow(of: third)
         cluster.network.lost = [third.address]
-        try cluster.run("the loss is noticed") { !first.member.coordinator.isAlive(third.member.id) }
+        try cluster.run("the loss is noticed") { !first.member.coordinator.peers.isAlive(third.member.id) }
         try cluster.write(insert(number), .any)
         first.member.decommission(force: false) { _ in }
         let record = { cluster.members[1].member.coordinator.view.node(first.member.id) }

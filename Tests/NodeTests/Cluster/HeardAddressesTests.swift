@@ -2,6 +2,7 @@
 
 @testable import Cluster
 import Model
+@testable import ControlPlane
 @testable import Node
 import Testing
 

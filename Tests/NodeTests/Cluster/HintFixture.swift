@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Cluster
+@testable import ControlPlane
 import Environment
 import Model
 @testable import ModelTest
@@ -68,7 +69,7 @@ struct HintFixture {
 
     /// Tells that node 2 is there, and returns what it gets before it answers anything.
     func begin() -> [InternodeMessage] {
-        test.coordinator.note(test.id(2), isAlive: true)
+        test.coordinator.peers.note(test.id(2), isAlive: true)
         store.look(for: test.id(2))
         settle()
         return test.network.takeSent().map(\.message)
@@ -83,7 +84,7 @@ struct HintFixture {
 
     /// Tells that node 2 is there, and answers what it gets; returns how many writes that were.
     func deliver(answering kind: MessageKind = .writeAnswer) -> Int {
-        test.coordinator.note(test.id(2), isAlive: true)
+        test.coordinator.peers.note(test.id(2), isAlive: true)
         store.look(for: test.id(2))
         settle()
         var count = 0

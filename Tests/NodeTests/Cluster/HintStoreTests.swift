@@ -2,6 +2,7 @@
 
 import Bytes
 import Cluster
+@testable import ControlPlane
 import Environment
 import FaultInjection
 import Model
@@ -16,7 +17,7 @@ import Testing
 
     private func coordinator() throws -> TestCoordinator {
         let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4])
-        test.coordinator.note(test.id(2), isAlive: false)
+        test.coordinator.peers.note(test.id(2), isAlive: false)
         return test
     }
 
@@ -68,7 +69,7 @@ import Testing
         }
         fixture.settle()
         try test.node.change(.dropTable(keyspace: "k", name: "doomed"))
-        test.coordinator.note(test.id(2), isAlive: true)
+        test.coordinator.peers.note(test.id(2), isAlive: true)
         fixture.store.look(for: test.id(2))
         fixture.settle()
         let sent = try test.network.takeSent().map { try WriteRequest(decoding: $0.message.body).mutation }
@@ -90,7 +91,7 @@ import Testing
         let fixture = try Fixture(try coordinator(), MemoryFileSystem(), options)
         for number in 0..<3 { #expect(fixture.keep(number) == true) }
         let test = fixture.test
-        test.coordinator.note(test.id(2), isAlive: true)
+        test.coordinator.peers.note(test.id(2), isAlive: true)
         fixture.store.look(for: test.id(2))
         for kind in [MessageKind.writeAnswer, .failure] {
             fixture.settle()
@@ -199,7 +200,7 @@ import Testing
     /// Else a node that misses something now and then would get nothing more after some hours.
     @Test func whatWasDeliveredCountsNoMore() throws {
         let test = try TestCoordinator(replicas: 2, owners: [1, 2, 3, 4]) { $0.writeTimeout = 3_600_000_000_000 }
-        test.coordinator.note(test.id(2), isAlive: false)
+        test.coordinator.peers.note(test.id(2), isAlive: false)
         var options = HintOptions()
         options.window = 60
         options.sizeMax = TestCoordinator.insert(0).count + RecordLogFormat.recordOverhead + 8
@@ -364,7 +365,7 @@ import Testing
         // The node was there all the time, and gets what it misses from now on.
         fixture.test.node.clock.advance(nanoseconds: 61 * 1_000_000_000)
         #expect(fixture.deliver() == 0)
-        fixture.test.coordinator.note(fixture.test.id(2), isAlive: false)
+        fixture.test.coordinator.peers.note(fixture.test.id(2), isAlive: false)
         #expect(fixture.keep(2) == true)
         disk.plan = .none
         #expect(fixture.deliver() == 2)
@@ -493,7 +494,7 @@ import Testing
         fixture.test.node.clock.advance(nanoseconds: 61 * 1_000_000_000)
         #expect(fixture.keep(2) == false)
         #expect(fixture.deliver() == 1)
-        fixture.test.coordinator.note(fixture.test.id(2), isAlive: false)
+        fixture.test.coordinator.peers.note(fixture.test.id(2), isAlive: false)
         #expect(fixture.keep(3) == true)
     }
 
@@ -586,7 +587,7 @@ import Testing
         #expect(try fixture.files.list("/data/hints").isEmpty)
         #expect(fixture.deliver() == 0)
         // What comes afterwards is kept as ever.
-        fixture.test.coordinator.note(fixture.test.id(2), isAlive: false)
+        fixture.test.coordinator.peers.note(fixture.test.id(2), isAlive: false)
         #expect(fixture.keep(4) == true)
         #expect(fixture.deliver() == 1)
     }
@@ -598,7 +599,7 @@ import Testing
         let fixture = try Fixture(try coordinator(), MemoryFileSystem(), options)
         for number in 0..<3 { #expect(fixture.keep(number) == true) }
         let test = fixture.test
-        test.coordinator.note(test.id(2), isAlive: true)
+        test.coordinator.peers.note(test.id(2), isAlive: true)
         fixture.store.look(for: test.id(2))
         fixture.settle()
         fixture.store.truncate(nil, done: {})
@@ -638,7 +639,7 @@ import Testing
         let fixture = try Fixture(try coordinator(), MemoryFileSystem())
         #expect(fixture.keep(1) == true)
         try fixture.test.change(owners: [3, 4, 1, 2], epoch: 11)
-        fixture.test.coordinator.note(fixture.test.id(2), isAlive: true)
+        fixture.test.coordinator.peers.note(fixture.test.id(2), isAlive: true)
         fixture.store.look(for: fixture.test.id(2))
         fixture.settle()
         #expect(fixture.test.network.takeSent().map(\.peer) == [3, 4].map(TestCoordinator.address))
@@ -673,11 +674,11 @@ import Testing
         // A day less than the grace of the table.
         test.node.clock.advance(nanoseconds: 9 * 86_400 * 1_000_000_000)
         try test.change(owners: [3, 4, 1, 2], epoch: 11)
-        test.coordinator.note(test.id(4), isAlive: false)
+        test.coordinator.peers.note(test.id(4), isAlive: false)
         #expect(fixture.deliver() == 1)
         #expect(try fixture.report().waiting.map(\.node) == [test.id(4)])
         test.node.clock.advance(nanoseconds: days * 86_400 * 1_000_000_000)
-        test.coordinator.note(test.id(4), isAlive: true)
+        test.coordinator.peers.note(test.id(4), isAlive: true)
         fixture.store.look(for: test.id(4))
         fixture.settle()
         #expect(test.network.takeSent().map(\.peer) == (days == 0 ? [TestCoordinator.address(4)] : []))
@@ -689,7 +690,7 @@ import Testing
         let test = fixture.test
         #expect(fixture.keep(1) == true)
         try test.change(owners: [3, 4, 1, 2], epoch: 11)
-        test.coordinator.note(test.id(4), isAlive: false)
+        test.coordinator.peers.note(test.id(4), isAlive: false)
         fixture.files.capacity = fixture.files.usedBytes
         #expect(fixture.deliver() == 1)
         #expect(!fixture.store.isEmpty)
@@ -704,7 +705,7 @@ import Testing
         options.window = 60
         let fixture = try Fixture(try coordinator(), MemoryFileSystem(), options)
         let test = fixture.test
-        for number in 3...4 { test.coordinator.note(test.id(number), isAlive: false) }
+        for number in 3...4 { test.coordinator.peers.note(test.id(number), isAlive: false) }
         // One of them has been away for too long.
         fixture.store.keep(TestCoordinator.insert(0), for: test.id(lost)) { #expect($0) }
         #expect(fixture.keep(1) == true)
@@ -722,7 +723,7 @@ import Testing
         let test = fixture.test
         #expect(fixture.keep(1) == true)
         try test.change(owners: [3, 4, 1, 2], epoch: 11)
-        for number in 3...4 { test.coordinator.note(test.id(number), isAlive: false) }
+        for number in 3...4 { test.coordinator.peers.note(test.id(number), isAlive: false) }
         fixture.store.change({ $0.isEnabled = false }, done: { _ in })
         #expect(fixture.deliver() == 0)
         #expect(!fixture.store.isEmpty)

@@ -5,6 +5,7 @@ import Environment
 import Model
 import Testing
 
+@testable import ControlPlane
 @testable import ModelTest
 @testable import Node
 
@@ -36,7 +37,7 @@ import Testing
         let cluster: TestCluster = try makeCluster(count: 4)
         let (former, other) = (cluster.members[0].member.id, cluster.members[1].member)
         cluster.network.lost = [cluster.members[0].address]
-        try cluster.run("it is missed") { !other.coordinator.isAlive(former) }
+        try cluster.run("it is missed") { !other.coordinator.peers.isAlive(former) }
         other.removeNode(former) { _ in }
         try cluster.run("it is removed") { other.coordinator.view.node(former)?.state == .left }
         try cluster.restartEmpty(0)

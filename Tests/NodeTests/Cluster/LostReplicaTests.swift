@@ -63,7 +63,7 @@ extension ConditionalCoordinatorTests {
 
     @Test func aRejectedAttemptDoesNotWaitForASilentReplica() throws {
         let test = try TestCoordinator(replicas: 3, owners: [2, 3, 4, 1])
-        test.coordinator.noteSilent(test.id(4))
+        test.coordinator.peers.noteSilent(test.id(4))
         let outcomes = begin(test)
         let first = try #require(test.network.takeSent().first?.message)
         let rejection = try PaxosMessage(decoding: first.body).request.rejection
@@ -92,7 +92,7 @@ extension ConditionalCoordinatorTests {
     @Test func logsOfBatchesAvoidSilentAndUnreachableNodes() throws {
         let test = try TestCoordinator(replicas: 3, owners: [1, 2, 3, 4])
         test.lose(2)
-        test.coordinator.noteSilent(test.id(3))
+        test.coordinator.peers.noteSilent(test.id(3))
         #expect(test.coordinator.batchKeepers() == [test.id(4)])
         test.lose(4)
         #expect(test.coordinator.batchKeepers() == [test.id(3)])

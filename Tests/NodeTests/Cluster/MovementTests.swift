@@ -2,6 +2,7 @@
 
 import Bytes
 import Cluster
+@testable import ControlPlane
 import Environment
 import Model
 @testable import ModelTest
@@ -183,7 +184,7 @@ import Testing
         let cluster = try cluster(3, replicas: 2)
         let (lost, asked) = (cluster.members[2], cluster.members[0])
         cluster.network.lost.insert(lost.address)
-        try cluster.run("the loss is noticed") { !asked.member.coordinator.isAlive(lost.member.id) }
+        try cluster.run("the loss is noticed") { !asked.member.coordinator.peers.isAlive(lost.member.id) }
         stop(.read, in: cluster)
         asked.member.removeNode(lost.member.id) { _ in }
         try cluster.run("the node is given up") { third(cluster)?.state == .leaving }
@@ -197,7 +198,7 @@ import Testing
         let cluster = try cluster(3, replicas: 2)
         let (lost, asked) = (cluster.members[2], cluster.members[0])
         cluster.network.lost.insert(lost.address)
-        try cluster.run("the loss is noticed") { !asked.member.coordinator.isAlive(lost.member.id) }
+        try cluster.run("the loss is noticed") { !asked.member.coordinator.peers.isAlive(lost.member.id) }
         cluster.network.isLost = { kind, _ in kind == .read || kind == .stream }
         asked.member.removeNode(lost.member.id) { _ in }
         try cluster.run("the node is given up") { third(cluster)?.state == .leaving }
@@ -224,7 +225,7 @@ import Testing
         let cluster = try cluster(3, replicas: 1)
         let (asked, lost) = (cluster.members[0], cluster.members[2])
         cluster.network.lost.insert(lost.address)
-        try cluster.run("the loss is noticed") { !cluster.members[1].member.coordinator.isAlive(lost.member.id) }
+        try cluster.run("the loss is noticed") { !cluster.members[1].member.coordinator.peers.isAlive(lost.member.id) }
         let failure = Box<String??>(nil)
         // Into the lost node's range.
         cluster.members[1].member.move(to: [Token(-1 << 60)]) { failure.value = .some($0) }
@@ -243,7 +244,7 @@ import Testing
         let lost = Array(cluster.members.suffix(count))
         let coordinator = cluster.members[0].member.coordinator
         cluster.network.lost = Set(lost.map(\.address))
-        try cluster.run("the loss is noticed") { lost.allSatisfy { !coordinator.isAlive($0.member.id) } }
+        try cluster.run("the loss is noticed") { lost.allSatisfy { !coordinator.peers.isAlive($0.member.id) } }
         return lost
     }
 
@@ -275,7 +276,7 @@ import Testing
         let finish = Box<(@Sendable () -> Void)?>(nil)
         back.beforeLeaving { finish.value = $0 }
         cluster.network.lost = [lost[0].settings.address]
-        try cluster.run("it is back") { cluster.members[..<3].allSatisfy { $0.member.coordinator.isAlive(back.id) } }
+        try cluster.run("it is back") { cluster.members[..<3].allSatisfy { $0.member.coordinator.peers.isAlive(back.id) } }
         cluster.network.isLost = { _, _ in false }
         try cluster.run("it is about to leave") { finish.value != nil }
         cluster.run(seconds: 10)
@@ -294,7 +295,7 @@ import Testing
         let finish = Box<(@Sendable () -> Void)?>(nil)
         back.beforeLeaving { finish.value = $0 }
         cluster.network.lost = []
-        try cluster.run("it is back") { cluster.members[..<2].allSatisfy { $0.member.coordinator.isAlive(back.id) } }
+        try cluster.run("it is back") { cluster.members[..<2].allSatisfy { $0.member.coordinator.peers.isAlive(back.id) } }
         cluster.network.isLost = { _, _ in false }
         try cluster.run("it is about to leave") { finish.value != nil }
         cluster.network.isLost = { kind, _ in kind == .gossip }
@@ -406,7 +407,7 @@ import Testing
         let (away, leaver) = (cluster.members[0], cluster.members[3].member)
         cluster.network.lost = [away.address]
         try cluster.run("the loss is noticed") {
-            cluster.members[1...].allSatisfy { !$0.member.coordinator.isAlive(away.member.id) }
+            cluster.members[1...].allSatisfy { !$0.member.coordinator.peers.isAlive(away.member.id) }
         }
         leaver.decommission(force: false) { _ in }
         cluster.run(seconds: 30)

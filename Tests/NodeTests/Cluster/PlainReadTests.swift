@@ -269,17 +269,17 @@ import Testing
 
     @Test func whoIsTakenForDeadIsNotAskedAnyMore() throws {
         let live = TestCoordinator.address(3)
-        test.coordinator.note(test.id(2), isAlive: false)
+        test.coordinator.peers.note(test.id(2), isAlive: false)
         for _ in 0..<10 {
             _ = read()
             #expect(test.network.takeSent().map(\.peer) == [live])
         }
-        test.coordinator.note(test.id(3), isAlive: false)
+        test.coordinator.peers.note(test.id(3), isAlive: false)
         guard case .failure(.outcome(.unavailable(required: 2, alive: 1))) = read().value.first else {
             Issue.record("too few are alive")
             return
         }
-        test.coordinator.note(test.id(2), isAlive: true)
+        test.coordinator.peers.note(test.id(2), isAlive: true)
         _ = read()
         #expect(test.network.takeSent().map(\.peer) == [TestCoordinator.address(2)])
     }

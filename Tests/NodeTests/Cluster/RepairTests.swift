@@ -2,6 +2,7 @@
 
 import Bytes
 import Cluster
+@testable import ControlPlane
 import Environment
 import Model
 @testable import ModelTest
@@ -325,7 +326,7 @@ import Testing
         try cluster.change(.putTable(Self.table(1, mode: "timeout")))
         let (first, lost) = (cluster.members[0].member, cluster.members[2])
         cluster.network.lost = [lost.address]
-        try cluster.run("the loss is noticed") { !first.coordinator.isAlive(lost.member.id) }
+        try cluster.run("the loss is noticed") { !first.coordinator.peers.isAlive(lost.member.id) }
         let failure = try cluster.repair().failure
         #expect(failure == "3 replicas are required, but 2 are up: \(lost.address) is down")
     }

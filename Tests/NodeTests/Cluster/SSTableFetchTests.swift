@@ -2,6 +2,7 @@
 
 import Bytes
 @testable import Cluster
+@testable import ControlPlane
 import Environment
 import FaultInjection
 import Model

@@ -2,6 +2,7 @@
 
 import Bytes
 import Cluster
+@testable import ControlPlane
 import Environment
 import Model
 @testable import ModelTest
@@ -120,9 +121,9 @@ import Testing
         // The keyspace is so already.
         try cluster.change(replicas: 2)
         let (first, second) = (cluster.members[0].member, cluster.members[1].member)
-        let version = try #require(first.coordinator.schemaVersion(of: first.id))
+        let version = try #require(first.coordinator.peers.schemaVersion(of: first.id))
         #expect(version == first.group.metadata.schema.version)
-        #expect(first.coordinator.schemaVersion(of: second.id) == version)
+        #expect(first.coordinator.peers.schemaVersion(of: second.id) == version)
     }
 
     /// It comes by way of others, and may have been on its way for seconds. After each change drivers waited for the next.
@@ -132,7 +133,7 @@ import Testing
         try cluster.change(.putTable(TestTables.table("rows", number: 5)))
         let (first, second) = (cluster.members[0], cluster.members[1].member)
         let version = second.group.metadata.schema.version
-        #expect(first.member.coordinator.schemaVersion(of: second.id) == version)
+        #expect(first.member.coordinator.peers.schemaVersion(of: second.id) == version)
         let known = try #require(first.member.gossip.gossiper.state(of: second.id))
         let delta = StateDelta(
             id: second.id,
@@ -158,7 +159,7 @@ import Testing
         sender.send(InternodeMessage(.gossip, epoch: 0, body: writer.array).bytes, to: first.address)
         cluster.settle()
         #expect(first.member.gossip.gossiper.state(of: second.id)?[.metadataEpoch] == "1")
-        #expect(first.member.coordinator.schemaVersion(of: second.id) == version)
+        #expect(first.member.coordinator.peers.schemaVersion(of: second.id) == version)
     }
 
     /// As after `CREATE TABLE IF NOT EXISTS`, when another client's statement has just made the table.

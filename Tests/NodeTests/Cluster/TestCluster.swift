@@ -2,6 +2,7 @@
 
 import Bytes
 import Cluster
+@testable import ControlPlane
 import Environment
 import Model
 @testable import ModelTest

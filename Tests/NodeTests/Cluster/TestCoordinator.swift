@@ -118,20 +118,21 @@ final class TestCoordinator {
         let caughtUp = Box<UInt64>(0)
         self.caughtUp = caughtUp
         let first = try Self.view(node, replicas: replicas, owners: owners, epoch: 10, after: nil)
-        coordinator = Coordinator(
+        let messenger = Messenger(
             node: node.node,
             network: network,
             view: first,
-            hints: hints,
             options: options,
+            serveOther: node.node.serve,
             control: { _, _ in },
             catchUp: { epoch, _, body in
                 caughtUp.value = epoch
                 body(true)
             }
         )
-        for number in 2...4 { coordinator.note(id(number), isAlive: true) }
-        coordinator.fence(10)
+        coordinator = Coordinator(messenger, hints: hints)
+        for number in 2...4 { coordinator.peers.note(id(number), isAlive: true) }
+        coordinator.messenger.fence(10)
         coordinator.listen()
     }
 
@@ -147,7 +148,7 @@ final class TestCoordinator {
     ///   - joining: will stand behind the first owner, and so have the partition in place of the last replica.
     ///   - place: whose address the cluster takes for this node's.
     func change(owners: [Int], registered: [Int] = [], joining: Int? = nil, place: Int = 1, epoch: UInt64) throws {
-        coordinator.adopt(
+        coordinator.messenger.adopt(
             try Self.view(
                 node,
                 replicas: replicas,
@@ -159,7 +160,7 @@ final class TestCoordinator {
                 after: coordinator.view
             )
         )
-        coordinator.fence(epoch)
+        coordinator.messenger.fence(epoch)
     }
 
     private static func view(

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Cluster
+@testable import ControlPlane
 import Environment
 import Model
 @testable import ModelTest
@@ -42,7 +43,7 @@ import Testing
         for member in others { member.member.hints.change({ $0.isEnabled = false }, done: { _ in }) }
         cluster.network.lost.insert(lost.address)
         try cluster.run("the loss is noticed") {
-            others.allSatisfy { !$0.member.coordinator.isAlive(lost.member.id) }
+            others.allSatisfy { !$0.member.coordinator.peers.isAlive(lost.member.id) }
         }
         try cluster.change(.putTable(Self.view))
         for member in others { member.node.node.buildViews() }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Cluster
+@testable import ControlPlane
 import Model
 @testable import ModelTest
 @testable import Node
@@ -20,7 +21,7 @@ import Testing
         cluster.network.lost = [cluster.members[1].address]
         cluster.run(seconds: 60)
         for (member, other) in [(0, 1), (1, 0)] {
-            #expect(!cluster.members[member].member.coordinator.isAlive(cluster.members[other].member.id))
+            #expect(!cluster.members[member].member.coordinator.peers.isAlive(cluster.members[other].member.id))
         }
         cluster.network.lost = []
         cluster.run(seconds: 30)
@@ -58,7 +59,7 @@ import Testing
         cluster.members[2].member.decommission(force: true) { _ in }
         try cluster.run("the voters change") {
             let voters = cluster.members[0].member.group.metadata.voters
-            return voters.count { cluster.members[0].member.coordinator.isAlive($0) } * 2 > voters.count
+            return voters.count { cluster.members[0].member.coordinator.peers.isAlive($0) } * 2 > voters.count
                 && voters.allSatisfy { $0 != cluster.members[2].member.id }
         }
         cluster.run(seconds: 10)
@@ -80,7 +81,7 @@ import Testing
         }
         #expect(try reset(lost).contains("is up"))
         cluster.network.lost = Set(lost.map(\.settings.address))
-        try cluster.run("the loss is noticed") { lost.allSatisfy { !first.coordinator.isAlive($0.id) } }
+        try cluster.run("the loss is noticed") { lost.allSatisfy { !first.coordinator.peers.isAlive($0.id) } }
         #expect(try reset(Array(lost.dropFirst())).contains("is down too"))
         #expect(try reset(lost) == "done")
         #expect(voters(cluster)[0] == [first.id])

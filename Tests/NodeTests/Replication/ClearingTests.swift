@@ -8,6 +8,7 @@ import Model
 import Storage
 import Testing
 
+@testable import ControlPlane
 @testable import ModelTest
 @testable import Node
 
@@ -39,7 +40,7 @@ import Testing
                 cluster.lose(2)
                 cluster.network.lost = [last.address]
                 try cluster.run("the loss is noticed") { [cluster] in
-                    cluster.members[..<2].allSatisfy { !$0.member.coordinator.isAlive(last.member.id) }
+                    cluster.members[..<2].allSatisfy { !$0.member.coordinator.peers.isAlive(last.member.id) }
                 }
             }
             isStalled.value = true

@@ -7,6 +7,7 @@ import Model
 import Storage
 import Testing
 
+@testable import ControlPlane
 @testable import ModelTest
 @testable import Node
 

@@ -10,6 +10,7 @@ import Testing
 import struct Foundation.Data
 import struct Foundation.URL
 
+@testable import ControlPlane
 @testable import ModelTest
 @testable import Node
 

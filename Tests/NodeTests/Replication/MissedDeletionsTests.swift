@@ -4,6 +4,7 @@ import Bytes
 import Model
 import Testing
 
+@testable import ControlPlane
 @testable import ModelTest
 @testable import Node
 

@@ -7,6 +7,7 @@ import Model
 import Storage
 import Testing
 
+@testable import ControlPlane
 @testable import ModelTest
 @testable import Node
 
@@ -49,7 +50,7 @@ import Testing
     private func cutOff(_ indices: [Int], in cluster: TestCluster) throws {
         cluster.network.lost = Set(indices.map { cluster.members[$0].address })
         let coordinator = cluster.members[0].member.coordinator
-        try cluster.run("the loss is noticed") { !indices.contains { coordinator.isAlive(cluster.members[$0].member.id) } }
+        try cluster.run("the loss is noticed") { !indices.contains { coordinator.peers.isAlive(cluster.members[$0].member.id) } }
     }
 
     @Test(arguments: [0, 2])

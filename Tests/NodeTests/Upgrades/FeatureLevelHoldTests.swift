@@ -6,6 +6,7 @@ import FaultInjection
 import Model
 import Testing
 
+@testable import ControlPlane
 @testable import ModelTest
 @testable import Node
 
@@ -122,7 +123,7 @@ import Testing
         let cluster = try heldCluster()
         let (asked, down) = (cluster.members[0], cluster.members[2])
         cluster.network.lost = [down.address]
-        try cluster.run("the loss is noticed") { !asked.member.coordinator.isAlive(down.member.id) }
+        try cluster.run("the loss is noticed") { !asked.member.coordinator.peers.isAlive(down.member.id) }
         #expect(try raise(asked.node, settle: cluster.settle)?.contains("\(down.address) is down") == true)
         try expect(Self.previous, in: cluster)
     }

@@ -5,6 +5,7 @@ import Environment
 import Model
 import Testing
 
+@testable import ControlPlane
 @testable import Node
 @testable import Simulator
 

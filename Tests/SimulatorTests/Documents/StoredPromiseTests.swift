@@ -7,6 +7,7 @@ import Environment
 import Model
 import Testing
 
+@testable import ControlPlane
 @testable import Documents
 @testable import Node
 @testable import Simulator

@@ -5,6 +5,7 @@ import BSON
 import Environment
 import Testing
 
+@testable import ControlPlane
 @testable import Node
 @testable import Simulator
 

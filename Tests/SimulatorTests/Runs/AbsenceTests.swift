@@ -6,6 +6,7 @@ import Model
 import Storage
 import Testing
 
+@testable import ControlPlane
 @testable import Node
 @testable import Simulator
 

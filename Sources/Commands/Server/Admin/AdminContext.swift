@@ -154,16 +154,12 @@ final class AdminContext: Sendable {
 
     /// What the tables' data comes to, by storage id.
     func measures() async -> [UUID: TableMeasures] {
-        await withCheckedContinuation { continuation in
-            node.measureTables { continuation.resume(returning: $0) }
-        }
+        await completion { done in node.measureTables { done($0) } }
     }
 
     /// How the tables' reads and writes have been, by storage id.
     func times() async -> [UUID: TableTimes] {
-        await withCheckedContinuation { continuation in
-            node.measureTimes { continuation.resume(returning: $0) }
-        }
+        await completion { done in node.measureTimes { done($0) } }
     }
 
     /// The bytes of all SSTables.

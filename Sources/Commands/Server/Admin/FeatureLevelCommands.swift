@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import Cluster
+internal import ControlPlane
 import Model
 internal import Node
 
@@ -11,9 +12,7 @@ enum FeatureLevelCommands {
         NodeCommand("raisefeaturelevel", .change, "Enable this release's features and formats on all nodes, for good.") {
             (_, context) throws(AdminFailure) in
             if context.node.member != nil { _ = try NodeCommand.participant(context) }
-            let failure = await withCheckedContinuation { continuation in
-                context.node.raiseFeatureLevel { continuation.resume(returning: $0) }
-            }
+            let failure = await completion { done in context.node.raiseFeatureLevel { done($0) } }
             if let failure { throw AdminFailure(.failed, failure) }
             return await FeatureLevelFacts(context.node)
         }

@@ -2,6 +2,7 @@
 
 import AdminProtocol
 import CQLProtocol
+internal import ControlPlane
 internal import Node
 import Transport
 

@@ -4,6 +4,7 @@ import AdminProtocol
 import Bytes
 import CQL
 internal import Cluster
+internal import ControlPlane
 internal import Documents
 internal import Environment
 import Model
@@ -216,7 +217,7 @@ extension NodeCommand {
         for record in view.nodes.sorted(by: { $0.address < $1.address }) where record.state != .left {
             var node = ClusterStatus.Node()
             node.address = record.address.host
-            node.isUp = member.coordinator.isAlive(record.id)
+            node.isUp = member.coordinator.peers.isAlive(record.id)
             node.state = "\(record.state)"
             let told = endpoints.first { $0.state.id == record.id }?.state
             node.load = record.id == view.local ? load : told?[.load].flatMap { Int($0) } ?? 0
@@ -237,9 +238,7 @@ extension NodeCommand {
     }
 
     private static func endpoints(_ member: ClusterMember) async -> [ClusterMember.Endpoint] {
-        await withCheckedContinuation { continuation in
-            member.endpoints { continuation.resume(returning: $0) }
-        }
+        await completion { done in member.endpoints { done($0) } }
     }
 
     private static func cluster(_ context: AdminContext) async -> ClusterFacts {
@@ -281,8 +280,8 @@ extension NodeCommand {
         let nodes = coordinator.view.nodes.filter { $0.state != .left }.sorted { $0.address < $1.address }
         var versions: [String: [String]] = [:]
         for node in nodes {
-            let isUp = coordinator.isAlive(node.id)
-            let version = isUp ? coordinator.schemaVersion(of: node.id)?.description : nil
+            let isUp = coordinator.peers.isAlive(node.id)
+            let version = isUp ? coordinator.peers.schemaVersion(of: node.id)?.description : nil
             versions[version ?? "UNREACHABLE", default: []].append(node.address.host)
             if !isUp {
                 facts.unreachable += 1
@@ -303,7 +302,7 @@ extension NodeCommand {
             .init(
                 name: name,
                 nodes: nodes.count,
-                down: nodes.count { !coordinator.isAlive($0.id) }
+                down: nodes.count { !coordinator.peers.isAlive($0.id) }
             )
         }
         let running = Dictionary(grouping: nodes) { node in
@@ -356,23 +355,15 @@ extension NodeCommand {
         guard let member = context.node.member else { return facts }
         let view = member.coordinator.view
         await withCheckedContinuation { continuation in member.pollReplicationChanges { continuation.resume() } }
-        let reason = await withCheckedContinuation { continuation in
-            member.reasonToWait { continuation.resume(returning: $0) }
-        }
+        let reason = await completion { done in member.reasonToWait { done($0) } }
         facts.waitsFor = reason.map { view.withAddresses($0) }
-        let transfers = await withCheckedContinuation { continuation in
-            member.transfers { continuation.resume(returning: $0) }
-        }
+        let transfers = await completion { done in member.transfers { done($0) } }
         facts.transfers = transfers.map { NetworkFacts.Transfer($0.purpose, $0.progress) }
-        let hints = await withCheckedContinuation { continuation in
-            member.hints.report { continuation.resume(returning: $0) }
-        }
+        let hints = await completion { done in member.hints.report { done($0) } }
         facts.hints = hints.waiting.map { .init(hostId: $0.node.description, bytes: $0.bytes) }
         facts.hintsKept = hints.kept
         facts.hintsRefused = hints.refused
-        let repairs = await withCheckedContinuation { continuation in
-            member.repairCounts { continuation.resume(returning: $0) }
-        }
+        let repairs = await completion { done in member.repairCounts { done($0) } }
         facts.repairsDone = repairs.done
         facts.repairsFailed = repairs.failed
         facts.repairsOverdue = repairs.overdue
@@ -396,9 +387,7 @@ extension NodeCommand {
         let keepsLastCopies = arguments.flag("keep_last_copies", default: false)
         if isForced || arguments.flag("status", default: false) {
             guard !keepsLastCopies else { throw AdminFailure(.badRequest, "keep_last_copies needs a host id, not status or force") }
-            let removals = await withCheckedContinuation { continuation in
-                member.removals { continuation.resume(returning: $0) }
-            }
+            let removals = await completion { done in member.removals { done($0) } }
             facts.removals = removals.map { RemovalFacts.Removal($0, member.coordinator.view) }
             if isForced {
                 guard let id = removals.first(where: { $0.node.state == .leaving })?.node.id.uuid else {
@@ -424,9 +413,7 @@ extension NodeCommand {
         _ body: (@escaping @Sendable (String?) -> Void) -> Void
     ) async throws(AdminFailure) -> MembershipChange {
         let begin = context.node.environment.clock.monotonicNanoseconds()
-        let failure = await withCheckedContinuation { continuation in
-            body { continuation.resume(returning: $0) }
-        }
+        let failure = await completion { done in body { done($0) } }
         if let failure { throw AdminFailure(.failed, context.node.coordinator?.view.withAddresses(failure) ?? failure) }
         return MembershipChange(
             hostId: id.description,

@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import Cluster
+internal import ControlPlane
 import Model
 internal import Node
 
@@ -63,9 +64,7 @@ extension NodeCommand {
         _ change: @escaping @Sendable (inout HintOptions) -> Void
     ) async throws(AdminFailure) -> HandoffFacts {
         let member = try member(context)
-        let options = await withCheckedContinuation { continuation in
-            member.hints.change(change) { continuation.resume(returning: $0) }
-        }
+        let options = await completion { done in member.hints.change(change) { done($0) } }
         return HandoffFacts(
             isEnabled: options.isEnabled,
             isPaused: options.isPaused,
@@ -97,16 +96,14 @@ extension NodeCommand {
     }
 
     private static func pending(_ member: ClusterMember) async -> [PendingHints.Node] {
-        let counts = await withCheckedContinuation { continuation in
-            member.hints.report { continuation.resume(returning: $0) }
-        }
+        let counts = await completion { done in member.hints.report { done($0) } }
         return counts.waiting.map { id, bytes, files -> PendingHints.Node in
             var node = PendingHints.Node(hostId: id.description, bytes: bytes, files: files)
             guard let record = member.coordinator.view.node(id) else { return node }
             node.address = record.address.description
             node.rack = record.location.rack
             node.dataCenter = record.location.dataCenter
-            node.isUp = member.coordinator.isAlive(id)
+            node.isUp = member.coordinator.peers.isAlive(id)
             return node
         }
     }

@@ -3,6 +3,7 @@
 import AdminProtocol
 import CQL
 internal import Cluster
+internal import ControlPlane
 internal import Environment
 import Model
 internal import Node
@@ -67,9 +68,7 @@ extension NodeCommand {
     // MARK: Work
 
     private static func pools(_ context: AdminContext) async -> [PoolStatistics.Pool] {
-        let waiting = await withCheckedContinuation { continuation in
-            context.node.measureWaiting { continuation.resume(returning: $0) }
-        }
+        let waiting = await completion { done in context.node.measureWaiting { done($0) } }
         var pools = requests(waiting, await context.clients.facts(), context.node.tasks.admissions)
         if context.node.coordinator != nil {
             pools.append(.init("Internode-Requests", active: waiting.reduce(0) { $0 + $1.awaitedAnswers }))
@@ -80,9 +79,7 @@ extension NodeCommand {
         }
         pools += background(context.node.tasks, Array(await context.measures().values))
         if let member = context.node.member {
-            let hints = await withCheckedContinuation { continuation in
-                member.hints.report { continuation.resume(returning: $0) }
-            }
+            let hints = await completion { done in member.hints.report { done($0) } }
             let files = hints.waiting.reduce(0) { $0 + $1.files }
             let (active, done) = (hints.filesInWork, hints.deliveredFiles)
             pools.append(.init("HintsDispatcher", active: active, pending: max(files - active, 0), completed: done))

@@ -45,9 +45,7 @@ extension NodeCommand {
     private static func info(_ context: AdminContext) async -> NodeFacts {
         let node = context.node
         let measures = await context.measures()
-        let cache = await withCheckedContinuation { continuation in
-            node.measureCaches { continuation.resume(returning: $0) }
-        }
+        let cache = await completion { done in node.measureCaches { done($0) } }
         var facts = NodeFacts()
         facts.id = context.system.hostID.description
         facts.isNativeTransportActive = context.clients.count != nil
@@ -92,9 +90,7 @@ extension NodeCommand {
 
     private static func drain(_ context: AdminContext) async throws(AdminFailure) -> DrainFacts {
         let begin = context.node.environment.clock.monotonicNanoseconds()
-        let error = await withCheckedContinuation { continuation in
-            context.node.drain { continuation.resume(returning: $0) }
-        }
+        let error = await completion { done in context.node.drain { done($0) } }
         context.noteDrained()
         if let error {
             throw AdminFailure(.failed, "writes are refused now, but the flush failed: \(error)")

@@ -36,9 +36,7 @@ extension NodeCommand {
             tables: tables.map { "\($0.keyspace).\($0.name)" },
             isDryRun: arguments.flag("dry_run", default: false)
         )
-        var found = await withCheckedContinuation { continuation in
-            node.examine(tables.map(\.storageID)) { continuation.resume(returning: $0) }
-        }
+        var found = await completion { done in node.examine(tables.map(\.storageID)) { done($0) } }
         let damaged = tables.filter { found[$0.storageID] != nil }
         if !report.isDryRun, !damaged.isEmpty {
             if !arguments.flag("skip_corrupted", default: false) { try checkLosses(damaged, found) }
@@ -103,9 +101,7 @@ extension NodeCommand {
     ) async throws(AdminFailure) -> String {
         let name = "pre-scrub-\(context.node.environment.clock.microsecondsSinceEpoch() / 1000)"
         let parts = tables.map { Snapshots.Table(schema: $0, statements: statements(of: $0)) }
-        let error = await withCheckedContinuation { continuation in
-            context.node.takeSnapshot(name, of: parts) { continuation.resume(returning: $0) }
-        }
+        let error = await completion { done in context.node.takeSnapshot(name, of: parts) { done($0) } }
         guard let error else { return name }
         throw AdminFailure(
             .failed,

@@ -97,9 +97,7 @@ extension NodeCommand {
         tables.removeAll { $0.view != nil || CollectionTables.isHidden($0) }
         if names.isEmpty { tables.removeAll(where: CollectionTables.isTemporary) }
         let parts = tables.map { Snapshots.Table(schema: $0, statements: statements(of: $0)) }
-        let error = await withCheckedContinuation { continuation in
-            context.node.takeSnapshot(name, of: parts) { continuation.resume(returning: $0) }
-        }
+        let error = await completion { done in context.node.takeSnapshot(name, of: parts) { done($0) } }
         if case .snapshot(.exists) = error { throw AdminFailure(.badRequest, "\(error.map { "\($0)" } ?? "")") }
         if let error { throw AdminFailure(.failed, error.description) }
         var made = SnapshotMade(name: name, tables: tables.map { "\($0.keyspace).\($0.name)" })

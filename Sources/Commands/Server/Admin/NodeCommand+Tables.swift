@@ -4,6 +4,7 @@ import AdminProtocol
 internal import BSON
 import Bytes
 internal import Cluster
+internal import ControlPlane
 internal import Environment
 import Model
 internal import Node
@@ -43,9 +44,7 @@ extension NodeCommand {
             }
             // After ALTER KEYSPACE, the former replicas keep their rows until the change has ended.
             if let member = context.node.member {
-                let obstacle = await withCheckedContinuation { continuation in
-                    member.whenReplicated(arguments.text("keyspace")) { continuation.resume(returning: $0) }
-                }
+                let obstacle = await completion { done in member.whenReplicated(arguments.text("keyspace")) { done($0) } }
                 if let obstacle { throw AdminFailure(.failed, member.coordinator.view.withAddresses(obstacle)) }
                 if let refusal = await member.settleLastCopies(of: try context.tablesWithHidden(arguments), by: choice) {
                     throw AdminFailure(.failed, refusal)
@@ -199,9 +198,7 @@ extension NodeCommand {
         let partition = try arguments.flag("hex", default: false)
             ? partition(hex: arguments.text("key") ?? "")
             : partition(arguments, of: table)
-        let paths = await withCheckedContinuation { continuation in
-            context.node.findSSTables(of: table.storageID, having: partition) { continuation.resume(returning: $0) }
-        }
+        let paths = await completion { done in context.node.findSSTables(of: table.storageID, having: partition) { done($0) } }
         return PartitionFiles(token: partition.withView { Key.token(of: $0) }.description, sstables: paths)
     }
 
@@ -229,7 +226,7 @@ extension NodeCommand {
         var nodes = [ViewBuilds.Node(address: context.address, status: isBuilt ? "SUCCESS" : "STARTED")]
         guard let coordinator = context.node.coordinator else { return ViewBuilds(view: name, nodes: nodes) }
         for node in coordinator.view.nodes where node.id != coordinator.view.local && node.state.ownsTokens {
-            let status = coordinator.hasBuilt(view, on: node.id).map { $0 ? "SUCCESS" : "STARTED" } ?? "UNKNOWN"
+            let status = coordinator.peers.hasBuilt(view, on: node.id).map { $0 ? "SUCCESS" : "STARTED" } ?? "UNKNOWN"
             nodes.append(.init(address: node.address.host, status: status))
         }
         return ViewBuilds(view: name, nodes: nodes)
@@ -248,9 +245,7 @@ extension NodeCommand {
         let before = await size(of: ids, context)
         let waits = arguments.flag("wait", default: true)
         if waits {
-            let error = await withCheckedContinuation { continuation in
-                body(node, ids) { continuation.resume(returning: $0) }
-            }
+            let error = await completion { done in body(node, ids) { done($0) } }
             if let error { throw AdminFailure(.failed, error.description) }
         } else {
             body(node, ids) { _ in }
@@ -352,9 +347,7 @@ extension NodeCommand {
             )
         }
         let meant = context.node.tasks.all.filter { $0.kind == kind || $0.id.description == id }
-        let stopped = await withCheckedContinuation { continuation in
-            context.node.stopCompactions(Set(meant.map(\.id))) { continuation.resume(returning: $0) }
-        }
+        let stopped = await completion { done in context.node.stopCompactions(Set(meant.map(\.id))) { done($0) } }
         if let id, stopped.isEmpty {
             throw AdminFailure(
                 .badRequest,

@@ -3,6 +3,7 @@
 import AdminProtocol
 import Bytes
 internal import Cluster
+internal import ControlPlane
 internal import Environment
 import Model
 internal import Node
@@ -85,9 +86,7 @@ extension NodeCommand {
         var sessions: [RepairSessions.Session] = []
         // A node on its own has nobody to compare with.
         if let member = context.node.member {
-            let running = await withCheckedContinuation { continuation in
-                member.runningRepairs { continuation.resume(returning: $0) }
-            }
+            let running = await completion { done in member.runningRepairs { done($0) } }
             sessions = running.map { RepairSessions.Session($0) }
         }
         if let id = arguments.text("session") {
@@ -103,9 +102,7 @@ extension NodeCommand {
             return RepairSessions(sessions: sessions)
         }
         let ids = Set(sessions.map(\.id))
-        let cancelled = await withCheckedContinuation { continuation in
-            member.cancelRepairs(ids) { continuation.resume(returning: $0) }
-        }
+        let cancelled = await completion { done in member.cancelRepairs(ids) { done($0) } }
         sessions.removeAll { !cancelled.contains($0.id) }
         for index in sessions.indices { sessions[index].isCancelled = true }
         return RepairSessions(sessions: sessions)

@@ -200,9 +200,7 @@ final class ClusterReports: Sendable {
     private static func json(_ value: some Encodable) -> [UInt8]? { try? Array(JSONEncoder().encode(value)) }
 
     private static func ask<Report>(_ question: Question, for type: Report.Type, _ node: Node) async -> Answer<Report> {
-        let reports: [MemberReport] = await withCheckedContinuation { continuation in
-            node.askMembers(json(question) ?? []) { continuation.resume(returning: $0) }
-        }
+        let reports: [MemberReport] = await completion { done in node.askMembers(json(question) ?? []) { done($0) } }
         let members: [Answer<Report>.Member] = reports.map { report in
             var member: Answer<Report>.Member = .init(hostId: report.hostID.description)
             do {

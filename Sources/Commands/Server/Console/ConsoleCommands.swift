@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import Cluster
+internal import ControlPlane
 internal import Environment
 import Model
 internal import Node
@@ -155,9 +156,7 @@ enum ConsoleCommands {
 
     private static func transfers(_ node: Node) async -> [RunningTask] {
         guard let member = node.member else { return [] }
-        let running: [(purpose: String, progress: TransferProgress)] = await withCheckedContinuation { continuation in
-            member.transfers { continuation.resume(returning: $0) }
-        }
+        let running: [(purpose: String, progress: TransferProgress)] = await completion { done in member.transfers { done($0) } }
         return running.enumerated().map { index, transfer in
             let (purpose, progress) = transfer
             // Whole SSTables come first, and then the rows of each range.

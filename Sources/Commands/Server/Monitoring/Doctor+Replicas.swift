@@ -2,6 +2,7 @@
 
 import AdminProtocol
 internal import Cluster
+internal import ControlPlane
 internal import Environment
 import Model
 internal import Node

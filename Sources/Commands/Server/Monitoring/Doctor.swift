@@ -4,6 +4,7 @@ import Access
 import AdminProtocol
 internal import Admission
 internal import Cluster
+internal import ControlPlane
 internal import Documents
 import Model
 internal import Node

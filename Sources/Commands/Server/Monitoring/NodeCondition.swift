@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Cluster
+internal import ControlPlane
 internal import Environment
 import Model
 internal import Node
@@ -90,10 +91,10 @@ struct NodeCondition: Sendable {
 
     static func peers(of coordinator: Coordinator, hints: HintCounts?) -> [Peer] {
         let view: ClusterView = coordinator.view
-        let own: UUID? = coordinator.schemaVersion(of: view.local)
+        let own: UUID? = coordinator.peers.schemaVersion(of: view.local)
         return view.nodes.filter { $0.id != view.local && $0.state != .left }.sorted { $0.address < $1.address }.map { record in
-            let isUp: Bool = coordinator.isAlive(record.id)
-            let version: UUID? = isUp ? coordinator.schemaVersion(of: record.id) : nil
+            let isUp: Bool = coordinator.peers.isAlive(record.id)
+            let version: UUID? = isUp ? coordinator.peers.schemaVersion(of: record.id) : nil
             let hintBytes: Int = hints?.waiting.first { $0.node == record.id }?.bytes ?? 0
             return Peer(record: record, isUp: isUp, otherSchema: version == own ? nil : version, hintBytes: hintBytes)
         }

@@ -3,6 +3,7 @@
 import CQL
 import CQLProtocol
 internal import Cluster
+internal import ControlPlane
 internal import Environment
 import Foundation
 import Model

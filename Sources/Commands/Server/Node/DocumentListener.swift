@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import ControlPlane
 internal import Documents
 internal import Environment
 internal import Node

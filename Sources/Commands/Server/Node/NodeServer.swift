@@ -3,6 +3,7 @@
 internal import Assembly
 import CQL
 import CQLProtocol
+internal import ControlPlane
 internal import Documents
 internal import Environment
 import Model

@@ -3,6 +3,7 @@
 internal import Admission
 internal import Assembly
 import CQL
+internal import ControlPlane
 internal import Documents
 internal import Environment
 internal import Node

@@ -2,6 +2,7 @@
 
 internal import Cluster
 internal import Model
+internal import Node
 
 /// Spreads by gossip which nodes will not get all their hints, so that their ranges are repaired as soon as they are back.
 struct DroppedHints {
@@ -19,7 +20,7 @@ struct DroppedHints {
     mutating func tick(_ member: ClusterMember, hasAbsences: Bool) {
         let all = member.coordinator.view.replicaPeers + [member.id]
         // All nodes repeat it, since the coordinator may be gone when the node returns.
-        let away = nodes.union(announced.keys).filter { $0 != member.id && !member.coordinator.isReachable($0) }
+        let away = nodes.union(announced.keys).filter { $0 != member.id && !member.coordinator.peers.isReachable($0) }
         for node in member.hints.takeIncomplete().union(away) {
             announced[node] = member.now + Self.announcementTime
         }

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// A write that a node has missed, as it is read from a file.
@@ -140,7 +141,7 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
         let (mutation, owners) =
             coordinator.rest(ofHint: hints[index].mutation, keptSince: since, for: node, toAllOwners: acceptsAnyOwner, in: view)
         // Whoever has the range now may be down for days: the node's other hints must not wait for that.
-        let away = owners.filter { ($0 != node || acceptsAnyOwner) && !coordinator.isAlive($0) }
+        let away = owners.filter { ($0 != node || acceptsAnyOwner) && !coordinator.peers.isAlive($0) }
         let others = owners.filter { !away.contains($0) }
         // Whoever has missed it may not be an owner any more, or not for long: if it got it all the same, nobody else would.
         let again = { @Sendable [self] in

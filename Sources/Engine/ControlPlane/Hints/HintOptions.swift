@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Model
+internal import Node
 
 /// How much is kept for nodes that can't be reached.
 package struct HintOptions: Sendable {
@@ -22,17 +23,6 @@ package struct HintOptions: Sendable {
     package var inFlightMax = 32
 
     package init() {}
-}
-
-/// What becomes of a hint that is to be kept.
-package enum HintOutcome: Sendable {
-    /// It is durable.
-    case kept
-    /// Its node gets no more, since it has been away for too long, or has as many as it may, or operators want none: it needs a
-    /// repair.
-    case refused
-    /// It can't be kept for now, as with a full disk. Who has the write and is to forget it has to try again.
-    case failed
 }
 
 /// What became of hints.

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 package import Environment
 package import Model
+package import Node
 package import Storage
 import Synchronization
 
@@ -358,7 +359,7 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
     private func canDeliver(to node: NodeID) -> Bool {
         guard let coordinator else { return false }
         let state = coordinator.view.node(node)?.state ?? .left
-        return acceptsAnyOwner || coordinator.isAlive(node) || state == .left || state == .registered
+        return acceptsAnyOwner || coordinator.peers.isAlive(node) || state == .left || state == .registered
     }
 
     /// A node gives signs of life, or has left for good: its hints are delivered.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Cluster
 internal import Environment
 package import Model
+internal import Node
 
 /// Protects the writes of nodes that miss a change which removes a table's rows, or which begins to track them.
 ///
@@ -21,7 +21,7 @@ extension ClusterMember {
             // A new table may follow a dropped one, which a node can still have only if it lacks an epoch.
             return done(peers.filter { adoption.ofOthers[$0] ?? 0 < adoption.epoch })
         }
-        coordinator.findResponsive(among: peers) { [self] responsive in
+        coordinator.messenger.findResponsive(among: peers) { [self] responsive in
             control.execute { done(peers.filter { !responsive.contains($0) }) }
         }
     }
@@ -59,7 +59,7 @@ extension ClusterMember {
             guard isReplaced || table.collection != nil else { continue }
             if let reason = refusal(to: "remove the data of", table, without: absent) { return reason }
         }
-        let silent = absent.filter { !coordinator.isReachable($0) || coordinator.silentNodes.contains($0) }
+        let silent = absent.filter { !coordinator.peers.isReachable($0) || coordinator.peers.silentNodes.contains($0) }
         func unaware(of drop: Predecessors.Dropped) -> [NodeID] { silent.filter { adoption.ofOthers[$0] ?? 0 < drop.epoch } }
         for case .putTable(let table) in edits where table.isWrittenByClients && table.collection == nil {
             guard let current = schema.table(table.keyspace, table.name) else {
@@ -154,14 +154,6 @@ extension ClusterMember {
     }
 }
 
-extension ClusterView {
-    /// Whether some replicas of a range can acknowledge a write by themselves, with a coordinator in one of their data centers.
-    func canMeet(_ level: Consistency, with replicas: [NodeID], _ placement: Placement) -> Bool {
-        let centers = replicas.compactMap { dataCenter(of: $0) }
-        return centers.contains { ConsistencyRule(level, placement.factors, localDataCenter: $0).isMet(by: centers) }
-    }
-}
-
 extension Schema {
     /// The table of an edit, if its name gets new storage that can take late writes.
     fileprivate func successor(madeBy edit: SchemaEdit) -> TableSchema? {
@@ -185,11 +177,4 @@ extension Schema {
             .filter { $0.isWrittenByClients && next.table(storageID: $0.storageID)?.isWrittenByClients != true }
             .map { ($0, next.table($0.keyspace, $0.name) != nil) }
     }
-}
-
-extension TableSchema {
-    fileprivate var isWrittenByClients: Bool { view == nil && !isDocumentView && !name.hasPrefix("$") }
-
-    /// Whether a mutation is a whole write. Documents and tracked rows have claims and histories in other tables.
-    var takesLateWrites: Bool { isWrittenByClients && collection == nil && !options.isTracked }
 }

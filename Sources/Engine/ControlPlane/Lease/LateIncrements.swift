@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Model
+internal import Node
 internal import Storage
 
 /// Turns the increments of one journal file into totals, which count once however often they are written.

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// Hands on the writes of a `WriteJournal` that arrived after the other nodes had truncated or recreated their table.
@@ -17,7 +18,7 @@ struct LateWrites: Sendable {
 
     let coordinator: Coordinator
 
-    private var node: Node { coordinator.node }
+    private var node: NodeContext { coordinator.node }
 
     /// Whether every write that is valid in both tables can be handed on.
     static func areKept(from source: TableSchema, to target: TableSchema) -> Bool {

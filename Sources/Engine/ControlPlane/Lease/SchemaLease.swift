@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 import Synchronization
 
 /// The time until which a node is sure that no acknowledged `TRUNCATE` or `DROP` is unknown to it.
@@ -25,14 +26,6 @@ struct SchemaLease {
     }
 }
 
-extension Coordinator {
-    /// In microseconds. Unlike the monotonic clock, it goes on while the machine is suspended, as the other nodes' clocks do.
-    var uptime: Int64 { bootClock?.microsecondsSinceBoot() ?? Int64(node.environment.clock.monotonicNanoseconds() / 1000) }
-
-    /// Whether the `SchemaLease` has ended at a feature level that has leases. On any thread.
-    var lacksLease: Bool { uptime >= leaseEnd.load(ordering: .relaxed) && node.proxy.isEnabled(.tableLineage) }
-}
-
 extension ClusterMember {
     /// A node may renew its lease for so many microseconds after the last heartbeat that gossip has brought here.
     private static let heartbeatLag: Int64 = 3_000_000
@@ -48,14 +41,14 @@ extension ClusterMember {
 
     func post(_ message: LeaseMessage, to peer: NodeID) {
         if peer == id { return handle(message, epoch: adoption.epoch, from: id) }
-        coordinator.send(InternodeMessage(.lease, epoch: adoption.epoch, body: message.bytes), to: peer, coordinator.view)
+        coordinator.messenger.send(InternodeMessage(.lease, epoch: adoption.epoch, body: message.bytes), to: peer, coordinator.view)
     }
 
     func receiveLease(_ message: InternodeMessage, from address: NodeAddress) {
         guard let sender = coordinator.view.node(at: address), let body = try? LeaseMessage(decoding: message.body) else { return }
         guard body.kind == .confirm else { return handle(body, epoch: message.epoch, from: sender) }
         if coordinator.confirms(body.mutation) {
-            coordinator.answer(message, from: address, under: message.epoch, .writeAnswer, [])
+            coordinator.messenger.answer(message, from: address, under: message.epoch, .writeAnswer, [])
         }
     }
 
@@ -70,7 +63,7 @@ extension ClusterMember {
         case .confirm: break
         case .write:
             guard journalStatus?.refusal == nil else { return }
-            guard let entry = WriteJournal.Entry(message.mutation, arrival: message.time, in: node.schema) else { return }
+            guard let entry = JournalEntry(message.mutation, arrival: message.time, in: node.schema) else { return }
             journal.append(entry, self) { _ in }
         }
     }

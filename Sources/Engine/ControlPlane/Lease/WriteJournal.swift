@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 import Synchronization
 
@@ -20,22 +21,6 @@ package struct WriteJournalStatus: Sendable {
 /// They may follow a `TRUNCATE` that the node has missed. Once it has a lease again, `LateWrites` hands those on, and the files are
 /// deleted. Until then, `JournalCompaction` removes overwritten rows. The format is in docs/formats/replica-notes.md.
 final class WriteJournal: @unchecked Sendable {  // Owner: the member's control executor.
-    struct Entry: Sendable {
-        let mutation: [UInt8]
-        /// In microseconds since 1970.
-        let arrival: Int64
-        let tables: [TableSchema]
-
-        /// Nil if no table of the mutation takes late writes.
-        init?(_ mutation: [UInt8], arrival: Int64, in schema: Schema) {
-            var ids: Set<UUID> = []
-            try? MutationReader.forEachEntry(of: mutation) { id, _, _ in _ = ids.insert(id) }
-            self.mutation = mutation
-            self.arrival = arrival
-            tables = ids.sorted().compactMap { schema.table(storageID: $0) }.filter(\.takesLateWrites)
-            if tables.isEmpty { return nil }
-        }
-    }
 
     /// A record with this time holds a table's definition.
     static let definitionTime: Int64 = 0
@@ -57,7 +42,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     @MemberOwned private var writer: RecordLogWriter?
     /// The definitions in the open file, by storage id.
     @MemberOwned private var definitions: [UUID: TableSchema] = [:]
-    @MemberOwned private var queue: [(entry: Entry, done: @Sendable (Bool) -> Void)] = []
+    @MemberOwned private var queue: [(entry: JournalEntry, done: @Sendable (Bool) -> Void)] = []
     /// The bytes of the closed files.
     @MemberOwned private var closedSize: Int = 0
     @MemberOwned private var secondsWithoutLease: Int = 0
@@ -116,7 +101,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     }
 
     /// `done` is told whether the entry is durable. Entries that come together share a sync.
-    func append(_ entry: Entry, _ member: ClusterMember, done: @escaping @Sendable (Bool) -> Void) {
+    func append(_ entry: JournalEntry, _ member: ClusterMember, done: @escaping @Sendable (Bool) -> Void) {
         queue.append((entry, done))
         if queue.count == 1 { member.control.execute { [self] in writeQueue(member) } }
     }
@@ -136,7 +121,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         for (_, done) in batch { done(!isFailing) }
     }
 
-    private func write(_ entries: [Entry]) throws(FileError) {
+    private func write(_ entries: [JournalEntry]) throws(FileError) {
         let log = try openFile()
         for entry in entries {
             for table in entry.tables where definitions.updateValue(table, forKey: table.storageID) !== table {

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 package import Model
+internal import Node
 import Synchronization
 
 /// Reads the wall clocks of the other nodes, and tells the `HybridClock` how far it may follow this node's.
@@ -39,7 +40,7 @@ final class ClockMonitor: Sendable {
     /// Asks the nodes whose turn it is. Call it about once a second.
     func measure(_ coordinator: Coordinator) {
         let view: ClusterView = coordinator.view
-        let peers: [NodeID] = Self.members(of: view).filter { $0 != view.local && coordinator.isReachable($0) }
+        let peers: [NodeID] = Self.members(of: view).filter { $0 != view.local && coordinator.peers.isReachable($0) }
         let count: Int = min(peers.count, Self.peersPerRound)
         let first: Int = state.withLock { state in
             defer { state.turn += count }
@@ -53,7 +54,7 @@ final class ClockMonitor: Sendable {
         let view: ClusterView = coordinator.view
         guard view.featureLevel >= ClusterFeature.clockOffsets.level else { return }
         let sent: Int64 = monotonicTime
-        coordinator.readClock(.readWallClock, of: id, timeout: Self.timeout) { [self] time in
+        coordinator.messenger.readClock(.readWallClock, of: id, timeout: Self.timeout) { [self] time in
             guard let time else { return }
             let received: Int64 = monotonicTime
             state.withLock { $0.samples.note(time, of: id, sent: sent, received: received) }
@@ -64,7 +65,7 @@ final class ClockMonitor: Sendable {
     /// How far the wall clock of each live node is ahead of their median, in microseconds.
     func deviations(_ coordinator: Coordinator) -> [NodeID: Int64] {
         update(coordinator.view)
-        return state.withLock { $0.samples }.deviations(among: coordinator.isAlive)
+        return state.withLock { $0.samples }.deviations(among: coordinator.peers.isAlive)
     }
 
     private static func members(of view: ClusterView) -> [NodeID] {
@@ -85,16 +86,6 @@ final class ClockMonitor: Sendable {
                 node.clock.adopt(.unlimited)
             }
         }
-    }
-}
-
-extension Coordinator {
-    /// Asks one node for a clock. `done` gets nil if it does not answer in time.
-    ///
-    /// - Parameter timeout: in nanoseconds.
-    func readClock(_ message: ClockMessage, of id: NodeID, timeout: UInt64, done: @escaping @Sendable (Int64?) -> Void) {
-        let owner: Shard = node.shards.first { $0.executor.isCurrent } ?? node.shards[0]
-        ask([id], message, in: view, owner: owner, timeout: timeout) { done($0[id]?.clock) }
     }
 }
 

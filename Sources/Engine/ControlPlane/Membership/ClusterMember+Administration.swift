@@ -3,6 +3,7 @@
 package import Cluster
 internal import Environment
 package import Model
+package import Node
 package import Storage
 
 /// What operators ask of a member; all answers come on the control executor.
@@ -215,10 +216,10 @@ extension ClusterMember {
         let metadata = group.metadata
         guard gossip.hasSettled(self) else { return Self.hasYetToHear }
         if let unknown = lost.first(where: { metadata.node($0) == nil }) { return "there is no node \(unknown)" }
-        if let present = lost.first(where: coordinator.isAlive) { return "node \(present) is up, so it cannot be declared lost" }
+        if let present = lost.first(where: coordinator.peers.isAlive) { return "node \(present) is up, so it cannot be declared lost" }
         // It may vote, or know of changes that none of the others has heard of.
         let silent = metadata.nodes.first { node in
-            node.state != .left && node.state != .registered && !lost.contains(node.id) && !coordinator.isAlive(node.id)
+            node.state != .left && node.state != .registered && !lost.contains(node.id) && !coordinator.peers.isAlive(node.id)
         }
         if let silent {
             return "node \(silent.id) at \(silent.address) is down too: start it, or name it too if it is permanently lost"
@@ -227,7 +228,7 @@ extension ClusterMember {
         guard left * 2 <= metadata.voters.count else {
             return "\(left) of \(metadata.voters.count) voters are up, which is a majority: remove or replace the lost nodes in the normal way"
         }
-        let isBehind = adoption.ofOthers.contains { coordinator.isAlive($0.key) && $0.value > metadata.epoch }
+        let isBehind = adoption.ofOthers.contains { coordinator.peers.isAlive($0.key) && $0.value > metadata.epoch }
         return isBehind ? "other nodes have newer metadata than this one; try again in a few seconds" : nil
     }
 

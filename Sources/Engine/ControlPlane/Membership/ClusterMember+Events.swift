@@ -3,6 +3,7 @@
 internal import Cluster
 internal import Environment
 package import Model
+internal import Node
 
 /// What happens to other nodes, as clients are told.
 package enum ClusterEvent: Hashable, Sendable {

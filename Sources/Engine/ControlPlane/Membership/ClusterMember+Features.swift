@@ -3,6 +3,7 @@
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 
 /// Keeps features off until every member supports them, and none holds the feature level.
 ///
@@ -59,7 +60,7 @@ extension ClusterMember {
         let level = allowedLevel
         guard level >= .replicationChanges, level > group.metadata.featureLevel else { return }
         // A node behind a partition would go on at the old level, while the others rely on the new one.
-        guard group.metadata.members.allSatisfy({ $0.id == id || coordinator.isReachable($0.id) }) else { return }
+        guard group.metadata.members.allSatisfy({ $0.id == id || coordinator.peers.isReachable($0.id) }) else { return }
         step(.raiseFeatureLevel(level, supporters: group.metadata.members.map(\.id)))
     }
 
@@ -68,7 +69,7 @@ extension ClusterMember {
         guard group.metadata.featureLevel < .current else { return whenAdopted { done(nil) } }
         let members = group.metadata.members
         // What it last announced proves nothing: it may be down to return to the previous release.
-        if let down = members.first(where: { !coordinator.isReachable($0.id) }) {
+        if let down = members.first(where: { !coordinator.peers.isReachable($0.id) }) {
             return done("the feature level was not raised, because node \(down.address) is down; start or remove it")
         }
         if let advice = upgradeAdvice(for: .current) { return done("the feature level was not raised; first \(advice)") }

@@ -4,6 +4,7 @@ internal import Bytes
 package import Cluster
 internal import Environment
 package import Model
+internal import Node
 
 /// A node's search for its cluster, and a member's search for missing peers.
 struct Discovery {
@@ -126,21 +127,5 @@ extension ClusterMember {
 
     func send(_ message: FoundingMessage, to address: NodeAddress) {
         network.send(InternodeMessage(.founding, epoch: group.metadata.epoch, body: message.bytes).bytes, to: address)
-    }
-}
-
-extension Node {
-    /// A lone node's schema for the cluster that it founds. Its keyspaces follow it into its data center, or they would have no replicas.
-    func foundingEdits(in dataCenter: String) -> [SchemaEdit] {
-        guard !environment.planted.contains(.emptyWithoutSource) else { return userSchemaEdits }
-        return userSchemaEdits.map { edit in
-            guard case .putKeyspace(let name, let replication, let durableWrites) = edit,
-                case .networkTopology(let factors) = ReplicationStrategy(options: replication),
-                !factors.contains(where: { $0.dataCenter == dataCenter }), let factor = factors.map(\.factor).max()
-            else { return edit }
-            var moved = replication.filter { $0.key == "class" }
-            moved[dataCenter] = String(factor)
-            return .putKeyspace(name: name, replication: moved, durableWrites: durableWrites)
-        }
     }
 }

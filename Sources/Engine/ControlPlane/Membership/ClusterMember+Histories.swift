@@ -2,21 +2,8 @@
 
 internal import Cluster
 internal import Environment
-package import Model
-
-extension Schema {
-    /// The edits that make the histories of some keyspaces start anew, after writes were lost or have bypassed them.
-    ///
-    /// They remove the horizon instead of moving it, because a change stream could pass a new one before it is published. The next
-    /// horizon is then later than every position that was given out: it follows the clocks of all members that answer.
-    package func restartingHistories(of keyspaces: some Sequence<String>) -> [SchemaEdit] {
-        // The BSON document `{v: 1}`.
-        let starting: [UInt8] = [12, 0, 0, 0, 0x10, UInt8(ascii: "v"), 0, 1, 0, 0, 0, 0]
-        return keyspaces.compactMap { TrackedKeyspace($0, in: self)?.history }.filter { $0.collection != starting }.map {
-            .putTable($0.changing(collection: starting))
-        }
-    }
-}
+internal import Model
+internal import Node
 
 /// Makes snapshot reads and change streams fail rather than skip writes that were lost with nodes, and retries rather than repeat them.
 extension ClusterMember {

@@ -3,6 +3,7 @@
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 
 /// The node's own way from `registered` to `left`, and what it does for others that can't go theirs.
 extension ClusterMember {
@@ -222,7 +223,7 @@ extension ClusterMember {
 
     /// Takes the place of a node that is lost, after what that had begun is brought to its end, or given up.
     private func startReplacing(_ old: NodeRecord) {
-        guard !coordinator.isAlive(old.id) else {
+        guard !coordinator.peers.isAlive(old.id) else {
             return tell(ofWaiting: "node \(old.id) at \(old.address) is up; only a lost node can be replaced")
         }
         // Rows would move in both data centers, and only in this node's do others' movements keep out of the way.
@@ -309,7 +310,7 @@ extension ClusterMember {
         let view = coordinator.view
         // Requests have to go by the second half before anyone can say so.
         guard view.epoch == group.metadata.epoch else { return false }
-        var lost = view.nodes.filter { $0.isLost && !coordinator.isAlive($0.id) }.map(\.id)
+        var lost = view.nodes.filter { $0.isLost && !coordinator.peers.isAlive($0.id) }.map(\.id)
         if let replaced = record.replaces { lost.append(replaced) }
         if record.id != id { lost.append(record.id) }
         let old = view.nodes.asRead(except: record.id)
@@ -372,7 +373,7 @@ extension ClusterMember {
 
     /// Whether a node can look after others: it is up, and does nothing for its own membership.
     private func isFree(_ node: NodeRecord) -> Bool {
-        node.state == .normal && !node.isLost && coordinator.isAlive(node.id)
+        node.state == .normal && !node.isLost && coordinator.peers.isAlive(node.id)
     }
 
     /// Of the nodes that are free, the first looks after what nobody else can.
@@ -389,7 +390,7 @@ extension ClusterMember {
         // Who is back sees to its leave by itself, with its hints, and so to that of those that leave together with it.
         let lost = nodes.filter { node in
             node.isLost && !replaced.contains(node.id)
-                && !nodes.contains { $0.moves(with: node) && coordinator.isAlive($0.id) }
+                && !nodes.contains { $0.moves(with: node) && coordinator.peers.isAlive($0.id) }
         }
         // One at a time, since others' movements stand in a movement's way; one that can't go keeps nobody else.
         let next = lost.first(where: \.state.isUnderWay)
@@ -402,7 +403,7 @@ extension ClusterMember {
     private func noteAbsences() {
         let before = membership.awaySince
         membership.awaySince = [:]
-        for node in group.metadata.nodes where node.state == .joining && !node.isHandedOver && !coordinator.isAlive(node.id) {
+        for node in group.metadata.nodes where node.state == .joining && !node.isHandedOver && !coordinator.peers.isAlive(node.id) {
             membership.awaySince[node.id] = before[node.id] ?? now
         }
     }
@@ -437,7 +438,7 @@ extension ClusterMember {
     /// one that has none.
     private func correctVoters() {
         let metadata = group.metadata
-        let isUp = { [coordinator] (id: NodeID) in coordinator.isAlive(id) }
+        let isUp = { [coordinator] (id: NodeID) in coordinator.peers.isAlive(id) }
         // Nothing is decided without a majority, but what is wished meanwhile would be as soon as it is back: two nodes
         // that have yet to hear that the other is up would take the vote from each other, again and again.
         guard metadata.voters.count(where: isUp) * 2 > metadata.voters.count else { return }

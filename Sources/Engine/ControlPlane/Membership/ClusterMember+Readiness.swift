@@ -3,6 +3,7 @@
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 import Synchronization
 
 /// Why clients should not use a member.

@@ -2,31 +2,8 @@
 
 internal import Cluster
 internal import Environment
-package import Model
-
-/// The replica set that a node presents to MongoDB's drivers.
-package struct ReplicaSetStatus: Equatable, Sendable {
-    package let name: String
-    /// This node's host and port.
-    package let address: String
-    /// The addresses of all members, in the same order on each.
-    package var hosts: [String]
-    /// The data center and rack of each of `hosts`, which drivers see as tags.
-    package var locations: [String: NodeLocation]
-    package var unreachable: Set<String> = []
-    package var primary: String?
-    /// Rises with each election.
-    package var term: Int64 = 1
-
-    /// A set of one node.
-    package init(name: String, address: String, location: NodeLocation, isPrimary: Bool) {
-        self.name = name
-        self.address = address
-        hosts = [address]
-        locations = [address: location]
-        primary = isPrimary ? address : nil
-    }
-}
+internal import Model
+package import Node
 
 /// A member's part in its replica set.
 struct ReplicaSetPart {
@@ -73,7 +50,7 @@ extension ClusterMember {
             guard node.id != id, node.state.ownsTokens, let text = gossip.gossiper.state(of: node.id)?[.replicaSet],
                 let member = ReplicaSetMember(gossipText: text), member.setName == part.status.name
             else { return nil }
-            return PrimaryElection.Peer(id: node.id, member: member, isReachable: coordinator.isReachable(node.id))
+            return PrimaryElection.Peer(id: node.id, member: member, isReachable: coordinator.peers.isReachable(node.id))
         }
         let now: Int64 = node.environment.clock.microsecondsSinceEpoch() / 1000
         part.election.step(peers: peers, isEligible: part.servesDocuments && outage == nil, now: now)

@@ -3,6 +3,7 @@
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 
 /// Takes each `ReplicationChange` through its phases.
 ///
@@ -41,7 +42,7 @@ extension ClusterMember {
     private func unawareQuorum(of change: ReplicationChange, _ delta: ReplicaDelta, among isCounted: (NodeID) -> Bool) -> [NodeID]?
     {
         let view = coordinator.view
-        let lost = view.nodes.filter { $0.isLost && !coordinator.isAlive($0.id) }.map(\.id)
+        let lost = view.nodes.filter { $0.isLost && !coordinator.peers.isAlive($0.id) }.map(\.id)
         for range in delta.ranges {
             let centers = byDataCenter(range.replicas.natural).filter { !byDataCenter(range.replicas.joint).contains($0) }
             for group in [range.replicas.natural] + centers {
@@ -60,7 +61,7 @@ extension ClusterMember {
     /// Names a node that is down and holds a change up; nil if there is none.
     func obstacle(to change: ReplicationChange) -> String? {
         let nodes = group.metadata.nodes
-        let down = Set(nodes.filter { $0.state.ownsTokens && !$0.isLost && !coordinator.isAlive($0.id) }.map(\.id))
+        let down = Set(nodes.filter { $0.state.ownsTokens && !$0.isLost && !coordinator.peers.isAlive($0.id) }.map(\.id))
         guard !down.isEmpty, gossip.hasSettled(self) else { return nil }
         let delta = ReplicaDelta(change, nodes: nodes)
         let awaited: [NodeID]

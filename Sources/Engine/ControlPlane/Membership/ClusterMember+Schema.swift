@@ -3,7 +3,8 @@
 internal import Bytes
 internal import Cluster
 internal import Environment
-internal import Model
+package import Model
+package import Node
 internal import Storage
 
 /// The way of the cluster's schema to the node's shards, one state after the other.
@@ -109,7 +110,7 @@ extension ClusterMember {
             adoption.epoch = metadata.epoch
             adoption.firstEpoch = adoption.firstEpoch ?? metadata.epoch
             for table in old.tablesTracked(by: edits) { adoption.trackingEpochs[table.id] = metadata.epoch }
-            coordinator.note(schemaVersion: metadata.schema.version)
+            coordinator.peers.note(schemaVersion: metadata.schema.version)
             serve(upTo: metadata.epoch)
             gossip.adopt(schemaVersion: metadata.schema.version, epoch: metadata.epoch)
             // Who makes a change tells of it, but not of others' that come with it.
@@ -129,7 +130,7 @@ extension ClusterMember {
 
     /// Serves requests of other nodes that go by an epoch: the shards have what those may be for.
     private func serve(upTo epoch: UInt64) {
-        coordinator.fence(epoch)
+        coordinator.messenger.fence(epoch)
         for body in adoption.requests.take(upTo: epoch) { body(true) }
     }
 
@@ -143,7 +144,7 @@ extension ClusterMember {
     /// Tells the other nodes what schema this one's shards have: statements that have led to it there, or found it, wait for that.
     private func tellOthers() {
         // The node's own schema keeps its version where what was decided makes no difference to it.
-        let version = coordinator.schemaVersion(of: id) ?? node.schema.version
+        let version = coordinator.peers.schemaVersion(of: id) ?? node.schema.version
         let message = InternodeMessage(.adopted, epoch: adoption.epoch, body: id.uuid.bytes + version.bytes).bytes
         for other in group.metadata.nodes where other.id != id && other.state != .left {
             network.send(message, to: other.address)
@@ -166,10 +167,10 @@ extension ClusterMember {
         let known = adoption.ofOthers[other] ?? 0
         // What comes by way of others, as gossip does, may be older than what the node itself has said.
         guard epoch >= known else { return }
-        if let version { coordinator.note(schemaOf: other, version) }
+        if let version { coordinator.peers.note(schemaOf: other, version) }
         guard epoch > known else { return }
         adoption.ofOthers[other] = epoch
-        if epoch >= adoption.missedEpoch { coordinator.note(other, isBehind: false) }
+        if epoch >= adoption.missedEpoch { coordinator.peers.note(other, isBehind: false) }
         let waiting = adoption.waitingForOthers
         adoption.waitingForOthers = waiting.filter { !lagging($0.others, behind: $0.epoch).isEmpty }
         for (epoch, others, body) in waiting where lagging(others, behind: epoch).isEmpty { body() }
@@ -178,7 +179,8 @@ extension ClusterMember {
 
     /// Those of some nodes that are worth waiting for, and whose shards lack the schema of an epoch.
     private func lagging(_ others: [NodeID], behind epoch: UInt64) -> [NodeID] {
-        others.filter { adoption.ofOthers[$0] ?? 0 < epoch && coordinator.isReachable($0) && coordinator.patience(with: $0) > 0 }
+        others.filter { adoption.ofOthers[$0] ?? 0 < epoch }
+            .filter { coordinator.peers.isReachable($0) && coordinator.peers.patience(with: $0) > 0 }
     }
 
     /// Calls `body` when the shards of all nodes that are up have the schema of an epoch, or when that takes too
@@ -190,7 +192,7 @@ extension ClusterMember {
         adoption.waitingForOthers.append((epoch, others, { once.call(()) }))
         control.schedule(after: Self.probeDelay) { [self] in
             guard !once.isOver else { return }
-            coordinator.findResponsive(among: lagging(others, behind: epoch)) { [self] responsive in
+            coordinator.messenger.findResponsive(among: lagging(others, behind: epoch)) { [self] responsive in
                 control.execute { [self] in
                     guard !lagging(responsive, behind: epoch).isEmpty else { return once.call(()) }
                     adoption.waitingForOthers.append((epoch, responsive, { once.call(()) }))
@@ -200,13 +202,13 @@ extension ClusterMember {
         control.schedule(after: Self.agreementMax) { [self] in
             guard !once.isOver else { return }
             adoption.missedEpoch = max(adoption.missedEpoch, epoch)
-            for other in lagging(others, behind: epoch) { coordinator.note(other, isBehind: true) }
+            for other in lagging(others, behind: epoch) { coordinator.peers.note(other, isBehind: true) }
             once.call(())
         }
     }
 
     /// Changes the schema of the cluster; see `Node.changeSchema`.
-    func changeSchema<Failure: Error>(
+    package func changeSchema<Failure: Error>(
         _ plan: @escaping @Sendable (Schema) throws(Failure) -> [SchemaEdit],
         done: @escaping @Sendable (Result<Schema, SchemaChangeError<Failure>>) -> Void
     ) {
@@ -340,10 +342,10 @@ extension ClusterMember {
         control.schedule(after: Self.agreementMax) { once.call(()) }
         let gate = Countdown<Never>(tables.count + 1) { _ in once.call(()) }
         node.flush(tables) { _ in gate.finish() }
-        coordinator.findResponsive(among: group.metadata.nodes.map(\.id).filter { $0 != id }) { [self] others in
+        coordinator.messenger.findResponsive(among: group.metadata.nodes.map(\.id).filter { $0 != id }) { [self] others in
             for table in tables {
                 // Whoever is asked for a table's SSTables flushes it first, also if they are those of no tokens.
-                Round(of: others, coordinator.view, coordinator, owner: node.shards[0]) { _ in gate.finish() }
+                Round(of: others, coordinator.view, coordinator.messenger, owner: node.shards[0]) { _ in gate.finish() }
                     .ask(
                         .stream,
                         StreamRequest.offer(table: table, ranges: [], timeout: Self.agreementMax / 1000).bytes,

@@ -3,6 +3,7 @@
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 
 /// The finding that a node's cluster was founded beside an older one of the same name.
 ///
@@ -69,7 +70,7 @@ extension ClusterMember {
 
     /// Stops serving clients and other nodes for good; all data stays.
     func stopServing(because evidence: String) {
-        coordinator.refuseAllRequests()
+        coordinator.messenger.refuseAllRequests()
         gossip.stop(self)
         note(outage: .superseded)
         let advice: String =

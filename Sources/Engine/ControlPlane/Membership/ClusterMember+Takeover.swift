@@ -3,6 +3,7 @@
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 
 /// Lets a node that has restarted with an empty data folder replace the member that it was.
 ///
@@ -44,7 +45,7 @@ extension ClusterMember {
         // It may be up elsewhere, which is heard soon.
         guard gossip.hasSettled(self) else { return false }
         let isNamesake: Bool = former.id.sharesName(with: id)
-        guard !coordinator.isAlive(former.id) else {
+        guard !coordinator.peers.isAlive(former.id) else {
             membership.formerDownSince = nil
             return isNamesake
                 ? wait("node \(former.id) has the same node_name, and is not known to be down")
@@ -67,7 +68,7 @@ extension ClusterMember {
         }
         guard now - since >= Self.takeoverDelay else { return false }
         let problem: String = "this node has no data, but its \(shared) belongs to node \(former.id)"
-        guard voters.count(where: coordinator.isAlive) * 2 > voters.count else {
+        guard voters.count(where: coordinator.peers.isAlive) * 2 > voters.count else {
             return wait(
                 "\(problem), and most voters are down. Start them, or restore the data folder; if they are lost for"
                     + " good, run 'tholos admin resetvoters' on a remaining node",

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 package import Environment
 package import Model
+package import Node
 package import Storage
 import Synchronization
 
@@ -15,7 +16,7 @@ import Synchronization
 package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     let node: Node
     let settings: ClusterSettings
-    let control: any Executor
+    package let control: any Executor
     let network: any Network
     package let coordinator: Coordinator
     package let hints: HintStore
@@ -98,7 +99,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         leftovers = Leftovers(node, wasMember: group.metadata.identity != nil && !discovery.hasFounded, notice: notice)
         transferNotes = TransferNotes(node, control: control, notice: notice)
         let member = MemberBox()
-        coordinator = Coordinator(
+        let messenger = Messenger(
             node: node,
             network: network,
             view: ClusterView(
@@ -106,8 +107,10 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
                 metadata: group.metadata,
                 planted: node.environment.planted
             ),
-            hints: hints,
             options: options,
+            serveOther: { [sstables = SSTableSource(node)] message, replica, answer in
+                message.kind == .stream ? sstables.handle(message, answer: answer) : node.serve(message, as: replica, answer: answer)
+            },
             control: { address, message in
                 member.value.withLock { $0 }?.receive(message, from: address)
             },
@@ -115,6 +118,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
                 member.value.withLock { $0 }?.catchUp(with: epoch, of: address, body)
             }
         )
+        coordinator = Coordinator(messenger, hints: hints)
         hints.deliver(by: coordinator)
         member.value.withLock { $0 = self }
     }
@@ -184,7 +188,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         )
         member.holdWrites(for: member.coordinator.view)
         member.watchPurges()
-        node.join(member)
+        node.join(member, member.coordinator)
         member.coordinator.listen()
         control.execute { member.begin() }
         return member
@@ -403,7 +407,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         node.shards[0].executor.schedule(after: Self.catchUpMax + (isStalled ? 0 : coordinator.options.writeTimeout)) { body(false) }
         guard !isStalled else { return }
         control.execute { [self] in
-            if coordinator.serves(epoch) { return body(true) }
+            if coordinator.messenger.serves(epoch) { return body(true) }
             let number = adoption.requests.add(epoch, body)
             control.schedule(after: ClusterMember.catchUpMax) { [self] in adoption.requests.take(number)?(false) }
             if let sender = coordinator.view.node(at: address) {
@@ -534,7 +538,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         // After a failure the next view tries again. Meanwhile the cluster log keeps older releases out.
         _ = node.folderVersion.raise(to: view.featureLevel)
         holdWrites(for: view)
-        coordinator.adopt(view)
+        coordinator.messenger.adopt(view)
         leftovers.adopt(view, self)
         tell(of: view, after: old)
         gossip.adopt(view, self)

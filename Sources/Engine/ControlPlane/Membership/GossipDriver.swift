@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// Drives the node's `Gossiper`: gives it time and messages, and carries to the coordinator who is alive. Used on
@@ -121,7 +122,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
         // Who was removed for good, its record too, may have registered once more.
         for node in view.nodes where node.state != .left { gossiper.readmit(node.id) }
         for node in view.nodes where node.id != view.local {
-            member.coordinator.note(node.id, isAlive: gossiper.isAlive(node.id))
+            member.coordinator.peers.note(node.id, isAlive: gossiper.isAlive(node.id))
         }
     }
 
@@ -164,12 +165,12 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
         defer { member.absences.observe(member) }
         send(output.messages, member)
         // Before a node of an earlier version is taken for alive, and so is asked.
-        member.coordinator.note(reportsUsage: gossiper.states.allSatisfy { $0[.readUsage] != nil || !gossiper.isAlive($0.id) })
+        member.coordinator.peers.note(reportsUsage: gossiper.states.allSatisfy { $0[.readUsage] != nil || !gossiper.isAlive($0.id) })
         for event in output.events {
             switch event {
             case .alive(let id):
                 note(id, "is up", member)
-                member.coordinator.note(id, isAlive: true)
+                member.coordinator.peers.note(id, isAlive: true)
                 member.clocks.ask(id, member.coordinator)
                 member.hints.look(for: id)
                 member.tellServing(id)
@@ -177,19 +178,19 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
             case .down(let id):
                 let wasStopped = gossiper.state(of: id)?.isShutdown ?? false
                 note(id, wasStopped ? "is down: it was stopped" : "is down: it is not responding", member, .warning)
-                member.coordinator.note(id, isAlive: false)
+                member.coordinator.peers.note(id, isAlive: false)
                 // Of one that has closed its port clients know already.
                 if !hasClosed(id) { member.tellDown(id) }
             case .changed(let id, .metadataEpoch): learn(of: id, member)
             case .changed(let id, .serving): hasClosed(id) ? member.tellDown(id) : member.tellServing(id)
             case .changed(let id, .schema): noteSchema(of: id, member)
             case .changed(let id, .builtViews):
-                member.coordinator.note(builtViewsOf: id, gossiper.state(of: id)?[.builtViews])
+                member.coordinator.peers.note(builtViewsOf: id, gossiper.state(of: id)?[.builtViews])
             case .restarted(let id):
                 if gossiper.isAlive(id) { note(id, "has restarted", member) }
                 learn(of: id, member)
                 // If it was missed, `alive` follows.
-                if member.coordinator.isAlive(id) { member.tellServing(id) }
+                if member.coordinator.peers.isAlive(id) { member.tellServing(id) }
                 member.hints.look(for: id)
             case .refused(let address, let reason):
                 guard refused.isNew(address) else { break }
@@ -219,7 +220,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
     private func learn(of id: NodeID, _ member: ClusterMember) {
         guard let state = gossiper.state(of: id) else { return }
         noteSchema(of: id, member)
-        member.coordinator.note(builtViewsOf: id, state[.builtViews])
+        member.coordinator.peers.note(builtViewsOf: id, state[.builtViews])
         member.note(address: state.address, of: id)
         member.learned(epoch: epoch(of: state), from: id, at: state.address)
     }

@@ -2,6 +2,7 @@
 
 internal import Cluster
 internal import Model
+internal import Node
 
 /// Where nodes were heard from last: those that the metadata doesn't name, or names elsewhere.
 ///

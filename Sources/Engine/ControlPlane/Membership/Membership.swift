@@ -2,6 +2,7 @@
 
 internal import Cluster
 internal import Model
+internal import Node
 
 /// What a node does for its membership at the moment.
 struct Membership {

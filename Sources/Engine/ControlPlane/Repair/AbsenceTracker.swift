@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// Keeps `Absences` up to date from gossip and repairs, and tells the shards which tombstones to keep.
@@ -103,7 +104,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     private func observe(_ peer: NodeID, now: Int64, _ member: ClusterMember) {
         // A peer with a bad disk misses deletions although its heartbeats go on.
         if member.gossip.gossiper.state(of: peer)?[.diskFailing] == "true" { return absences.noteAway(peer, startedAt: startedAt) }
-        let isReachable = member.coordinator.isReachable(peer)
+        let isReachable = member.coordinator.peers.isReachable(peer)
         if let heard = absences.lastHeard[peer], now - heard > Self.silenceMax { absences.noteAway(peer, startedAt: startedAt) }
         if let state = member.gossip.gossiper.state(of: peer),
             isReachable || state.isShutdown && absences.gaps[peer]?.isOpen != true
@@ -228,25 +229,5 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         }
         if isShared { shared[map.strategy] = hold }
         return hold
-    }
-}
-
-extension ClusterView {
-    /// The other nodes that get writes.
-    var replicaPeers: [NodeID] { nodes.filter { $0.id != local && ($0.state.ownsTokens || $0.state.isUnderWay) }.map(\.id) }
-}
-
-extension ClusterMember {
-    package var repairsBySchedule: Bool { settings.repairsBySchedule }
-
-    /// In microseconds since 1970.
-    var wallTime: Int64 { node.environment.clock.microsecondsSinceEpoch() }
-
-    /// Makes all nodes keep their tombstones and repair at once, because a replica lacks rows. On any thread.
-    func noteLostRows() {
-        control.execute { [self] in
-            gossip.say(.lostRowsAt, String(wallTime))
-            absences.observe(self)
-        }
     }
 }

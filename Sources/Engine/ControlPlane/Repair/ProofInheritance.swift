@@ -2,6 +2,7 @@
 
 internal import Cluster
 internal import Model
+internal import Node
 
 /// Ranges that were handed over to this node with all their rows, and what repairs have proven of them before: by that the
 /// other owners purge deletions, and their digests would differ from this node's until the next repair.

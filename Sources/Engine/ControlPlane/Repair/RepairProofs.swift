@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// Knows of the tables whose deletions wait for repairs (`PurgeRule.isByRepair`) as of when their ranges are the same
@@ -14,20 +15,12 @@ internal import Storage
 /// A proof counts as of the moment before which everything that was written had come to its replicas (`settled`): no node
 /// kept a hint or a batch from before it, nor rows of a range that it had lost. Each node says this of itself by gossip.
 final class RepairProofs: @unchecked Sendable {  // Owner: the member's control executor.
-    /// What outlives the process.
-    private struct Kept {
-        var proven = RepairSchedule()
-        /// By table, a checksum of the ranges that were this node's when it had no rows of others.
-        var cleaned: [UUID: UInt64] = [:]
-        /// By table, when rows of before came back to this node last, in microseconds since 1970.
-        var restored: [UUID: Int64] = [:]
-    }
 
     /// Between two looks, in nanoseconds.
     private static let pace: UInt64 = 10_000_000_000
 
     private let file: CheckedFile
-    @MemberOwned private var kept = Kept()
+    @MemberOwned private var kept = StoredProofs()
     /// All tables as of the last look, and since which epoch rows had been where they were then; nil before the first.
     @MemberOwned private var known: (tables: Set<UUID>, placementEpoch: UInt64)?
     @MemberOwned private var isSaved = true
@@ -41,30 +34,11 @@ final class RepairProofs: @unchecked Sendable {  // Owner: the member's control 
 
     /// - Parameter notice: told if what is known can't be read: then deletions wait for new proofs.
     init(_ environment: Environment, dataDirectory: String, notice: (String) -> Void) {
-        file = RepairProofs.file(environment, dataDirectory)
+        file = StoredProofs.file(environment, dataDirectory)
         let failure = file.read { (reader: inout ByteReader) throws(MalformedBytes) in
-            kept = try RepairProofs.decode(&reader)
+            kept = try StoredProofs.decode(&reader)
         }
         if let failure { notice("\(failure): tombstones are kept until the next repairs") }
-    }
-
-    private static func file(_ environment: Environment, _ dataDirectory: String) -> CheckedFile {
-        CheckedFile("\(dataDirectory)/proofs", environment.fileSystem)
-    }
-
-    /// Commit logs were replayed and are about to go. They may have brought back rows of others, so no table counts as without
-    /// them any more. That is durable on return: a start may fail later, and leave the next one nothing to replay.
-    static func noteReplay(_ environment: Environment, dataDirectory: String) throws(FileError) {
-        let file = file(environment, dataDirectory)
-        var kept = Kept()
-        let failure = file.read { (reader: inout ByteReader) throws(MalformedBytes) in kept = try decode(&reader) }
-        if failure == nil {
-            if kept.cleaned.isEmpty { return }
-            kept.cleaned = [:]
-            if encode(kept).withView({ file.write($0) }) == nil { return }
-        }
-        // Without it deletions are kept until the next repairs.
-        try file.remove()
     }
 
     func begin(_ member: ClusterMember) { look(member) }
@@ -100,7 +74,7 @@ final class RepairProofs: @unchecked Sendable {  // Owner: the member's control 
     @discardableResult
     func save(_ member: ClusterMember) -> FileError? {
         guard !isSaved else { return nil }
-        guard let failure = RepairProofs.encode(kept).withView({ file.write($0) }) else {
+        guard let failure = StoredProofs.encode(kept).withView({ file.write($0) }) else {
             (isSaved, isOutdated) = (true, false)
             return nil
         }
@@ -114,38 +88,6 @@ final class RepairProofs: @unchecked Sendable {  // Owner: the member's control 
         } catch {
             return error
         }
-    }
-
-    private static func encode(_ kept: Kept) -> [UInt8] {
-        var contents = ByteWriter(capacity: 256)
-        kept.proven.encode(to: &contents)
-        contents.appendVarint(kept.cleaned.count)
-        for (id, ranges) in kept.cleaned.sorted(by: { $0.key < $1.key }) {
-            contents.appendUUID(id)
-            contents.appendBigEndian(ranges)
-        }
-        contents.appendVarint(kept.restored.count)
-        for (id, time) in kept.restored.sorted(by: { $0.key < $1.key }) {
-            contents.appendUUID(id)
-            contents.appendBigEndian(time)
-        }
-        return contents.array
-    }
-
-    private static func decode(_ reader: inout ByteReader) throws(MalformedBytes) -> Kept {
-        var kept = Kept()
-        kept.proven = try RepairSchedule(from: &reader)
-        for _ in 0..<(try reader.readCount(max: reader.remaining / 24)) {
-            let id = try reader.readUUID()
-            kept.cleaned[id] = try reader.readBigEndian()
-        }
-        // Earlier versions end here.
-        if reader.isAtEnd { return kept }
-        for _ in 0..<(try reader.readCount(max: reader.remaining / 24)) {
-            let id = try reader.readUUID()
-            kept.restored[id] = try reader.readBigEndian()
-        }
-        return kept
     }
 
     // MARK: Proofs
@@ -233,7 +175,7 @@ final class RepairProofs: @unchecked Sendable {  // Owner: the member's control 
 
     private func send(_ body: [UInt8], to node: NodeID, _ member: ClusterMember) {
         let message = InternodeMessage(.proofs, epoch: member.group.metadata.epoch, body: body)
-        member.coordinator.send(message, to: node, member.coordinator.view)
+        member.coordinator.messenger.send(message, to: node, member.coordinator.view)
     }
 
     /// Another node asks what is proven, or tells it.

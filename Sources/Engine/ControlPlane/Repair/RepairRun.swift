@@ -3,6 +3,7 @@
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 import Synchronization
 
 /// Compares the replicas of ranges and gives each what it lacks: one range of one table after the other.
@@ -191,7 +192,8 @@ final class RepairRun: @unchecked Sendable {  // Owner: the member's control exe
         let (control, coordinator) = (member.control, member.coordinator)
         let message = attempt.message.with(step)
         let timeout = coordinator.options.writeTimeout
-        coordinator.ask(attempt.replicas, message, in: attempt.view, owner: coordinator.node.shards[0], timeout: timeout) { answers in
+        let owner = coordinator.node.shards[0]
+        coordinator.messenger.ask(attempt.replicas, message, in: attempt.view, owner: owner, timeout: timeout) { answers in
             control.execute { done(answers) }
         }
     }

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// Repairs, all by itself, the ranges of which this node is the first replica, so that each is proven in sync within its
@@ -76,7 +77,7 @@ final class RepairScheduler: @unchecked Sendable {  // Owner: the member's contr
     private func runNext(_ member: ClusterMember) {
         guard !member.isStopped, !isRunning else { return }
         let nodes = member.coordinator.view.nodes
-        let down = Set(nodes.filter { $0.state.ownsTokens && !member.coordinator.isAlive($0.id) }.map(\.id))
+        let down = Set(nodes.filter { $0.state.ownsTokens && !member.coordinator.peers.isAlive($0.id) }.map(\.id))
         let isSteady = down.isEmpty && !nodes.contains(where: \.state.isUnderWay) && member.coordinator.view.replicationChanges.isEmpty
         let now = member.node.environment.clock.microsecondsSinceEpoch()
         while let (job, work) = queue.popLast() {

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// Deletes the rows whose tombstones this node has missed and an earlier release has purged (`MissedPurges`).
@@ -123,11 +124,11 @@ final class StaleRanges: @unchecked Sendable {  // Owner: the member's control e
     ) async throws {
         let coordinator = member.coordinator
         var bounds = KeyBounds(range)
-        while !member.isStopped, others.allSatisfy(coordinator.isReachable) {
+        while !member.isStopped, others.allSatisfy(coordinator.peers.isReachable) {
             let read = member.request(bounds, of: table, rowsMax: 500)
             let own = try await Self.readWithheld(read, member.node)
             let answers: [NodeID: ReadAnswer] = await completion {
-                coordinator.ask(
+                coordinator.messenger.ask(
                     others,
                     read,
                     in: view,

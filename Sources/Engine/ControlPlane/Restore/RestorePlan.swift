@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Model
+package import Node
 internal import Storage
 
 /// The schema edits that a restore needs, and every conflict that forbids it.

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 package import Model
+package import Node
 internal import Storage
 
 /// Reads a table of the whole cluster as mutations, which keep timestamps, TTLs, tombstones and counter cells.

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 package import Model
+package import Node
 package import Storage
 
 /// Writes saved rows to their replicas through the ordinary write path, which also updates views and indexes.

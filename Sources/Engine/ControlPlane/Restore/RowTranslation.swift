@@ -2,6 +2,7 @@
 
 internal import Bytes
 package import Model
+package import Node
 internal import Storage
 
 /// Rewrites saved rows for the table that they are restored into, whose ids may differ.
@@ -168,9 +169,4 @@ package struct RowTranslation: Sendable {
         }
         return paths.array
     }
-}
-
-extension TableSchema {
-    /// `keyspace.table`, unquoted.
-    package var qualifiedName: String { "\(keyspace).\(name)" }
 }

@@ -3,6 +3,7 @@
 internal import Bytes
 internal import Environment
 package import Model
+package import Node
 package import Storage
 
 /// Counts how a table differs from a snapshot's rows: as it is, or once they are merged into it.

@@ -3,6 +3,7 @@
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// Deletes this node's old rows in the ranges that it gains, before it acknowledges a write to them.

@@ -3,6 +3,7 @@
 package import Cluster
 internal import Environment
 package import Model
+internal import Node
 internal import Storage
 
 /// What a node has found out about its rows of a keyspace, and tells the others by gossip.
@@ -34,7 +35,6 @@ package enum LastCopyChoice: String, Sendable {
 
 /// Refuses the operations that would lose the last copy of rows, or let leftovers count, unless an operator has chosen that.
 extension ClusterMember {
-    package static let lastCopiesPrefix: String = "last-copies-"
     private static let findingBytesMax: Int = 512
 
     func announce(_ findings: [LeftoverFinding.Kind: Set<UUID>]) {
@@ -66,7 +66,7 @@ extension ClusterMember {
     func lastCopyObstacle(toRemoving lost: NodeID) -> String? {
         let view = coordinator.view
         let orphaned = view.replicated.filter { keyspace, placement in
-            let ranges = view.ranges(of: keyspace) { $0 == lost || !coordinator.isAlive($0) }
+            let ranges = view.ranges(of: keyspace) { $0 == lost || !coordinator.peers.isAlive($0) }
             return !ranges.common(with: placement.map.ranges(of: lost)).isEmpty
         }.map(\.keyspace)
         let holders = findings.filter {
@@ -87,7 +87,7 @@ extension ClusterMember {
     func lastCopyObstacle(toForcing lost: NodeRecord, cleared: [NodeID]) -> String? {
         let receivers = Movement.node(lost).receivers(in: coordinator.view).filter { !cleared.contains($0) }
         return findings.first { $0.kind == .leftover && receivers.contains($0.node.id) }.map {
-            coordinator.isAlive($0.node.id)
+            coordinator.peers.isAlive($0.node.id)
                 ? "node \($0.node.id) has yet to delete outdated rows that would count again; try again, or read its log"
                 : "node \($0.node.id) is down, and has outdated rows that would count again; start or remove it first"
         }
@@ -114,7 +114,7 @@ extension ClusterMember {
     private func settleLastCopy(of table: TableSchema, by choice: LastCopyChoice?) async -> String? {
         let view = coordinator.view
         await leftovers.verify(table, in: view, self)
-        let unreachable = view.ranges(of: table.keyspace) { !coordinator.isReachable($0) }
+        let unreachable = view.ranges(of: table.keyspace) { !coordinator.peers.isReachable($0) }
         let ranges = unreachable.reduce(leftovers.lastCopies(of: table.storageID), TokenRange.union)
             .common(with: view.foreignRanges(of: table.keyspace))
         guard await hasRows(of: table, in: ranges) else { return nil }
@@ -166,7 +166,7 @@ extension ClusterMember {
             parts.append(part)
         }
         guard !parts.isEmpty else { return nil }
-        let name = "\(Self.lastCopiesPrefix)\(wallTime / 1000)"
+        let name = "\(Node.lastCopiesPrefix)\(wallTime / 1000)"
         let error: AdministrationError? = await completion { node.takeSnapshot(name, of: parts, omitsLeftovers: false, done: $0) }
         if let error { return error }
         notice("Rows that this node is about to delete may be the last copy, so they are kept in the snapshot \(name)")

@@ -4,12 +4,8 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
-
-/// Awaits a function that takes a completion handler. A node that stops may drop the handler.
-func completion<Value: Sendable>(of start: (@escaping @Sendable (Value) -> Void) -> Void) async -> Value {
-    await withUnsafeContinuation { continuation in start { continuation.resume(returning: $0) } }
-}
 
 /// Reads and sends the rows on this node's disk, whoever owns them.
 extension ClusterMember {
@@ -92,7 +88,14 @@ extension ClusterMember {
             let read = request(bounds, of: table, rowsMax: 500)
             let timeout = coordinator.options.rangeTimeout
             let answers: [NodeID: ReadAnswer] = await completion {
-                coordinator.ask([id, other], read, in: coordinator.view, owner: node.shards[0], timeout: timeout, done: $0)
+                coordinator.messenger.ask(
+                    [id, other],
+                    read,
+                    in: coordinator.view,
+                    owner: node.shards[0],
+                    timeout: timeout,
+                    done: $0
+                )
             }
             let run = ReplicaRead.Run(bounds: bounds, now: read.now)
             guard let own = answers[id]?.data, let answer = answers[other], (try? read.check(answer)) != nil,
@@ -151,7 +154,7 @@ extension ClusterMember {
                 let read = request(bounds, of: table, rowsMax: 1)
                 let timeout = coordinator.options.rangeTimeout
                 let rows: [NodeID: ReadAnswer] = await completion {
-                    coordinator.ask(replicas, read, in: view, owner: node.shards[0], timeout: timeout, done: $0)
+                    coordinator.messenger.ask(replicas, read, in: view, owner: node.shards[0], timeout: timeout, done: $0)
                 }
                 guard rows.count == replicas.count else { throw RequestFailure(.unknown, "a replica does not respond") }
                 sampled += 1
@@ -159,24 +162,5 @@ extension ClusterMember {
             }
         }
         return missing > 0 && missing * 4 >= sampled
-    }
-}
-
-extension Node {
-    func sstableStatistics(
-        of tables: [TableSchema],
-        where isWanted: @escaping @Sendable (SSTableReader) -> Bool = { _ in true }
-    ) async -> [SSTableStatistics] {
-        var all: [SSTableStatistics] = []
-        for shard in shards {
-            let own: [SSTableStatistics] = await completion { done in
-                shard.run { shard in
-                    let files = tables.flatMap { shard.store.table(storageID: $0.storageID)?.sstables ?? [] }
-                    done(files.map(\.reader).filter(isWanted).map(\.statistics))
-                }
-            }
-            all += own
-        }
-        return all
     }
 }

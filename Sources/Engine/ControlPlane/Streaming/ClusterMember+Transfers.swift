@@ -3,6 +3,7 @@
 package import Cluster
 internal import Environment
 package import Model
+internal import Node
 internal import Storage
 
 /// Rows that this node fetches, or has.
@@ -49,7 +50,7 @@ extension ClusterMember {
     func seeThrough(_ mover: NodeRecord) {
         guard !mover.isHandedOver else { return finish(mover) }
         let handover = askReceivers(of: .node(mover))
-        if let other = handover.missing.first(where: { !coordinator.isAlive($0) }) {
+        if let other = handover.missing.first(where: { !coordinator.peers.isAlive($0) }) {
             if coordinator.view.node(other)?.isLost == true { return giveWay(mover, to: other) }
             return tell(ofWaiting: "node \(other), which will own ranges of node \(mover.id), is down")
         }
@@ -104,7 +105,7 @@ extension ClusterMember {
 
     private func send(_ message: TransferMessage, to receiver: NodeID) {
         let view = coordinator.view
-        coordinator.send(InternodeMessage(.transfer, epoch: view.epoch, body: message.bytes), to: receiver, view)
+        coordinator.messenger.send(InternodeMessage(.transfer, epoch: view.epoch, body: message.bytes), to: receiver, view)
     }
 
     /// Whoever doesn't answer, or not yet, is asked again.

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 import Synchronization
 
@@ -140,7 +141,7 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
         let uptime = member.coordinator.uptime
         let wasSuspended = uptime - (lastTick ?? uptime) > Self.pause
         lastTick = uptime
-        isCutOff = wasSuspended || 2 * peers.count { member.coordinator.isReachable($0.id) } < peers.count
+        isCutOff = wasSuspended || 2 * peers.count { member.coordinator.peers.isReachable($0.id) } < peers.count
         if isCutOff != wasCutOff { doubt(member.node.schema.tables.map(\.storageID)) }
     }
 
@@ -184,7 +185,7 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
         guard deletable.isEmpty else {
             guard member.now - changedAt >= Self.pause else { return false }
             // Gossip takes longer than the pause to mark a node down.
-            let responsive = await completion { member.coordinator.findResponsive(among: view.replicaPeers, done: $0) }
+            let responsive = await completion { member.coordinator.messenger.findResponsive(among: view.replicaPeers, done: $0) }
             guard responsive.count == view.replicaPeers.count, isSteady(view, member) else { return false }
             for table in tables where deletable.contains(table.storageID) { await proveHandover(of: table, in: view, member) }
             guard isSteady(view, member) else { return false }
@@ -220,7 +221,7 @@ final class Leftovers: @unchecked Sendable {  // Owner: the member's control exe
     private func isSteady(_ view: ClusterView, _ member: ClusterMember) -> Bool {
         view.placementEpoch == placementEpoch && view.featureLevel >= .replicationChanges && view.replicationChanges.isEmpty
             && !view.nodes.contains { $0.state.isUnderWay || $0.isLost } && member.membership.abandoned.isEmpty
-            && view.replicaPeers.allSatisfy(member.coordinator.isReachable)
+            && view.replicaPeers.allSatisfy(member.coordinator.peers.isReachable)
     }
 
     private func examine(_ table: TableSchema, in view: ClusterView, _ member: ClusterMember) async -> [LeftoverFinding.Kind] {

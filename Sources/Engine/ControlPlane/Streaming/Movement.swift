@@ -2,6 +2,7 @@
 
 internal import Cluster
 internal import Model
+internal import Node
 
 /// A change of the replicas of some ranges, for which nodes must fetch rows.
 enum Movement: Sendable {

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 import Synchronization
 
@@ -71,7 +72,8 @@ final class RangeTransfer: Sendable {
     /// So a damaged block holds up some 64ths of a piece, and one of which nothing can be read costs some 100 questions.
     private static let halvingsMax = 6
 
-    private let coordinator: Coordinator
+    private let member: ClusterMember
+    private var coordinator: Coordinator { member.coordinator }
     private let purpose: TransferPlan.Purpose
     private let plan: TransferPlan
     private let notes: TaskNotes?
@@ -93,7 +95,7 @@ final class RangeTransfer: Sendable {
         isGentle: Bool = false,
         hasMetDamage: Bool = false
     ) {
-        coordinator = member.coordinator
+        self.member = member
         self.purpose = purpose
         plan = TransferPlan(purpose, member, notes)
         self.notes = notes
@@ -122,7 +124,7 @@ final class RangeTransfer: Sendable {
     var lost: Set<String> { plan.lost }
 
     var progress: TransferProgress {
-        let now = coordinator.node.environment.clock.monotonicNanoseconds()
+        let now = member.node.environment.clock.monotonicNanoseconds()
         return state.withLock { state in
             var progress = state.progress
             // It is asked for as long as others fetch.
@@ -143,8 +145,8 @@ final class RangeTransfer: Sendable {
     func start(done: @escaping @Sendable (String?) -> Void) {
         state.withLock { $0.done = done }
         guard !plan.tracked.isEmpty else { return copy(0) }
-        Task(executorPreference: coordinator.node.shards[0].executor) { [self] in
-            guard let failure = await coordinator.adoptClocks(of: plan.tracked, lost: purpose.lost(coordinator.view.nodes)) else {
+        Task(executorPreference: member.node.shards[0].executor) { [self] in
+            guard let failure = await member.adoptClocks(of: plan.tracked, lost: purpose.lost(coordinator.view.nodes)) else {
                 return copy(0)
             }
             state.withLock { $0.failure = failure }
@@ -199,18 +201,18 @@ final class RangeTransfer: Sendable {
         while let piece = takeNext() {
             if tables(of: piece).isEmpty { close(piece, nil) } else { read(piece) }
         }
-        let now = coordinator.node.environment.clock.monotonicNanoseconds()
+        let now = member.node.environment.clock.monotonicNanoseconds()
         let done = state.withLock { state -> (@Sendable (String?) -> Void)? in
             guard state.running == 0, state.waiting.isEmpty, let done = state.done.take() else { return nil }
             state.endedAt = now
             return done
         }
         guard let done else { return }
-        if !plan.tracked.isEmpty { coordinator.node.reloadOpenWrites() }
+        if !plan.tracked.isEmpty { member.node.reloadOpenWrites() }
         if let failure = state.withLock({ $0.failure }) { return done(failure) }
         guard !isCancelled else { return done("it was aborted") }
         if let damage = state.withLock({ $0.damage }) { return done(damage) }
-        coordinator.node.onEachShard({ shard, finish in shard.store.whenDurable(finish) }, done: { error in
+        member.node.onEachShard({ shard, finish in shard.store.whenDurable(finish) }, done: { error in
             done(error.map { "\($0)" })
         })
     }
@@ -277,7 +279,7 @@ final class RangeTransfer: Sendable {
     /// Those tables whose rows or states a piece is of, without what was dropped or truncated since.
     private func tables(of piece: Piece) -> [TableSchema] {
         let part = plan.parts[piece.part]
-        let schema = coordinator.node.schema
+        let schema = member.node.schema
         let tables = part.paxosTables.isEmpty ? [part.table] : part.paxosTables
         return tables.filter { schema.table(storageID: $0.storageID) != nil }
     }
@@ -295,7 +297,7 @@ final class RangeTransfer: Sendable {
             wantsStatic: false,
             rowsMax: Self.rowsMax,
             bytesMax: stretchBytes,
-            now: coordinator.node.environment.clock.secondsSinceEpoch(),
+            now: member.node.environment.clock.secondsSinceEpoch(),
             timeout: coordinator.options.rangeTimeout / 1000
         )
         let token = request.bounds.lower.withView { Key.token(of: $0) }
@@ -304,7 +306,7 @@ final class RangeTransfer: Sendable {
         // Of what this node knows to be decided from before it may have removed the rows since: they come with the states.
         let knowsMore = part.table.id == PaxosStore.table.id && piece.tries < Self.failuresMax
         let displaced = displaced(part)
-        coordinator.node.shard(of: token).run { [self] shard in
+        member.node.shard(of: token).run { [self] shard in
             coordinator.read(
                 request,
                 of: part.table,
@@ -336,14 +338,14 @@ final class RangeTransfer: Sendable {
     /// Those that lose a range and can be expected to answer.
     private func displaced(_ part: TransferPlan.Part) -> [NodeID] {
         part.displaced.filter { id in
-            coordinator.isAlive(id) && state.withLock { $0.failures[id, default: 0] < Self.failuresMax }
+            coordinator.peers.isAlive(id) && state.withLock { $0.failures[id, default: 0] < Self.failuresMax }
         }
     }
 
     /// What a stretch has to fit into: a write has to fit into half of a segment of the commit log, and a state of Paxos
     /// comes with what it has decided.
     private var stretchBytes: Int {
-        min(Self.stretchBytesMax, max(coordinator.node.options.commitLog.segmentSize / 8, 1024))
+        min(Self.stretchBytesMax, max(member.node.options.commitLog.segmentSize / 8, 1024))
     }
 
     private func retry(_ piece: Piece, _ reason: String, isDamage: Bool = false) {
@@ -360,7 +362,7 @@ final class RangeTransfer: Sendable {
         }
         var again = piece
         again.tries += 1
-        coordinator.node.shards[0].executor.schedule(after: Self.retryDelay) { [self, again] in read(again) }
+        member.node.shards[0].executor.schedule(after: Self.retryDelay) { [self, again] in read(again) }
     }
 
     private func fail(_ piece: Piece, _ reason: String) {
@@ -389,7 +391,7 @@ final class RangeTransfer: Sendable {
         }
         close(piece, halves.isEmpty ? reason : nil, isDamage: true)
         // What this node can't read fails at once: many such pieces, one within the other, would take all of the stack.
-        coordinator.node.shards[0].executor.execute { [self] in proceed() }
+        member.node.shards[0].executor.execute { [self] in proceed() }
     }
 
     /// Writes the rows of a stretch to this node, if it lacks them.
@@ -427,7 +429,7 @@ final class RangeTransfer: Sendable {
         }
         guard !moved.isEmpty else { return goOn(piece, behind: merged.horizon) }
         coordinator.replica.write(parts: moved, .own) { [self] failure in
-            if part.table.id == PaxosStore.table.id { for shard in coordinator.node.shards { shard.run { $0.openPromises.reset() } } }
+            if part.table.id == PaxosStore.table.id { for shard in member.node.shards { shard.run { $0.openPromises.reset() } } }
             if let failure { return retry(piece, failure.text, isDamage: failure.reason == .corruption) }
             goOn(piece, behind: merged.horizon)
         }

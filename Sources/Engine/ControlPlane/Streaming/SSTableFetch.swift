@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// Takes over the SSTables that another node has of some tokens of a table.
@@ -75,7 +76,7 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: `owner`; a background
         self.done = done
     }
 
-    private var node: Node { coordinator.node }
+    private var node: NodeContext { coordinator.node }
 
     func start() {
         node.onEachShard({ [job] shard, finish in
@@ -100,9 +101,9 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: `owner`; a background
     private func ask(_ wish: StreamRequest, tries: Int = 1, _ then: @escaping @Sendable ([UInt8]) -> Void) {
         guard !isCancelled() else { return end("it was aborted") }
         // Otherwise each of the remaining tables would wait for all its attempts.
-        guard offer.session != 0 || coordinator.isAlive(job.part.source) else { return end("it is down") }
+        guard offer.session != 0 || coordinator.peers.isAlive(job.part.source) else { return end("it is down") }
         let view = coordinator.view
-        let requests = coordinator.pending[owner.index]
+        let requests = coordinator.messenger.pending[owner.index]
         let again = { @Sendable [self] (failure: RequestFailure) in
             requests.remove(request)
             guard tries < Self.triesMax else { return giveUp(failure) }
@@ -120,7 +121,7 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: `owner`; a background
             }
         }
         let message = InternodeMessage(.stream, request: request, epoch: view.epoch, body: wish.bytes)
-        coordinator.send(message, to: job.part.source, view)
+        coordinator.messenger.send(message, to: job.part.source, view)
     }
 
     /// Ends after a request has failed some times, or goes on with the next file if the other node can't read this one.
@@ -178,7 +179,7 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: `owner`; a background
 
     private func send(_ wish: StreamRequest) {
         let view = coordinator.view
-        coordinator.send(InternodeMessage(.stream, epoch: view.epoch, body: wish.bytes), to: job.part.source, view)
+        coordinator.messenger.send(InternodeMessage(.stream, epoch: view.epoch, body: wish.bytes), to: job.part.source, view)
     }
 
     /// Asks for the next piece.

@@ -2,6 +2,7 @@
 
 internal import Cluster
 internal import Model
+internal import Node
 
 /// What a transfer has to do: the ranges of each table, who is read, and whose SSTables come first.
 struct TransferPlan: Sendable {
@@ -213,7 +214,7 @@ struct TransferPlan: Sendable {
         let alive = wanted.map { part in
             CopyPlan.Wanted(
                 part.range,
-                sources: part.sources.filter { $0 != view.local && member.coordinator.isAlive($0) }
+                sources: part.sources.filter { $0 != view.local && member.coordinator.peers.isAlive($0) }
             )
         }
         let parts = CopyPlan.parts(of: alive, in: source.placement.map) { id in

@@ -3,6 +3,7 @@
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 
 /// Sees to it that deletions in views outlive the loss of a range: this node hands them on to those who own the range from then
 /// on (`ShardStore.handOnDeletions`). Used on the member's control executor only.

@@ -23,7 +23,7 @@ extension CQLType {
     package var nestedFieldNames: [String] { ownFieldNames + innerTypes.flatMap(\.nestedFieldNames) }
 
     /// Whether a field of an earlier type has another position in this one, at any depth.
-    func movesFields(of earlier: CQLType) -> Bool {
+    package func movesFields(of earlier: CQLType) -> Bool {
         let names = Set(ownFieldNames)
         return zip(ownFieldNames, earlier.ownFieldNames).contains { $0 != $1 && names.contains($1) }
             || zip(innerTypes, earlier.innerTypes).contains { $0.movesFields(of: $1) }

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
-internal import Environment
+package import Bytes
+package import Environment
 
 /// A small file with a checksum before its contents that is replaced as a whole.
-struct CheckedFile {
+package struct CheckedFile {
     private let file: SmallFile
 
-    init(_ path: String, _ fileSystem: any FileSystem) { file = SmallFile(path: path, fileSystem: fileSystem) }
+    package init(_ path: String, _ fileSystem: any FileSystem) { file = SmallFile(path: path, fileSystem: fileSystem) }
 
     /// Gives the contents to `body`; not if there is no file.
     ///
     /// - Returns: what stands against it, as the beginning of a sentence.
-    func read(_ body: (inout ByteReader) throws(MalformedBytes) -> Void) -> String? {
+    package func read(_ body: (inout ByteReader) throws(MalformedBytes) -> Void) -> String? {
         do throws(FileError) {
             guard let bytes = try file.read(limit: .max) else { return nil }
             do throws(MalformedBytes) {
@@ -36,7 +36,7 @@ struct CheckedFile {
     }
 
     /// - Returns: what stands against it, as the beginning of a sentence.
-    func write(_ contents: ByteView) -> String? {
+    package func write(_ contents: ByteView) -> String? {
         var writer = ByteWriter(capacity: contents.count + 8)
         writer.appendBigEndian(Checksum.xxh3(contents, seed: 0))
         writer.append(contents)
@@ -49,5 +49,5 @@ struct CheckedFile {
     }
 
     /// Removes the file if it is there.
-    func remove() throws(FileError) { try file.remove() }
+    package func remove() throws(FileError) { try file.remove() }
 }

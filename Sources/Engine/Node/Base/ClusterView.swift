@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 package import Cluster
 package import Environment
 package import Model
+import Synchronization
 
 /// The cluster at one epoch of the metadata log, as requests need it: who owns what, and where the nodes are.
 ///
@@ -120,7 +122,7 @@ package final class ClusterView: Sendable {
     func address(of id: NodeID) -> NodeAddress? { ids.place(of: id).map { nodes[$0].address } }
 
     /// The data center in which a node stands; nil if there is none.
-    func dataCenter(of id: NodeID) -> String? { ids.place(of: id).map { nodes[$0].location.dataCenter } }
+    package func dataCenter(of id: NodeID) -> String? { ids.place(of: id).map { nodes[$0].location.dataCenter } }
 
     /// The node that is reached at an address; nil if there is none.
     package func node(at address: NodeAddress) -> NodeID? { byAddress[address] }
@@ -151,6 +153,20 @@ package final class ClusterView: Sendable {
         guard let placement = placements[keyspace], placement.map.strategy != .local else { return nil }
         return placement
     }
+
+    /// The other nodes that get writes.
+    package var replicaPeers: [NodeID] { nodes.filter { $0.id != local && ($0.state.ownsTokens || $0.state.isUnderWay) }.map(\.id) }
+
+    /// Whether some replicas of a range can acknowledge a write by themselves, with a coordinator in one of their data centers.
+    package func canMeet(_ level: Consistency, with replicas: [NodeID], _ placement: Placement) -> Bool {
+        let centers = replicas.compactMap { dataCenter(of: $0) }
+        return centers.contains { ConsistencyRule(level, placement.factors, localDataCenter: $0).isMet(by: centers) }
+    }
+
+    /// The groups of replicas that a write reaches through a relay.
+    func forwardingGroups(of replicas: [Replica]) -> [[NodeID]] {
+        featureLevel >= ClusterFeature.forwardedWrites.level ? Forwarding.groups(of: replicas, outside: localDataCenter) : []
+    }
 }
 
 extension Array where Element == NodeID {
@@ -163,4 +179,47 @@ extension Array where Element == NodeID {
         let index = firstIndexAtLeast(id)
         return index < count && self[index] == id ? index : nil
     }
+}
+
+/// The view of the last epoch that this node has applied.
+final class LatestView: Sendable {
+    /// How often the view, or who is taken for alive, has changed. By it shards know, without a lock, whether their routes still hold.
+    let changeCount: Atomic<Int> = Atomic(0)
+    private let view: Mutex<ClusterView>
+    private let level: Atomic<UInt64>
+
+    init(_ first: ClusterView) {
+        view = Mutex(first)
+        level = Atomic(first.featureLevel.rawValue)
+    }
+
+    var value: ClusterView { view.withLock { $0 } }
+    var featureLevel: FeatureLevel { FeatureLevel(rawValue: level.load(ordering: .acquiring)) }
+
+    /// Returns false if a later view is known.
+    func adopt(_ new: ClusterView) -> Bool {
+        view.withLock { view in
+            guard new.epoch >= view.epoch else { return false }
+            view = new
+            level.store(new.featureLevel.rawValue, ordering: .releasing)
+            changeCount.add(1, ordering: .releasing)
+            return true
+        }
+    }
+}
+
+/// The host id of a node with a `node_name` is a version 8 UUID: its first half is a hash of the name, and the rest is random.
+///
+/// So a node with an empty disk has a new id, and still recognizes its former self in metadata of any version.
+extension NodeID {
+    package init(name: String?, random: UUID) {
+        let hash: UInt64? = name.map { Array($0.utf8).withView { Checksum.xxh3($0) } }
+        self.init(hash.map { UUID(high: $0 & ~0xF000 | 0x8000, low: random.low) } ?? random)
+    }
+
+    /// Nil for a node without a name.
+    package var nameHash: UInt64? { uuid.high & 0xF000 == 0x8000 ? uuid.high : nil }
+
+    /// Whether `other` is another id of the same name.
+    package func sharesName(with other: NodeID) -> Bool { self != other && nameHash != nil && nameHash == other.nameHash }
 }

@@ -19,13 +19,13 @@ package final class DiskWatch: Sendable {
 
     package var isControlStalled: Bool { controlSilence.load(ordering: .relaxed) > Self.silenceMax }
 
-    package func start(_ node: Node, notice: @escaping @Sendable (String) -> Void) {
+    package func start(_ node: NodeContext, notice: @escaping @Sendable (String) -> Void) {
         for shard in node.shards { watch(shard, of: node, notice) }
     }
 
-    private func watch(_ shard: Shard, of node: Node, _ notice: @escaping @Sendable (String) -> Void) {
+    private func watch(_ shard: Shard, of node: NodeContext, _ notice: @escaping @Sendable (String) -> Void) {
         shard.executor.schedule(after: Self.pace) { [self] in
-            if shard.index == 0, let member = node.member, controlSilence.add(1, ordering: .relaxed).oldValue == 0 {
+            if shard.index == 0, let member = node.control, controlSilence.add(1, ordering: .relaxed).oldValue == 0 {
                 member.control.execute { [self] in controlSilence.store(0, ordering: .relaxed) }
             }
             let stall = isControlStalled ? "the thread that writes the cluster log and hints hangs" : nil

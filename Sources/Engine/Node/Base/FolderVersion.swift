@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import Cluster
+package import Cluster
 internal import Environment
 internal import Model
 internal import Storage
@@ -10,7 +10,7 @@ import Synchronization
 /// The feature level whose formats a data folder may hold, so that an older release refuses the folder before it changes anything.
 ///
 ///     DATA/feature-level: feature level (varint), release that set it (length-prefixed text), as a `CheckedFile`
-final class FolderVersion: Sendable {
+package final class FolderVersion: Sendable {
     private let file: CheckedFile
     /// The level in the file. The lock is held while the file is written.
     private let marked: Mutex<FeatureLevel>
@@ -40,12 +40,12 @@ final class FolderVersion: Sendable {
     }
 
     /// The level in force on a node outside a cluster.
-    var level: FeatureLevel { FeatureLevel(rawValue: enabled.load(ordering: .acquiring)) }
+    package var level: FeatureLevel { FeatureLevel(rawValue: enabled.load(ordering: .acquiring)) }
 
     /// Marks the folder durably, unless it has that level or a higher one.
     ///
     /// - Returns: why that failed, or nil. The level is unchanged after a failure.
-    func raise(to level: FeatureLevel, release: String = ProductVersion.text) -> String? {
+    package func raise(to level: FeatureLevel, release: String = ProductVersion.text) -> String? {
         marked.withLock { marked in
             guard level > marked else { return nil }
             var contents = ByteWriter(capacity: 32)

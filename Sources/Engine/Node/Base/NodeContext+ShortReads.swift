@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Environment
-
-extension Node {
+extension NodeContext {
     /// After so many nanoseconds, the shards that are left are woken and read in parallel.
     private static let borrowTimeMax: UInt64 = 400_000
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Cluster
+package import Model
 package import Storage
 
 /// The settings of a node's engine.
@@ -48,6 +49,8 @@ package struct NodeOptions: Sendable {
 
     /// The most bytes that a shard writes at once: they have to fit into half of a segment of its commit log, too.
     package var writeSizeMax: Int { min(store.mutationSizeMax, commitLog.segmentSize / 2) }
+
+    static var smallRowSizeMax: Int { 256 << 10 }
 }
 
 /// A node can't be opened or can't go on.
@@ -73,5 +76,18 @@ package enum NodeError: Error, Sendable, CustomStringConvertible {
             "the data folder \(path) belongs to a node of a cluster, which it cannot rejoin without seeds; set seeds (--seeds),"
                 + " listen_address and rpc_address as they were"
         }
+    }
+}
+
+/// How tables leave their rows behind when they are dropped or truncated.
+package struct AutoSnapshotOptions: Sendable {
+    /// The statements that make a table, to be put beside its files.
+    package var statements: @Sendable (TableSchema) -> String
+    /// How long a snapshot is kept, in seconds; nil until somebody clears it.
+    package var lifetime: Int64?
+
+    package init(statements: @escaping @Sendable (TableSchema) -> String, lifetime: Int64? = nil) {
+        self.statements = statements
+        self.lifetime = lifetime
     }
 }

@@ -3,13 +3,18 @@
 import Synchronization
 
 /// Calls something the first time only.
-final class Once<Value: Sendable>: Sendable {
+package final class Once<Value: Sendable>: Sendable {
     private let body: Mutex<(@Sendable (Value) -> Void)?>
 
-    init(_ body: @escaping @Sendable (Value) -> Void) { self.body = Mutex(body) }
+    package init(_ body: @escaping @Sendable (Value) -> Void) { self.body = Mutex(body) }
 
     /// Whether it has been called.
-    var isOver: Bool { body.withLock { $0 == nil } }
+    package var isOver: Bool { body.withLock { $0 == nil } }
 
-    func call(_ value: Value) { body.withLock { $0.take() }?(value) }
+    package func call(_ value: Value) { body.withLock { $0.take() }?(value) }
+}
+
+/// Awaits a function that takes a completion handler. A node that stops may drop the handler.
+package func completion<Value: Sendable>(of start: (@escaping @Sendable (Value) -> Void) -> Void) async -> Value {
+    await withUnsafeContinuation { continuation in start { continuation.resume(returning: $0) } }
 }

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import Model
+package import Model
 import Synchronization
 
 /// Gives new definitions of CQL tables their `TableLineage`, and remembers the latest dropped definitions.
 ///
 /// Prepared statements outlive a restart, so those are kept in a file (docs/formats/replica-notes.md).
-final class Predecessors: Sendable {
+package final class Predecessors: Sendable {
     static let droppedMax: Int = 1024
 
     /// A table, and the cluster's epoch when this node dropped it or one of its columns.
-    typealias Dropped = (table: TableSchema, epoch: UInt64)
+    package typealias Dropped = (table: TableSchema, epoch: UInt64)
 
     private let dropped: Mutex<[Dropped]> = Mutex([])
 
@@ -22,12 +22,14 @@ final class Predecessors: Sendable {
         }
     }
 
-    func last(where isWanted: (TableSchema) -> Bool) -> Dropped? { dropped.withLock { $0 }.last { isWanted($0.table) } }
+    package func last(where isWanted: (TableSchema) -> Bool) -> Dropped? { dropped.withLock { $0 }.last { isWanted($0.table) } }
 
-    func lastDropped(namedAs table: TableSchema) -> Dropped? { last { $0.keyspace == table.keyspace && $0.name == table.name } }
+    package func lastDropped(namedAs table: TableSchema) -> Dropped? {
+        last { $0.keyspace == table.keyspace && $0.name == table.name }
+    }
 
     /// The oldest first.
-    func all(namedAs table: TableSchema) -> [TableSchema] {
+    package func all(namedAs table: TableSchema) -> [TableSchema] {
         dropped.withLock { $0 }.map(\.table).filter { $0.keyspace == table.keyspace && $0.name == table.name }
     }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 package import Cluster
-internal import Model
+package import Model
 package import Storage
 
 /// Why a request to the `StorageProxy` failed.
@@ -139,5 +139,59 @@ package indirect enum ProxyError: Error, Sendable, CustomStringConvertible {
             describe(ReplicaOutcome.failure(received: received, required: required, failures: failures, hasData: false))
         case .unavailable(let required, let alive): describe(ReplicaOutcome.unavailable(required: required, alive: alive))
         }
+    }
+
+    static var closeTimeout: ProxyError { .replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false))) }
+
+    static func clock(_ failure: String) -> ProxyError { .overloaded("the node's clock cannot be stored: \(failure)") }
+}
+
+/// Why a read through replicas gave nothing.
+package enum ReadRefusal: Error, Sendable {
+    case outcome(ReplicaOutcome)
+    /// A replica's answer can't be decoded.
+    case malformed(NodeID, MalformedBytes)
+}
+
+extension RequestFailure {
+    static func unknownTable(_ storageID: UUID) -> RequestFailure {
+        RequestFailure(.incompatibleSchema, "unknown table with storage id \(storageID)")
+    }
+
+    /// What a coordinator is told of a write that failed here.
+    init(_ error: WriteError) {
+        switch error {
+        case .unknownTable: self.init(.incompatibleSchema, error.description)
+        case .diskFull, .readOnly, .commitLog(.noRoom): self.init(.diskFull, error.description)
+        case .behind, .flushFailing, .outOfMemory, .unsettled: self.init(.overloaded, error.description)
+        case .rowsMoved: self.init(.staleEpoch, error.description)
+        case .tooLarge, .commitLog(.tooLarge): self.init(.invalid, error.description)
+        case .views: self.init(.corruption, error.description)
+        default: self.init(.unknown, error.description)
+        }
+    }
+
+    /// What a coordinator is told of a read that failed here.
+    package init(_ error: StorageError) {
+        switch error {
+        case .corruption: self.init(.corruption, error.descriptionForClients)
+        case .tableDropped: self.init(.incompatibleSchema, error.description)
+        default: self.init(.unknown, error.description)
+        }
+    }
+}
+
+extension StorageError {
+    /// The description without the keys of a damaged block, which a client may not be allowed to see.
+    package var descriptionForClients: String {
+        guard case .corruption(let error) = self else { return description }
+        return CorruptionError(
+            path: error.path,
+            offset: error.offset,
+            length: error.length,
+            expected: error.expected,
+            found: error.found,
+            advice: error.advice
+        ).description
     }
 }

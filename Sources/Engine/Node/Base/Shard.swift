@@ -29,8 +29,7 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
     let hotRows: HotRows = HotRows()
     let openWrites: OpenWriteTracker = OpenWriteTracker()
     @ShardOwned var latches: Latches = Latches()
-    let openPromises: OpenPromises = OpenPromises()
-    let confirmations: Confirmations = Confirmations()
+    package let openPromises: OpenPromises = OpenPromises()
     /// As of the schema that the store is ready for.
     @ShardOwned private(set) var trackedKeyspaces: [String: TrackedKeyspace] = [:]
 
@@ -99,5 +98,19 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
         } else {
             executor.execute { [self] in body(self) }
         }
+    }
+
+    /// The table's keyspace, if the table's writes are tracked. Call it on the executor.
+    package func tracking(of table: TableSchema) -> TrackedKeyspace? {
+        guard !trackedKeyspaces.isEmpty, table.collection == nil ? table.options.isTracked : table.name != TableSchema.receiptsName
+        else { return nil }
+        return trackedKeyspaces[table.keyspace]
+    }
+
+    /// Whether the shard's store knows an index of the table that `planned` does not have.
+    ///
+    /// Call it on the executor.
+    func hasNewerIndexes(than planned: TableSchema) -> Bool {
+        store.table(storageID: planned.storageID).map { $0.schema.nextIndexID > planned.nextIndexID } ?? false
     }
 }

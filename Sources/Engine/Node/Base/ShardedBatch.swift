@@ -31,7 +31,7 @@ final class ShardedBatch<Output: Sendable>: Sendable {
     ///   - isBriefRead: whether `body` may run on the caller's thread, by the rules of `Node.readBriefly`.
     func start(
         _ indices: [Int]? = nil,
-        on node: Node,
+        on node: NodeContext,
         isBriefRead: Bool = false,
         keyAt: (Int) -> [UInt8],
         _ body: @escaping @Sendable ([Int], Shard, ShardedBatch) -> Void

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
-internal import Cluster
+package import Cluster
 internal import Environment
 package import Model
 package import Storage
@@ -41,15 +41,15 @@ package struct MergedAnswers: Sendable {
     /// How far that is; nil for all of the run.
     package private(set) var horizon: [UInt8]?
     /// What each replica lacks of it, as a mutation; those that lack nothing are left out.
-    private(set) var repairs: [(id: NodeID, mutation: [UInt8])]
+    package private(set) var repairs: [(id: NodeID, mutation: [UInt8])]
     /// The bytes of other nodes' answers that were merged; 0 if digests were enough.
-    var receivedCount = 0
+    package var receivedCount = 0
     /// Of a read by conditions: the runs of keys on which the replicas differ (`CandidateMerge`).
     var unsettled: [KeyBounds] = []
     /// What the replica with the most work has looked at, if that may be much more than the entries.
     package var work = 0
     /// How long the replicas of this node's data center took, the slowest of them, in nanoseconds.
-    var nearTime: UInt64 = 0
+    package var nearTime: UInt64 = 0
     /// Of each answer, digests included, if the request had `wantsUsage`.
     package internal(set) var usages: [ReplicaUsage] = []
     private(set) var omission: Omission = .nothing
@@ -126,9 +126,9 @@ package struct MergedAnswers: Sendable {
 }
 
 /// Merges answers, and finds out what each replica lacks.
-enum AnswerMerge {
+package enum AnswerMerge {
     /// The memtable of one answer's mutation, which was checked.
-    static func memtable(_ mutation: [UInt8]) throws(MalformedBytes) -> Memtable {
+    package static func memtable(_ mutation: [UInt8]) throws(MalformedBytes) -> Memtable {
         let memtable = memtable(for: mutation.count)
         try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
             try put(key, value, into: memtable)
@@ -157,7 +157,7 @@ enum AnswerMerge {
     }
 
     /// - Parameter run: what was read, without limits.
-    static func merge(
+    package static func merge(
         _ answers: [(id: NodeID, data: ReadAnswer.Data)],
         _ run: ReplicaRead.Run,
         _ table: TableSchema
@@ -197,7 +197,7 @@ enum AnswerMerge {
     }
 
     /// The run up to a horizon.
-    static func cut(_ run: ReplicaRead.Run, to horizon: [UInt8]?) -> ReplicaRead.Run {
+    package static func cut(_ run: ReplicaRead.Run, to horizon: [UInt8]?) -> ReplicaRead.Run {
         guard let horizon else { return run }
         var cut = run
         cut.bounds = run.isReversed
@@ -206,7 +206,7 @@ enum AnswerMerge {
         return cut
     }
 
-    static func nearest(_ horizons: [[UInt8]], isReversed: Bool) -> [UInt8]? {
+    package static func nearest(_ horizons: [[UInt8]], isReversed: Bool) -> [UInt8]? {
         horizons.min { a, b in
             let order = a.withView { a in b.withView { a.compare($0) } }
             return isReversed ? order > 0 : order < 0

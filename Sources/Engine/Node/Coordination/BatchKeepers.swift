@@ -11,10 +11,10 @@ extension Coordinator {
         let view = view
         let rack = view.node(view.local)?.location.rack
         var able = view.nodes.filter { node in
-            node.id != view.local && node.state == .normal && isReachable(node.id)
+            node.id != view.local && node.state == .normal && peers.isReachable(node.id)
                 && node.location.dataCenter == view.localDataCenter
         }
-        let silent = silentNodes
+        let silent = peers.silentNodes
         if able.contains(where: { !silent.contains($0.id) }) { able.removeAll { silent.contains($0.id) } }
         guard able.count > 2 else { return able.map(\.id) }
         let random = self.node.environment.random

@@ -106,7 +106,7 @@ extension Coordinator {
             )
         }
         // The disk may hang, so the deadline needs a timer.
-        let requests = pending[owner.index]
+        let requests = messenger.pending[owner.index]
         let end = Once<@Sendable () -> Void> { $0() }
         let now = node.environment.clock.monotonicNanoseconds()
         let timer = requests.add(timeout: options.writeTimeout, at: now) { event in
@@ -153,7 +153,7 @@ extension Coordinator {
         refused: @escaping @Sendable (RequestFailure) -> Void,
         completion: @escaping @Sendable (ReplicaOutcome) -> Void
     ) {
-        let requests = pending[owner.index]
+        let requests = messenger.pending[owner.index]
         let seen = statistics[owner.index]
         let begun = seen.now
         seen.scores.asked(leader)
@@ -166,7 +166,7 @@ extension Coordinator {
             // It may have counted, so no other replica is asked.
             case .timeout, .unreachable:
                 requests.remove(own.value)
-                noteSilent(leader)
+                peers.noteSilent(leader)
                 seen.scores.failed(leader, at: now)
                 completion(.timeout(received: 0, required: operation.required, hasData: false))
             case .answer(let message, let address):
@@ -182,18 +182,18 @@ extension Coordinator {
                 failure.reason == .staleEpoch
                     ? seen.scores.abandoned(leader, after: 0, at: now) : seen.scores.failed(leader, at: now)
                 guard failure.reason == .staleEpoch, let restart else { return refused(failure) }
-                retry(message, from: address, owner: owner, restart)
+                messenger.retry(message, from: address, owner: owner, restart)
             }
         }
         own.change { $0 = number }
         let request = IncrementRequest(timeout: options.writeTimeout / 1000, level: level, mutation: increments)
-        send(InternodeMessage(.counter, request: number, epoch: view.epoch, body: request.bytes), to: leader, view)
+        messenger.send(InternodeMessage(.counter, request: number, epoch: view.epoch, body: request.bytes), to: leader, view)
     }
 
     /// Counts for another node.
     func lead(_ message: InternodeMessage, from address: NodeAddress) {
         let refuse = { @Sendable [self] (failure: RequestFailure) in
-            answer(message, from: address, under: view.epoch, .failure, failure.bytes)
+            messenger.answer(message, from: address, under: view.epoch, .failure, failure.bytes)
         }
         let request: IncrementRequest
         let token: Token
@@ -210,7 +210,7 @@ extension Coordinator {
         guard increments.withLock({ $0.note(message.request, from: address) }) else { return }
         let terms = replica.terms(of: message, request.timeout)
         lead(request.mutation, token, request.level, terms, refused: refuse) { [self] outcome in
-            answer(message, from: address, under: message.epoch, .counterAnswer, outcome.bytes)
+            messenger.answer(message, from: address, under: message.epoch, .counterAnswer, outcome.bytes)
         }
     }
 
@@ -268,6 +268,17 @@ extension Coordinator {
     /// The keyspace of the table that a mutation begins with.
     private func keyspace(of mutation: [UInt8]) -> String? {
         Self.place(of: mutation).flatMap { node.schema.table(storageID: $0.table)?.keyspace }
+    }
+
+    /// Where a mutation of one partition writes to: the table's data, and the token; nil if it can't be decoded.
+    package static func place(of mutation: [UInt8]) -> (table: UUID, token: Token)? {
+        mutation.withView { view -> (table: UUID, token: Token)? in
+            var reader = MutationReader(view)
+            guard let group = try? reader.nextGroup(), group.count > 0,
+                let (key, _) = try? reader.nextEntry()
+            else { return nil }
+            return (group.storageID, Key.token(of: key))
+        }
     }
 }
 

@@ -1,16 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Bytes
 package import Cluster
 internal import Environment
 package import Model
-
-/// Why a read through replicas gave nothing.
-package enum ReadRefusal: Error, Sendable {
-    case outcome(ReplicaOutcome)
-    /// A replica's answer can't be decoded.
-    case malformed(NodeID, MalformedBytes)
-}
 
 /// Reads from the replicas of a run of keys (`ReadOperation`).
 extension Coordinator {
@@ -93,7 +85,7 @@ extension Coordinator {
             request: stretch,
             table: table,
             view: view,
-            requests: pending[owner.index],
+            requests: messenger.pending[owner.index],
             statistics: statistics,
             coordinator: self,
             owner: owner,

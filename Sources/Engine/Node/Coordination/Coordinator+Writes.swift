@@ -132,4 +132,31 @@ extension Coordinator {
             hasData: false
         )
     }
+
+    /// Of the replicas of a view's row, those to which this node writes as a replica of the base table's row: its
+    /// counterpart, so that each of them hears of it from one, and whoever will own the row.
+    ///
+    /// A node that has both rows is its own counterpart. All, if the two rows' replicas can't be paired.
+    func counterparts(
+        of base: Token,
+        among replicas: [Replica],
+        _ token: Token,
+        _ placement: ClusterView.Placement,
+        in view: ClusterView
+    ) -> [Replica] {
+        let isNear = { (id: NodeID) in view.dataCenter(of: id) == view.localDataCenter }
+        let sources = placement.map.replicas(of: base).natural.filter(isNear)
+        let targets = placement.map.replicas(of: token).natural.filter(isNear)
+        var chosen: NodeID?
+        if targets.contains(view.local) {
+            chosen = view.local
+        } else if sources.count == targets.count {
+            let others = targets.filter { !sources.contains($0) }
+            // Who will own the base table's row adds to what its owners write: any target will do.
+            let index = sources.filter { !targets.contains($0) }.firstIndex(of: view.local) ?? 0
+            chosen = index < others.count ? others[index] : targets.first
+        }
+        guard let chosen else { return replicas }
+        return replicas.filter { $0.isPending || $0.isJoint || $0.id == chosen }
+    }
 }

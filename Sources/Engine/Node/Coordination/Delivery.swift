@@ -58,7 +58,7 @@ final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
             switch event {
             case .slow:
                 isLate = true
-                for id in missing { coordinator.noteSilent(id) }
+                for id in missing { coordinator.peers.noteSilent(id) }
                 if count > 0 { end() }
             case .unreachable(let id): finish(id, .unreachable)
             case .timeout:
@@ -78,7 +78,7 @@ final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
         )
         let message = InternodeMessage(.write, request: number, epoch: view.epoch, body: request.bytes)
         for id in missing.sorted() {
-            id == view.local ? writeHere(view) : coordinator.send(message, to: id, view)
+            id == view.local ? writeHere(view) : coordinator.messenger.send(message, to: id, view)
         }
     }
 
@@ -86,7 +86,7 @@ final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
     private func restart(_ answer: InternodeMessage, _ address: NodeAddress) {
         restarts += 1
         requests.remove(number)
-        coordinator.retry(answer, from: address, owner: owner) { [self] in
+        coordinator.messenger.retry(answer, from: address, owner: owner) { [self] in
             if let onMoved { onMoved() } else { start() }
         }
     }

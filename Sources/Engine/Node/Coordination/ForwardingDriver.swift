@@ -19,13 +19,13 @@ final class ForwardingDriver: @unchecked Sendable {  // Owner: the shard's execu
 
     /// Sends the message to a relay in each group.
     init(sending message: InternodeMessage, to groups: [[NodeID]], _ view: ClusterView, _ coordinator: Coordinator, owner: Shard) {
-        forwarding = Forwarding(groups, silent: coordinator.silentNodes)
+        forwarding = Forwarding(groups, silent: coordinator.peers.silentNodes)
         self.message = message
         self.view = view
         self.coordinator = coordinator
         for relay in forwarding.relays {
             let request = ForwardedRequest(coordinator: view.local, targets: relay.targets, message: message)
-            coordinator.send(InternodeMessage(.forward, epoch: view.epoch, body: request.bytes), to: relay.id, view)
+            coordinator.messenger.send(InternodeMessage(.forward, epoch: view.epoch, body: request.bytes), to: relay.id, view)
         }
         // Reads would have to pass so long a wait in the queue of slow requests, so it has a timer of its own.
         owner.executor.schedule(after: min(coordinator.options.writeTimeout / 2, Self.waitMax)) { [weak self] in self?.timeOut() }
@@ -49,18 +49,11 @@ final class ForwardingDriver: @unchecked Sendable {  // Owner: the shard's execu
 
     private func timeOut() {
         let (silent, direct) = forwarding.timedOut()
-        for id in silent { coordinator.noteSilent(id) }
+        for id in silent { coordinator.peers.noteSilent(id) }
         send(to: direct)
     }
 
     private func send(to ids: [NodeID]) {
-        for id in ids { coordinator.send(message, to: id, view) }
-    }
-}
-
-extension ClusterView {
-    /// The groups of replicas that a write reaches through a relay.
-    func forwardingGroups(of replicas: [Replica]) -> [[NodeID]] {
-        featureLevel >= ClusterFeature.forwardedWrites.level ? Forwarding.groups(of: replicas, outside: localDataCenter) : []
+        for id in ids { coordinator.messenger.send(message, to: id, view) }
     }
 }

@@ -65,7 +65,7 @@ final class PlainRead: @unchecked Sendable {  // Owner: the shard's executor.
         startedAt = now
     }
 
-    private var requests: PendingRequests { coordinator.pending[owner.index] }
+    private var requests: PendingRequests { coordinator.messenger.pending[owner.index] }
     private var required: Int { route.rule.required }
 
     func start() {
@@ -89,7 +89,7 @@ final class PlainRead: @unchecked Sendable {  // Owner: the shard's executor.
         var message = ByteWriter(capacity: 256)
         InternodeMessage.Header(.read, request: number, epoch: route.view.epoch).append(to: &message)
         request.append(to: &message, wantsDigest: wantsDigest)
-        coordinator.network.send(message.view, to: address)
+        coordinator.messenger.network.send(message.view, to: address)
     }
 
     private func readHere() {

@@ -108,14 +108,14 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
         case .timeout:
             for (id, _) in asked {
                 statistics.scores.failed(id, at: statistics.now)
-                coordinator.noteSilent(id)
+                coordinator.peers.noteSilent(id)
             }
             asked = []
             perform(operation.timedOut())
         case .answer(let message, let address):
             guard let id = view.node(at: address) else { return }
             if message.kind == .failure, let restart = takeRestart(after: RequestFailure(answer: message)) {
-                return coordinator.retry(message, from: address, owner: owner, restart)
+                return coordinator.messenger.retry(message, from: address, owner: owner, restart)
             }
             hear(message, from: id)
         }
@@ -125,10 +125,10 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
     ///
     /// It notes an overdue replica as silent. Any message of that replica ends the suspicion before the next reminder.
     private func waitsForHungReplica() -> Bool {
-        let silent = coordinator.silentNodes
+        let silent = coordinator.peers.silentNodes
         if asked.contains(where: { silent.contains($0.id) }) { return true }
         guard statistics.now - startedAt > 300_000_000 else { return false }
-        for (id, _) in asked { coordinator.noteSilent(id) }
+        for (id, _) in asked { coordinator.peers.noteSilent(id) }
         // Repairs are not among `asked`, and are few.
         return merged != nil
     }
@@ -273,7 +273,7 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
                 epoch: view.epoch,
                 body: request.bytes
             )
-            return coordinator.send(message, to: id, view)
+            return coordinator.messenger.send(message, to: id, view)
         }
         let terms = RequestTerms(epoch: view.epoch, deadline: now + request.timeout * 1000)
         coordinator.replica.read(request, terms) { [self] result in
@@ -313,7 +313,7 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
         guard id == view.local else {
             let body = WriteRequest(timeout: request.timeout, mutation: mutation).bytes
             let message = InternodeMessage(.write, request: number, epoch: view.epoch, body: body)
-            return coordinator.send(message, to: id, view)
+            return coordinator.messenger.send(message, to: id, view)
         }
         // An answer is of keys of one replica set, but a scan's may be of several shards.
         coordinator.replica.write(parts: mutation, RequestTerms(epoch: view.epoch)) { [self] failure in
@@ -347,36 +347,5 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
         } catch {
             refuse(id, error)
         }
-    }
-}
-
-extension ReplicaRead.Run {
-    init(_ request: ReadRequest) {
-        self.init(
-            bounds: request.bounds,
-            isReversed: request.isReversed,
-            wantsStatic: request.wantsStatic,
-            rowsMax: request.rowsMax,
-            bytesMax: request.bytesMax,
-            workMax: request.workMax,
-            now: request.now
-        )
-    }
-
-    /// How much a shard looks at in one turn, whatever is asked for. All replicas do alike, since their answers are compared.
-    private static let turnWorkMax = 100_000
-
-    /// What is read of the run in one turn of a shard.
-    ///
-    /// - Parameter count: of the runs that are read in it.
-    func forOneTurn(of count: Int = 1) -> ReplicaRead.Run {
-        var run = self
-        run.workMax = min(workMax, max(Self.turnWorkMax / count, 1))
-        return run
-    }
-
-    /// All of the run.
-    var unlimited: ReplicaRead.Run {
-        ReplicaRead.Run(bounds: bounds, isReversed: isReversed, wantsStatic: wantsStatic, now: now)
     }
 }

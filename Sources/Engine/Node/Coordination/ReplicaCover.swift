@@ -29,7 +29,7 @@ struct ReplicaCover: Sendable {
         guard let placement = view.placement(of: table.keyspace) else { throw .tableDropped }
         let rule: ConsistencyRule = ConsistencyRule(level, placement.factors, localDataCenter: view.localDataCenter)
         required = rule.required
-        let slow: [NodeID] = slow + coordinator.silentNodes
+        let slow: [NodeID] = slow + coordinator.peers.silentNodes
         for range in isWanted.map({ placement.map.ranges.map(\.range).filter($0) }) ?? placement.map.readRanges(in: .all) {
             let replicas = coordinator.replicas(of: range.last, placement, in: view, coordinator.statistics[owner.index])
             let usable = replicas.filter { $0.isAlive && !$0.isPending && rule.counts($0.dataCenter) && !excluded.contains($0.id) }

@@ -17,23 +17,11 @@ package struct ReplicaPreference: Sendable {
     }
 
     /// For each preferred node, the position of the first location that it matches.
-    fileprivate let ranks: [NodeID: Int]
+    let ranks: [NodeID: Int]
 
     /// Lower ranks are asked first.
     func rank(of id: NodeID) -> Int { ranks[id] ?? .max }
 
     /// Replicas of equal rank keep their order.
     func order(_ replicas: inout [Replica]) { replicas.sort { rank(of: $0.id) < rank(of: $1.id) } }
-}
-
-extension StorageProxy {
-    /// A preference for the nodes at these locations, the best first; nil if no member of the cluster is at any.
-    package func preferring(_ locations: [ReplicaPreference.Location]) -> ReplicaPreference? {
-        var ranks: [NodeID: Int] = [:]
-        for record in node.coordinator?.view.nodes ?? [] where record.state.ownsTokens {
-            let (dataCenter, rack) = (record.location.dataCenter, record.location.rack)
-            ranks[record.id] = locations.firstIndex { $0.dataCenter ?? dataCenter == dataCenter && $0.rack ?? rack == rack }
-        }
-        return ranks.isEmpty ? nil : ReplicaPreference(ranks: ranks)
-    }
 }

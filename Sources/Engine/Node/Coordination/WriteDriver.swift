@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import Cluster
+package import Cluster
 internal import Environment
 internal import Model
 internal import Storage
@@ -56,7 +56,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
         operation = WriteOperation(route.replicas, settles: request.settles)
         self.request = request
         self.route = route
-        requests = coordinator.pending[owner.index]
+        requests = coordinator.messenger.pending[owner.index]
         self.coordinator = coordinator
         self.owner = owner
         self.completion = completion
@@ -94,7 +94,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
             if message.kind == .writeAnswer { return perform(operation.answered(by: id)) }
             let failure = RequestFailure(answer: message)
             if takeRestart(after: failure) {
-                return coordinator.retry(message, from: address, owner: owner) { [self] in restart() }
+                return coordinator.messenger.retry(message, from: address, owner: owner) { [self] in restart() }
             }
             perform(operation.failed(ReplicaFailure(id, failure)))
         }
@@ -154,7 +154,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private func send(to id: NodeID) {
         if id == route.view.local { return writeHere() }
         guard forwarding?.covers(id) != true, let address = route.address(of: id) else { return }
-        coordinator.network.send(message.view, to: address)
+        coordinator.messenger.network.send(message.view, to: address)
     }
 
     private func writeHere() {
@@ -209,7 +209,7 @@ extension RequestFailure {
     static let unreachable: RequestFailure = RequestFailure(.nodeDown, "the connection to it was lost")
 
     /// What an answer says that isn't the one that was hoped for.
-    init(answer message: InternodeMessage) {
+    package init(answer message: InternodeMessage) {
         guard message.kind == .failure, let failure = try? RequestFailure(decoding: message.body) else {
             self.init(.unknown, "a response of the wrong type")
             return

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import Cluster
-internal import Environment
+package import Cluster
+package import Environment
 internal import Model
-internal import Storage
+package import Storage
 
 /// What a node keeps on disk of the cluster's metadata log: what `MetadataGroup` wants to be durable.
 ///
@@ -12,7 +12,7 @@ internal import Storage
 ///
 /// Written anew at each start and whenever it has grown, from what all records amount to; the new file takes
 /// the old one's place by rename.
-final class ClusterLog {
+package final class ClusterLog {
     /// A file that has grown by more bytes than this is written anew.
     private static let growthMax = 16 << 20
 
@@ -27,7 +27,7 @@ final class ClusterLog {
     private var failure: FileError?
 
     /// Reads what is there. `visit` sees the metadata after each record.
-    static func read(
+    package static func read(
         _ environment: Environment,
         folder: String,
         visit: (ClusterMetadata) -> Void = { _ in }
@@ -75,7 +75,7 @@ final class ClusterLog {
     /// Begins a file with `records`, which say all that the files before it said.
     ///
     /// On a full disk a member keeps its old file, and `append` fails until `rewrite` has succeeded.
-    init(
+    package init(
         _ environment: Environment,
         folder: String,
         after number: UInt64,
@@ -95,7 +95,7 @@ final class ClusterLog {
     }
 
     /// Appends records and makes them durable. After an error the file has to be written anew.
-    func append(_ records: [MetadataRecord]) throws(FileError) {
+    package func append(_ records: [MetadataRecord]) throws(FileError) {
         if let failure { throw failure }
         guard let log else { invariantFailure("the cluster log has no file") }
         do throws(FileError) {
@@ -110,10 +110,10 @@ final class ClusterLog {
     }
 
     /// Whether the file has grown so much that it should be written anew. With thousands of tables it begins large.
-    var isLarge: Bool { (log?.size ?? 0) - beginningSize > ClusterLog.growthMax }
+    package var isLarge: Bool { (log?.size ?? 0) - beginningSize > ClusterLog.growthMax }
 
     /// Begins a new file with `records`. After an error it may be tried again, and until then nothing can be appended.
-    func rewrite(_ records: [MetadataRecord]) throws(FileError) {
+    package func rewrite(_ records: [MetadataRecord]) throws(FileError) {
         // A number of its own for each try: what a failed one has left may have its name already.
         number += 1
         do throws(FileError) {
@@ -130,7 +130,7 @@ final class ClusterLog {
     }
 
     /// Closes the file. All in it is durable and sealed, unless the last append has failed.
-    func close() { log?.close() }
+    package func close() { log?.close() }
 
     private static func begin(
         _ environment: Environment,

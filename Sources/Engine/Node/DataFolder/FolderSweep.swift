@@ -4,7 +4,6 @@ internal import Bytes
 internal import Environment
 internal import Model
 internal import Storage
-internal import TextFormat
 
 /// Deals with the files that a start finds and no log names.
 ///
@@ -92,17 +91,24 @@ struct FolderSweep {
     }
 }
 
-extension Node {
-    /// Lines for the operator about the files that this start, or an earlier one, has set aside.
-    package var orphanWarnings: [String] {
-        let all = recovery.orphans + recovery.earlierOrphans
-        guard let first = all.first else { return [] }
-        let lines = recovery.orphans.map { "Set aside \($0): the manifest and the schema do not account for it" }
-        return lines + [
-            "The data folder has \(all.count) set-aside \(all.count == 1 ? "file" : "files") (\(first)\(all.count == 1 ? "" : ", …")). "
-                + "A crash can leave these, and so can a damaged log. If rows or tables are missing, stop the node and run "
-                + "'tholos sstable recover --orphans \(ShellWords.joined([options.dataDirectory]))'; "
-                + "otherwise delete the files *\(FolderSweep.orphanSuffix)"
-        ]
-    }
+/// What a node found in its data folder when it was opened.
+package struct RecoveryReport: Sendable, Equatable {
+    /// The records of the commit logs that were replayed.
+    package var replayedRecords = 0
+    /// The bytes of them.
+    package var replayedBytes = 0
+    /// The torn tails of commit logs: writes that were under way at a crash and not acknowledged.
+    package var tornTails: [String] = []
+    /// The files of unfinished flushes, compactions and drops that were removed.
+    package var removedFiles: [String] = []
+    /// The new paths of the files that no log accounted for and that were set aside.
+    package var orphans: [String] = []
+    /// The files that earlier starts have set aside.
+    package var earlierOrphans: [String] = []
+    /// The SSTables that can't be opened, and why: what they may have can't be read.
+    package var unreadableFiles: [String] = []
+    /// The SSTables that are live.
+    package var sstableCount = 0
+
+    package init() {}
 }

@@ -23,7 +23,7 @@ package struct LostRows {
 
     func note() throws(FileError) { try mark.write([]) }
 
-    func noteRepaired() throws(FileError) { try mark.remove() }
+    package func noteRepaired() throws(FileError) { try mark.remove() }
 
     /// Notes a loss if a start meets the output of `tholos sstable salvage` for the first time.
     func noteIfSalvaged(_ file: LiveFile, _ statistics: SSTableStatistics, in manifest: Manifest) throws(StorageError) {

@@ -1,21 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Cluster
-internal import Model
+package import Cluster
+internal import Environment
+package import Model
 
 /// A request to other nodes that has one type of answer.
-protocol NodeQuestion: MessageBody {
+package protocol NodeQuestion: MessageBody {
     associatedtype Reply: MessageBody
     static var kinds: (request: MessageKind, reply: MessageKind) { get }
 }
 
-extension Coordinator {
+extension Messenger {
     /// Asks some nodes the same, and calls `done` on the executor of `owner` with their decoded replies.
     ///
     /// A node has no entry if it is unreachable or late, refuses, or sends a malformed reply.
     ///
     /// - Parameter timeout: in nanoseconds.
-    func ask<Question: NodeQuestion>(
+    package func ask<Question: NodeQuestion>(
         _ ids: [NodeID],
         _ question: Question,
         in view: ClusterView,
@@ -29,11 +30,56 @@ extension Coordinator {
         }
         round.ask(Question.kinds.request, question.bytes, timeout: timeout)
     }
+
+    /// Asks one node for a clock. `done` gets nil if it does not answer in time.
+    ///
+    /// - Parameter timeout: in nanoseconds.
+    package func readClock(_ message: ClockMessage, of id: NodeID, timeout: UInt64, done: @escaping @Sendable (Int64?) -> Void) {
+        let owner: Shard = node.shards.first { $0.executor.isCurrent } ?? node.shards[0]
+        ask([id], message, in: view, owner: owner, timeout: timeout) { done($0[id]?.clock) }
+    }
+
+    /// Asks some nodes, and waits for each only as long as its `Patience` allows. `done` is called on any thread.
+    ///
+    /// - Parameter grace: more nanoseconds for the nodes that are not silent already.
+    func askResponsive(
+        _ ids: [NodeID],
+        _ kind: MessageKind,
+        _ body: [UInt8],
+        grace: UInt64 = 0,
+        epoch: UInt64? = nil,
+        done: @escaping @Sendable ([NodeID: InternodeMessage]) -> Void
+    ) {
+        let reachable: [NodeID] = ids.filter(peers.isReachable)
+        guard !reachable.isEmpty else { return done([:]) }
+        let answers: Collected<[NodeID: InternodeMessage]> = Collected([:])
+        let gate = Countdown<Never>(reachable.count) { _ in done(answers.value) }
+        for id in reachable {
+            let round = Round(of: [id], view, self, owner: node.shards[0]) { found in
+                answers.change { $0[id] = found[id]?.message }
+                gate.finish()
+            }
+            let timeout: UInt64 = peers.patience(with: id)
+            round.ask(kind, body, timeout: timeout == 0 || peers.silentNodes.contains(id) ? timeout : timeout + grace, epoch: epoch)
+        }
+    }
+
+    /// Finds those of some nodes that do not seem to hang, whatever their epochs and releases.
+    package func findResponsive(among ids: [NodeID], done: @escaping @Sendable ([NodeID]) -> Void) {
+        let empty: [UInt8] = WriteRequest(timeout: options.writeTimeout / 1000, mutation: []).bytes
+        askResponsive(ids, .write, empty, grace: 1_000_000_000, epoch: 0) { done($0.keys.sorted()) }
+    }
+
+    /// The decoded answers of those of some nodes that do not seem to hang.
+    func askResponsive<Answer: MessageBody>(_ ids: [NodeID], _ message: ClockMessage, for: Answer.Type) async -> [NodeID: Answer] {
+        let answers = await completion { askResponsive(ids, .clock, message.bytes, done: $0) }
+        return answers.compactMapValues { $0.kind == .clockAnswer ? try? Answer(decoding: $0.body) : nil }
+    }
 }
 
 extension ReadRequest: NodeQuestion {
-    typealias Reply = ReadAnswer
-    static var kinds: (request: MessageKind, reply: MessageKind) { (.read, .readAnswer) }
+    package typealias Reply = ReadAnswer
+    package static var kinds: (request: MessageKind, reply: MessageKind) { (.read, .readAnswer) }
 }
 
 extension RowCountMessage: NodeQuestion {
@@ -42,11 +88,11 @@ extension RowCountMessage: NodeQuestion {
 }
 
 extension RepairMessage: NodeQuestion {
-    typealias Reply = RepairAnswer
-    static var kinds: (request: MessageKind, reply: MessageKind) { (.repair, .repairAnswer) }
+    package typealias Reply = RepairAnswer
+    package static var kinds: (request: MessageKind, reply: MessageKind) { (.repair, .repairAnswer) }
 }
 
 extension ClockMessage: NodeQuestion {
-    typealias Reply = ClockAnswer
-    static var kinds: (request: MessageKind, reply: MessageKind) { (.clock, .clockAnswer) }
+    package typealias Reply = ClockAnswer
+    package static var kinds: (request: MessageKind, reply: MessageKind) { (.clock, .clockAnswer) }
 }

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import Cluster
+package import Cluster
 internal import Environment
-internal import Model
+package import Model
 
 /// What comes of a message that was sent with a request number.
-enum RequestEvent: Sendable {
+package enum RequestEvent: Sendable {
     case answer(InternodeMessage, from: NodeAddress)
     /// Those that were asked are slower than usual.
     case slow
@@ -24,8 +24,8 @@ enum RequestEvent: Sendable {
 ///
 /// A write whose client has its answer may still wait for its last replica, to know whether that needs a hint. Such writes
 /// aren't counted against what may wait: else a replica that says nothing would have the shard refuse its clients.
-final class PendingRequests: @unchecked Sendable {  // Owner: the shard's executor.
-    typealias Handler = @Sendable (RequestEvent) -> Void
+package final class PendingRequests: @unchecked Sendable {  // Owner: the shard's executor.
+    package typealias Handler = @Sendable (RequestEvent) -> Void
 
     private struct Entry {
         let number: UInt64
@@ -126,7 +126,7 @@ final class PendingRequests: @unchecked Sendable {  // Owner: the shard's execut
     ///   - timeout: in nanoseconds from now.
     ///   - slow: when `.slow` comes, in nanoseconds from now; nil for never.
     ///   - now: what the clock says, if the caller has asked it.
-    func add(
+    package func add(
         timeout: UInt64,
         slow: UInt64? = nil,
         at now: UInt64? = nil,
@@ -142,7 +142,7 @@ final class PendingRequests: @unchecked Sendable {  // Owner: the shard's execut
     }
 
     /// Forgets a request: nothing more is heard of it.
-    func remove(_ number: UInt64) { _ = take(number) }
+    package func remove(_ number: UInt64) { _ = take(number) }
 
     /// Takes a request out; nil if it is over.
     private func take(_ number: UInt64) -> Handler? {

@@ -20,7 +20,8 @@ private struct AbsenceProbe: Sendable {
         guard let coordinator = proxy.coordinator(of: table.keyspace, on: shard) else {
             return results.finish(indices[...]) { _ in false }
         }
-        var chains: BatchChains = BatchChains(coordinator, shard, UpdateOptions())
+        let options = UpdateOptions()
+        var chains = BatchChains(coordinator, shard, serial: options.serial, commit: options.commit)
         for index in indices { chains.add(index, at: partitions[index].withView { Key.token(of: $0) }, of: table) }
         if !chains.others.isEmpty { results.finish(chains.others[...]) { _ in false } }
         for group in chains.batches { ask(group, coordinator, shard, results) }

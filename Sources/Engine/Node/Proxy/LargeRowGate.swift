@@ -14,7 +14,7 @@ package protocol LargeRowGate: AnyObject, Sendable {
 
 extension StorageProxy {
     /// Rows of up to this many bytes pass every gate.
-    package static var smallRowSizeMax: Int { 256 << 10 }
+    package static var smallRowSizeMax: Int { NodeOptions.smallRowSizeMax }
 
     /// Nil if rows of `size` bytes may be copied.
     func refusal(ofRows size: Int) -> ProxyError? {

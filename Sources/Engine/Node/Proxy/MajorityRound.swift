@@ -44,17 +44,18 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
             owner.run { [self] _ in
                 done = { continuation.resume(returning: $0) }
                 if !known.isEmpty, lack(among: []) == nil { return end(.answered([:])) }
-                waiting = Set(groups.joined()).filter { !known.contains($0) && coordinator.isReachable($0) }
+                waiting = Set(groups.joined()).filter { !known.contains($0) && coordinator.peers.isReachable($0) }
                 if let lack = lack(among: waiting) { return end(.failed(.unavailable(required: lack.required, alive: lack.found))) }
                 let ask: @Sendable (Set<NodeID>) -> Void = { [self] ids in
                     for id in ids.sorted() {
-                        Round(of: [id], view, coordinator, owner: owner) { [self] in take($0[id], from: id) }
+                        Round(of: [id], view, coordinator.messenger, owner: owner) { [self] in take($0[id], from: id) }
                             .ask(kind, body, timeout: timeout)
                     }
                 }
                 let first: Set<NodeID> = timeout > 2 * Self.patience ? smallestMajority() : waiting
                 if case let others = waiting.subtracting(first), !others.isEmpty {
-                    let number: UInt64 = coordinator.pending[owner.index].add(timeout: timeout, slow: Self.patience) { [self] _ in
+                    let number: UInt64 = coordinator.messenger.pending[owner.index].add(timeout: timeout, slow: Self.patience) {
+                        [self] _ in
                         takeSpares()?()
                     }
                     spares = ({ ask(others) }, number)
@@ -66,7 +67,7 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
 
     /// Leaves out what it can of the silent nodes, and then of the other nodes. Each node begins with another, to spread the load.
     private func smallestMajority() -> Set<NodeID> {
-        let (silent, sorted): ([NodeID], [NodeID]) = (coordinator.silentNodes, waiting.sorted())
+        let (silent, sorted): ([NodeID], [NodeID]) = (coordinator.peers.silentNodes, waiting.sorted())
         var chosen: Set<NodeID> = waiting
         for id in silent + sorted.filter({ $0 > view.local }) + sorted.filter({ $0 < view.local }) where chosen.remove(id) != nil {
             if lack(among: chosen) != nil { chosen.insert(id) }
@@ -76,7 +77,7 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
 
     private func takeSpares() -> (@Sendable () -> Void)? {
         guard let (ask, number) = spares.take() else { return nil }
-        coordinator.pending[owner.index].remove(number)
+        coordinator.messenger.pending[owner.index].remove(number)
         return ask
     }
 
@@ -87,7 +88,7 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
             answers[id] = answer
         } else if let answer, RequestFailure(answer: answer.message).reason == .staleEpoch, let done = done.take() {
             _ = takeSpares()
-            return coordinator.retry(answer.message, from: answer.address, owner: owner) { done(.moved) }
+            return coordinator.messenger.retry(answer.message, from: answer.address, owner: owner) { done(.moved) }
         } else {
             takeSpares()?()
         }

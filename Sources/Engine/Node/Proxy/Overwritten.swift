@@ -238,46 +238,6 @@ private struct PermanentCells {
     private static func value(of cell: Cell) -> [UInt8]? { cell.flags.hasValue ? cell.value.array : nil }
 }
 
-extension KeyBounds {
-    package static func oneRow(_ key: [UInt8]) -> KeyBounds { KeyBounds(lower: key, upper: key + [0]) }
-
-    fileprivate var isOneRow: Bool { self == Self.oneRow(lower) }
-
-    /// False for a written row, and for a whole partition that stands in for many.
-    fileprivate var isDeletedRange: Bool { !isOneRow && lower.withView { Key.partitionLength(of: $0) } < lower.count }
-}
-
-extension TableStore {
-    /// Calls `body` with the timestamps from `start` on in a range, or in one row and the deletions that cover it.
-    ///
-    /// - Returns: how far it has come, if it has stopped after `workMax` entries.
-    func forEachTimestamp(
-        from start: Int64,
-        in bounds: KeyBounds,
-        workMax: Int,
-        _ body: (Int64) -> Void
-    ) throws(StorageError) -> [UInt8]? {
-        guard maxTimestamp >= start else { return nil }
-        let length = bounds.lower.withView { Key.partitionLength(of: $0) }
-        guard bounds.isOneRow, length < bounds.lower.count else {
-            return try forEachEntry(
-                writtenFrom: start,
-                lower: bounds.lower,
-                upper: bounds.upper,
-                workMax: workMax,
-                skipsFinalTombstones: bounds.isDeletedRange
-            ) { if $1 >= start { body($1) } }
-        }
-        var shadow: Deletion?
-        let own = try bounds.lower.withView { (key) throws(StorageError) -> Int64? in
-            guard let row = try self.get(key, partitionLength: length, shadow: &shadow), !row.isEmpty else { return nil }
-            return try? EntryHeader.latestTimestamp(key: key, value: row)
-        }
-        for case let timestamp? in [own, shadow?.timestamp] where timestamp >= start { body(timestamp) }
-        return nil
-    }
-}
-
 extension StorageProxy {
     /// Whether a write reads the rows and ranges that it only overwrites. Call it on the partition's shard.
     ///

@@ -1,23 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-package import Cluster
+internal import Cluster
+internal import Environment
 package import Model
 internal import Storage
-
-/// A row of a table, by its whole key.
-package struct RowKey: Sendable {
-    package let table: TableSchema
-    package let key: [UInt8]
-    /// The columns of which an update needs only the timestamps. See `RowLookup.omission`.
-    package var omittedColumns: ColumnSet
-
-    package init(_ table: TableSchema, _ key: [UInt8], omitting omittedColumns: ColumnSet = ColumnSet()) {
-        self.omittedColumns = omittedColumns
-        self.table = table
-        self.key = key
-    }
-}
 
 /// What an update makes of the rows that it read.
 package struct UpdateDecision<Value: Sendable>: Sendable {
@@ -224,5 +211,39 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
             let path = "\(table.keyspace).\(table.name)"
             throw .corruption(CorruptionError(path: path, offset: error.offset, expected: error.expected, found: "a malformed row"))
         }
+    }
+}
+
+extension TrackedKeyspace {
+    /// Runs the decision of an update, unless its partition is locked.
+    func decide<Update: PartitionUpdate>(
+        _ update: Update,
+        _ lookup: RowLookup,
+        timestamp: Int64,
+        wallTime: Int64,
+        planted: PlantedBugs
+    ) throws(Update.Failure) -> UpdateDecision<Update.Value> {
+        let wallTime: Int64 = planted.contains(.stampByWallClock) ? timestamp : wallTime
+        guard !update.managesLocks, !planted.contains(.writeThroughLock) else {
+            return try update.decide(lookup, timestamp: timestamp, wallTime: wallTime)
+        }
+        let isLocked: Bool
+        do throws(StorageError) {
+            isLocked = try self.isLocked(TablePartition(update.table.storageID, update.partition), lookup)
+        } catch {
+            throw update.failure(.storage(error))
+        }
+        guard !isLocked else { throw update.failure(.locked) }
+        return try update.decide(lookup, timestamp: timestamp, wallTime: wallTime)
+    }
+
+    private func isLocked(_ partition: TablePartition, _ lookup: RowLookup) throws(StorageError) -> Bool {
+        try lookup.withRow(lockRow(of: partition).key, partitionLength: partition.key.count, of: locks, Self.holdsLock)
+    }
+}
+
+extension Latches {
+    func covers(_ update: some PartitionUpdate) -> Bool {
+        count > 0 && update.partition.withView { covers($0, of: update.table) }
     }
 }

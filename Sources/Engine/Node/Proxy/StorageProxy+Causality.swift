@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Cluster
 internal import Environment
 internal import Model
 
@@ -19,16 +18,16 @@ extension StorageProxy {
         guard time > node.clock.physicalTime + HybridClock.offsetMax else { return node.clock.raise(to: time) }
         guard !TrackedKeyspace.all(in: node.schema).isEmpty else { return }
         // A majority of its replicas has the time of an acknowledged write, so a hung node need not be waited for again.
-        let silent: [NodeID] = coordinator.silentNodes
+        let silent: [NodeID] = coordinator.peers.silentNodes
         let peers: [NodeID] = coordinator.view.nodes.map(\.id).filter {
-            $0 != coordinator.local && coordinator.isReachable($0) && !silent.contains($0)
+            $0 != coordinator.local && coordinator.peers.isReachable($0) && !silent.contains($0)
         }
         guard !peers.isEmpty else { return }
         await withUnsafeContinuation { (continuation: UnsafeContinuation<Void, Never>) in
             let end: Once<Void> = Once { continuation.resume() }
             let answers: Countdown<Never> = Countdown(peers.count) { _ in end.call(()) }
             for id in peers {
-                coordinator.readClock(.read, of: id, timeout: limit(Self.clockTimeout)) { clock in
+                coordinator.messenger.readClock(.read, of: id, timeout: limit(Self.clockTimeout)) { clock in
                     node.clock.raise(to: clock ?? 0)
                     if node.clock.now() >= time { end.call(()) }
                     answers.finish()
@@ -36,13 +35,6 @@ extension StorageProxy {
             }
         }
     }
-}
 
-extension Coordinator {
-    /// Raises the clock above the rows of an answer, so that a client's reply has a time that covers all that it has read.
-    func adoptClock(of header: InternodeMessage.Header) {
-        guard header.kind.carriesClock, !node.environment.planted.contains(.reorderSession) else { return }
-        // Release 0.2.0 sends its epoch, which as a time is in 1970.
-        node.clock.raise(to: Int64(clamping: header.epoch))
-    }
+    package var recordedWallTime: Int64 { node.recordedWallTime }
 }

@@ -20,14 +20,14 @@ extension StorageProxy {
     package var otherOwners: [NodeID] { members.filter { $0.id.uuid != node.hostID && $0.state.ownsTokens }.map(\.id) }
 
     /// Whether a feature's messages and formats may be used, on a lone node or in a cluster. Once true, it stays true.
-    package func isEnabled(_ feature: ClusterFeature) -> Bool { node.featureLevel >= feature.level }
+    package func isEnabled(_ feature: ClusterFeature) -> Bool { node.isEnabled(feature) }
 
     /// Whether this node is the first live one that owns tokens. It does the work that one node should do for all.
     package var isFirstLiveNode: Bool {
         node.coordinator == nil || members.first { $0.state.ownsTokens && isAlive($0.id) }?.id.uuid == node.hostID
     }
 
-    package func isAlive(_ id: NodeID) -> Bool { id.uuid == node.hostID || node.coordinator?.isAlive(id) == true }
+    package func isAlive(_ id: NodeID) -> Bool { id.uuid == node.hostID || node.coordinator?.peers.isAlive(id) == true }
 
     /// How many replicas a keyspace has now; nil if the cluster does not replicate it.
     package func replicaCount(of keyspace: String) -> Int? { node.coordinator?.view.placement(of: keyspace)?.factors.total }
@@ -40,6 +40,19 @@ extension StorageProxy {
     /// Tests whether this node is the first live replica of a token; nil if it is for all tokens of the keyspace.
     package func primaryTokens(of keyspace: String) -> (@Sendable (Token) -> Bool)? {
         guard let coordinator = node.coordinator, let map = coordinator.view.placement(of: keyspace)?.map else { return nil }
-        return { map.replicas(of: $0).natural.first(where: coordinator.isAlive) == coordinator.local }
+        return { map.replicas(of: $0).natural.first(where: coordinator.peers.isAlive) == coordinator.local }
     }
+
+    /// A preference for the nodes at these locations, the best first; nil if no member of the cluster is at any.
+    package func preferring(_ locations: [ReplicaPreference.Location]) -> ReplicaPreference? {
+        var ranks: [NodeID: Int] = [:]
+        for record in node.coordinator?.view.nodes ?? [] where record.state.ownsTokens {
+            let (dataCenter, rack) = (record.location.dataCenter, record.location.rack)
+            ranks[record.id] = locations.firstIndex { $0.dataCenter ?? dataCenter == dataCenter && $0.rack ?? rack == rack }
+        }
+        return ranks.isEmpty ? nil : ReplicaPreference(ranks: ranks)
+    }
+
+    /// Whether `dropDatabase` sets `Schema.closedMark`, as `DROP KEYSPACE` does.
+    package var closesDroppedNames: Bool { isAlone }
 }

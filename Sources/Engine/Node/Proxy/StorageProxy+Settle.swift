@@ -37,7 +37,9 @@ extension StorageProxy {
         // After a forced removal, a majority may not know of the times that were closed with the lost node.
         if let coordinator = node.coordinator {
             let owners: [NodeID] = coordinator.view.nodes.filter(\.state.ownsTokens).map(\.id)
-            for answer in await coordinator.clocks(ofResponsive: owners).values { node.clock.raise(to: answer.clock) }
+            for answer in await coordinator.messenger.askResponsive(owners, .read, for: ClockAnswer.self).values {
+                node.clock.raise(to: answer.clock)
+            }
         }
         try await drain(keyspace)
     }
@@ -48,10 +50,10 @@ extension StorageProxy {
     private func openPromises(of tables: [TableSchema], on map: ReplicaMap?, _ coordinator: Coordinator) async -> [TablePartition]?
     {
         let replicas: [NodeID] = Set(map?.ranges.flatMap { $0.replicas.natural + $0.replicas.pending } ?? []).sorted()
-        guard replicas.allSatisfy(coordinator.isReachable) else { return nil }
+        guard replicas.allSatisfy(coordinator.peers.isReachable) else { return nil }
         let survey = PaxosSurvey(timeout: coordinator.options.rangeTimeout / 1000, storageIDs: tables.map(\.storageID))
         let messages: [NodeID: InternodeMessage] = await withUnsafeContinuation { continuation in
-            coordinator.askResponsive(replicas, .survey, survey.bytes) { continuation.resume(returning: $0) }
+            coordinator.messenger.askResponsive(replicas, .survey, survey.bytes) { continuation.resume(returning: $0) }
         }
         let answers: [PaxosSurveyAnswer] = messages.values.compactMap {
             $0.kind == .surveyAnswer ? try? PaxosSurveyAnswer(decoding: $0.body) : nil

@@ -33,7 +33,7 @@ package struct StorageProxy: Sendable {
     /// The coordinator for a keyspace; nil if this node's store alone has its rows.
     ///
     /// Call it on the shard's executor.
-    func coordinator(of keyspace: String, on shard: Shard) -> Coordinator? {
+    package func coordinator(of keyspace: String, on shard: Shard) -> Coordinator? {
         node.coordinator.flatMap { $0.placement(of: keyspace, owner: shard) == nil ? nil : $0 }
     }
 
@@ -161,12 +161,4 @@ extension StorageProxy {
         }
         return outcomes.contains(where: \.isLocked) ? await waitingForLocks(updates, outcomes, options: options) : outcomes
     }
-}
-
-extension Coordinator {
-    package var proxy: StorageProxy { node.proxy }
-}
-
-extension Node {
-    package var proxy: StorageProxy { StorageProxy(node: self) }
 }

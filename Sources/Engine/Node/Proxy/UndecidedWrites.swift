@@ -10,7 +10,7 @@ extension StorageProxy {
     /// `settleWrites` for a cluster that has no surveys yet. It needs all nodes, and scans their states.
     func settleOnAllNodes(_ table: TableSchema, _ coordinator: Coordinator) async throws(ProxyError) {
         let members = coordinator.view.nodes.filter { $0.state.ownsTokens || $0.state.isUnderWay }.map(\.id)
-        let aliveCount = members.count { coordinator.isReachable($0) }
+        let aliveCount = members.count { coordinator.peers.isReachable($0) }
         guard aliveCount == members.count else { throw .paxos(.unavailable(required: members.count, alive: aliveCount)) }
         for member in members {
             var search = UndecidedWrites(table: table, member: member, proxy: self, coordinator: coordinator)
@@ -69,11 +69,11 @@ private struct UndecidedWrites: Sendable {
 
     private func ask(_ request: ReadRequest, restarts: Int, done: @escaping @Sendable (InternodeMessage?) -> Void) {
         let owner: Shard = coordinator.node.shards[0]
-        let round = Round(of: [member], coordinator.view, coordinator, owner: owner) { answers in
+        let round = Round(of: [member], coordinator.view, coordinator.messenger, owner: owner) { answers in
             guard let (message, address) = answers[member], RequestFailure(answer: message).reason == .staleEpoch,
                 restarts < Coordinator.restartsMax
             else { return done(answers[member]?.message) }
-            coordinator.retry(message, from: address, owner: owner) { ask(request, restarts: restarts + 1, done: done) }
+            coordinator.messenger.retry(message, from: address, owner: owner) { ask(request, restarts: restarts + 1, done: done) }
         }
         round.ask(.read, request.bytes, timeout: proxy.limit(coordinator.options.rangeTimeout))
     }

@@ -3,14 +3,14 @@
 internal import Bytes
 internal import Cluster
 internal import Environment
-internal import Model
+package import Model
 internal import Storage
 import Synchronization
 
 /// Delays a replica's writes to the ranges that it is about to clear. Use it on any thread.
 ///
 /// They wait instead of failing, because a write may need the answer of every replica, the new one included.
-final class ClearingGate: Sendable {
+package final class ClearingGate: Sendable {
     private struct State {
         /// By keyspace.
         var ranges: [String: [TokenRange]] = [:]
@@ -29,10 +29,10 @@ final class ClearingGate: Sendable {
     /// Whether any write may have to wait. It takes no lock, since every write asks.
     var isClosed: Bool { hasRanges.load(ordering: .acquiring) }
 
-    func ranges(of keyspace: String) -> [TokenRange] { state.withLock { $0.ranges[keyspace] ?? [] } }
+    package func ranges(of keyspace: String) -> [TokenRange] { state.withLock { $0.ranges[keyspace] ?? [] } }
 
     /// Replaces the ranges, by keyspace, and retries the waiting writes in the order of their arrival.
-    func close(over ranges: [String: [TokenRange]]) {
+    package func close(over ranges: [String: [TokenRange]]) {
         let waiting = state.withLock { state -> [(shard: Shard, retry: @Sendable () -> Void)] in
             guard ranges != state.ranges else { return [] }
             hasRanges.store(!ranges.isEmpty, ordering: .releasing)

@@ -71,7 +71,7 @@ final class PaxosBatchStep: Sendable {
         rows = batch.round == .read ? Collected([]) : nil
     }
 
-    private var node: Node { service.node }
+    private var node: NodeContext { service.node }
 
     /// On any thread.
     func start(done: @escaping @Sendable (Result<PaxosVotes, RequestFailure>) -> Void) {
@@ -101,7 +101,7 @@ final class PaxosBatchStep: Sendable {
 
     private func run(_ indices: ArraySlice<Int>, on shard: Shard, _ votes: ShardedBatch<Vote>) {
         guard batch.round != .release else { return shard.openWrites.release(indices.map { batch.items[$0] }, shard, node) }
-        guard batch.round != .confirm else { return Confirmations.store(indices.map { batch.items[$0] }, shard, node) }
+        guard batch.round != .confirm else { return PaxosStore.confirm(indices.map { batch.items[$0] }, shard, node) }
         guard !service.isExpired(terms) else { return }
         let (own, rest): (ArraySlice<Int>, ArraySlice<Int>) = (indices.prefix(Self.runLength), indices.dropFirst(Self.runLength))
         shard.store.read { [self] () throws(RequestFailure) in

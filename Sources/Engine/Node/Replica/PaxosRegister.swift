@@ -32,7 +32,7 @@ struct PaxosTable {
     var schema: TableSchema { rows.schema }
 
     /// Tells a tracked keyspace about a value that is proposed or committed.
-    func note(_ value: [UInt8], in partition: TablePartition, _ node: Node) {
+    func note(_ value: [UInt8], in partition: TablePartition, _ node: NodeContext) {
         guard let tracked else { return }
         node.writeTimes.note(value, in: tracked)
         let isHome = partition.storageID == tracked.locks.storageID && tracked.isLock(value)

@@ -51,7 +51,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         self.message = message
     }
 
-    private var node: Node { service.node }
+    private var node: NodeContext { service.node }
     private var partition: TablePartition { TablePartition(message.storageID, message.partition) }
 
     func start() {

@@ -19,7 +19,7 @@ extension ReplicaService {
         let sum = RepairSum()
         let gate = Countdown<RequestFailure>(parts.count) { [node] failure in
             if let failure { return done(.failure(failure)) }
-            if message.step == .prove { node.member?.note(message) }
+            if message.step == .prove { node.control?.note(.repaired(message)) }
             done(.success(sum.answer))
         }
         for (shard, ranges) in parts {

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import Cluster
+package import Cluster
 internal import Environment
-internal import Model
-internal import Storage
+package import Model
+package import Storage
 import Synchronization
 
 /// What a replica holds a coordinator's request to.
-struct RequestTerms: Sendable {
+package struct RequestTerms: Sendable {
     /// Where rows were at this epoch is where the coordinator looks for them.
     var epoch: UInt64
     /// When the coordinator gives up, in the monotonic clock's nanoseconds: later, nobody needs the work.
@@ -21,14 +21,14 @@ struct RequestTerms: Sendable {
     var isLocal: Bool = false
 
     /// What this node does of its own accord.
-    static let own = RequestTerms(epoch: .max, waitsForClearing: false)
+    package static let own = RequestTerms(epoch: .max, waitsForClearing: false)
 }
 
 /// What this node does as a replica: reads and writes of its own store that a coordinator asks for, this node
 /// or another.
-final class ReplicaService: Sendable {
-    let node: Node
-    let clearing = ClearingGate()
+package final class ReplicaService: Sendable {
+    let node: NodeContext
+    package let clearing = ClearingGate()
     /// The most bytes that a shard writes at once.
     private let writeSizeMax: Int
     /// The first epoch since which rows have been where they are.
@@ -36,14 +36,20 @@ final class ReplicaService: Sendable {
     private let expired = Mutex<[MessageKind: Int]>([:])
     /// By shard.
     let counterFences: [CounterFence]
+    /// Takes the requests that higher layers answer.
+    private let serveOther: Handler
+    /// The first bytes of the reads among those.
+    private static let queryFlags: [UInt8?] = [FoldRequest.flag, FoldListRequest.flag, KeyListRequest.flag, RowCountMessage.flag]
 
-    init(_ node: Node, writeTimeout: UInt64 = CoordinatorOptions().writeTimeout) {
+    init(_ node: NodeContext, writeTimeout: UInt64 = CoordinatorOptions().writeTimeout, serveOther: @escaping Handler) {
+        self.serveOther = serveOther
         counterFences = node.shards.map { _ in CounterFence(clock: node.environment.clock, writeTimeout: writeTimeout) }
         self.node = node
         writeSizeMax = node.options.writeSizeMax
     }
 
-    typealias Answer = @Sendable (MessageKind, [UInt8]) -> Void
+    package typealias Handler = @Sendable (InternodeMessage, ReplicaService, @escaping Answer) -> Void
+    package typealias Answer = @Sendable (MessageKind, [UInt8]) -> Void
 
     /// Requests of earlier epochs are refused from now on.
     func fence(_ epoch: UInt64) {
@@ -109,30 +115,9 @@ final class ReplicaService: Sendable {
                     guard let failure else { return answer(.writeAnswer, []) }
                     answer(.failure, failure.bytes)
                 }
-            case .read where message.body.first == FoldRequest.flag:
-                let request = try FoldRequest(decoding: message.body)
-                ReplicaFold(request, terms(request.timeout), self).start { $0.tell(as: .readAnswer, answer) }
-            case .read where message.body.first == FoldListRequest.flag:
-                let request = try FoldListRequest(decoding: message.body)
-                ReplicaFoldList(request: request, terms: terms(request.timeout), service: self).start { $0.tell(as: .readAnswer, answer) }
-            case .read where message.body.first == KeyListRequest.flag:
-                let request = try KeyListRequest(decoding: message.body)
-                read(request, terms(request.timeout)) { $0.tell(as: .readAnswer, answer) }
-            case .read where message.body.first == RowCountMessage.flag:
-                let asked = try RowCountMessage(decoding: message.body)
-                count(asked.request, terms(asked.timeout)) { $0.tell(as: .readAnswer, answer) }
-            case .read:
+            case .read where !Self.queryFlags.contains(message.body.first):
                 let request = try ReadRequest(decoding: message.body)
                 read(request, terms(request.timeout), wasLookedUp: !request.isTrimmed) { $0.tell(as: .readAnswer, answer) }
-            case .orderedRead:
-                let request = try OrderedReadRequest(decoding: message.body)
-                let program: IndexProgram? = node.scanPrograms.loadForIndex(request.program, isReversed: request.isReversed)
-                read(try request.localScan(program), terms(request.timeout)) {
-                    $0.map { OrderedReadAnswer($0, to: request, on: self.node) }.tell(as: .orderedReadAnswer, answer)
-                }
-            case .nearest:
-                let request = try NearestRequest(decoding: message.body)
-                findNearest(request, terms(request.timeout)) { $0.tell(as: .nearestAnswer, answer) }
             case .paxos:
                 let step = try PaxosMessage(decoding: message.body)
                 guard step.reads.allSatisfy(\.hasStart) else {
@@ -148,16 +133,13 @@ final class ReplicaService: Sendable {
                     guard let rows else { return votes.tell(as: .paxosAnswer, answer) }
                     votes.map { PaxosRows(rows.value, promises: $0) }.tell(as: .paxosAnswer, answer)
                 }
-            case .clock: serve(try ClockMessage(decoding: message.body), epoch: message.epoch, answer: answer)
-            case .intent: serve(try IntentMessage(decoding: message.body), answer: answer)
             case .survey:
                 let survey = try PaxosSurvey(decoding: message.body)
                 serve(survey, terms(survey.timeout)) { $0.tell(as: .surveyAnswer, answer) }
             case .repair:
                 let step = try RepairMessage(decoding: message.body)
                 repair(step, terms(step.timeout)) { $0.tell(as: .repairAnswer, answer) }
-            case .report: node.report(message.body) { answer(.reportAnswer, $0 ?? []) }
-            default: invariantFailure("\(message.kind) isn't a replica's")
+            default: serveOther(message, self, answer)
             }
         } catch {
             answer(.failure, RequestFailure(.unknown, error.description).bytes)
@@ -256,7 +238,7 @@ final class ReplicaService: Sendable {
 
     /// Writes a mutation that comes from other nodes and may be of several partitions, and so of several shards. What is larger
     /// than a shard writes at once is written in parts.
-    func write(
+    package func write(
         parts mutation: [UInt8],
         _ terms: RequestTerms,
         done: @escaping @Sendable (RequestFailure?) -> Void
@@ -323,7 +305,7 @@ final class ReplicaService: Sendable {
     ///
     /// - Parameter wasLookedUp: whether the short way was tried already if this is the turn of the row's shard, and couldn't
     ///   tell.
-    func read(
+    package func read(
         _ request: ReadRequest,
         _ terms: RequestTerms,
         wasLookedUp: Bool = false,
@@ -411,7 +393,7 @@ final class ReplicaService: Sendable {
         }
         var run = ReplicaRead.Run(request).forOneTurn()
         // One row must have the digest of `replicaRow`. Replicas that differ about the level only cause a mismatch.
-        if request.rowsMax > 1, table.schema.view == nil, let level = node.coordinator?.routes(shard).view.featureLevel {
+        if request.rowsMax > 1, table.schema.view == nil, let level = node.clusterLevel {
             run.hashesMutation = level >= ClusterFeature.readDigests.level
         }
         run.wantsDigest = request.wantsDigest
@@ -434,7 +416,7 @@ final class ReplicaService: Sendable {
     }
 
     /// Cuts a run that begins at `token` to what a shard has of it; returns where it was cut, nil if it wasn't.
-    static func cut(_ run: inout ReplicaRead.Run, at token: Token, to shard: Shard) -> [UInt8]? {
+    package static func cut(_ run: inout ReplicaRead.Run, at token: Token, to shard: Shard) -> [UInt8]? {
         guard let own = shard.store.tokenRanges.first(where: { $0.contains(token) }), own.last != .max else {
             return nil
         }
@@ -451,38 +433,10 @@ final class ReplicaService: Sendable {
 
 extension Result where Success: MessageBody, Failure == RequestFailure {
     /// Answers a request with what came of it.
-    fileprivate func tell(as kind: MessageKind, _ answer: ReplicaService.Answer) {
+    func tell(as kind: MessageKind, _ answer: ReplicaService.Answer) {
         switch self {
         case .success(let reply): answer(kind, reply.bytes)
         case .failure(let failure): answer(.failure, failure.bytes)
-        }
-    }
-}
-
-extension RequestFailure {
-    static func unknownTable(_ storageID: UUID) -> RequestFailure {
-        RequestFailure(.incompatibleSchema, "unknown table with storage id \(storageID)")
-    }
-
-    /// What a coordinator is told of a write that failed here.
-    init(_ error: WriteError) {
-        switch error {
-        case .unknownTable: self.init(.incompatibleSchema, error.description)
-        case .diskFull, .readOnly, .commitLog(.noRoom): self.init(.diskFull, error.description)
-        case .behind, .flushFailing, .outOfMemory, .unsettled: self.init(.overloaded, error.description)
-        case .rowsMoved: self.init(.staleEpoch, error.description)
-        case .tooLarge, .commitLog(.tooLarge): self.init(.invalid, error.description)
-        case .views: self.init(.corruption, error.description)
-        default: self.init(.unknown, error.description)
-        }
-    }
-
-    /// What a coordinator is told of a read that failed here.
-    init(_ error: StorageError) {
-        switch error {
-        case .corruption: self.init(.corruption, error.descriptionForClients)
-        case .tableDropped: self.init(.incompatibleSchema, error.description)
-        default: self.init(.unknown, error.description)
         }
     }
 }

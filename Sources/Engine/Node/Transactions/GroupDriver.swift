@@ -171,9 +171,9 @@ struct GroupDriver: Sendable {
         locks = locks.filter { $0.key == nil }
         preparedHome = nil
         let finish: @Sendable ([GroupDriver]) async -> Void = { [node] in await Self.finish($0, on: node) }
-        node.transactions.unfinished.add([self], on: node, run: finish)
+        node.unfinishedGroups.add([self], on: node, run: finish)
         if node.transactions.drainTime.load(ordering: .sequentiallyConsistent) >= begun {
-            node.transactions.unfinished.runNow(on: node, finish)
+            node.unfinishedGroups.runNow(on: node, finish)
         }
     }
 
@@ -205,7 +205,7 @@ struct GroupDriver: Sendable {
 
     private mutating func perform(_ steps: [GroupStep]) async -> [GroupReply] {
         // Asked before the schema is read: a table that is missing then was dropped.
-        let knowsTables: Bool = node.coordinator?.serves(epoch) ?? true
+        let knowsTables: Bool = node.coordinator?.messenger.serves(epoch) ?? true
         let schema: Schema = node.schema
         var replies: [GroupReply] = Array(repeating: .failed, count: steps.count)
         var byKeyspace: [String: [(index: Int, update: Update)]] = [:]

@@ -87,22 +87,15 @@ extension StorageProxy {
     package func holdWrites(in keyspace: String?) {
         node.changeRecorder?.holdWrites(in: keyspace, of: node)
         guard isEnabled(.streamStarts) else { return }
-        node.coordinator?.askResponsive(otherOwners, .clock, ClockMessage.holdWrites(keyspace ?? "").bytes) { _ in }
+        node.coordinator?.messenger.askResponsive(otherOwners, .clock, ClockMessage.holdWrites(keyspace ?? "").bytes) { _ in }
     }
 
     /// The answers of this node and of the others that do not hang; nil if some cannot be asked.
     private func activities(in keyspace: String) async -> [(lastChange: Int64, watched: Int64)]? {
         guard isAlone || isEnabled(.historyDeltas) else { return nil }
-        var answers: [WriteTimesAnswer] = [
-            await withUnsafeContinuation { answer in node.activity(in: keyspace) { answer.resume(returning: $0) } }
-        ]
+        var answers = [await completion { node.activity(in: keyspace, done: $0) }]
         if let coordinator = node.coordinator, case let others = otherOwners, !others.isEmpty {
-            let messages: [NodeID: InternodeMessage] = await withUnsafeContinuation { continuation in
-                coordinator.askResponsive(others, .clock, ClockMessage.activity(keyspace).bytes) {
-                    continuation.resume(returning: $0)
-                }
-            }
-            answers += messages.values.compactMap { $0.kind == .clockAnswer ? try? WriteTimesAnswer(decoding: $0.body) : nil }
+            answers += await coordinator.messenger.askResponsive(others, .activity(keyspace), for: WriteTimesAnswer.self).values
         }
         return answers.compactMap { $0.times.count == 2 ? ($0.times[0], $0.times[1]) : nil }
     }
@@ -119,5 +112,38 @@ extension StorageProxy {
             }
         }
         return groups.map(\.keyspaces)
+    }
+
+    /// `writeTimes` for one key; nil if other nodes would have to be asked.
+    package func localWriteTime(of key: WriteKey) -> Int64? { isAlone ? node.writeTimes.time(of: key, on: node) : nil }
+
+    /// Tells for each key whether it has changed after a closed time, without a read and without waiting for any write.
+    ///
+    /// A time is above the closed one if a later write with that key was visible anywhere before the call. Sometimes it is without
+    /// such a write. Returns nil if the cluster has nodes that cannot tell.
+    ///
+    /// - Parameters:
+    ///   - keyspace: any that has the same replicas as the keys' tables.
+    ///   - reported: `IndexPage.writeTimes`. If they have all keys, nobody is asked, and the answer is about the time of that page.
+    package func writeTimes(
+        of keys: [WriteKey],
+        in keyspace: String,
+        reported: [UInt32: Int64] = [:]
+    ) async throws(ProxyError) -> [Int64]? {
+        guard isAlone || isEnabled(.historyDeltas) else { return nil }
+        let hashes = keys.map(\.rawValue)
+        let result: (answers: [NodeID: WriteTimesAnswer], view: ClusterView)? =
+            isAlone || hashes.allSatisfy({ reported[$0] != nil })
+            ? nil : try await askMajorities(.clock, ClockMessage.writeTimes(hashes).bytes, in: keyspace, timeout: Self.closeTimeout)
+        var times = node.writeTimes.times(of: hashes, on: node)
+        for index in times.indices { times[index] = max(times[index], reported[hashes[index]] ?? 0) }
+        for (id, answer) in result?.answers ?? [:] {
+            guard answer.times.count == times.count else {
+                throw .replicaRead(.malformed(id, MalformedBytes(offset: 0, expected: "a time for each key")))
+            }
+            for index in times.indices { times[index] = max(times[index], answer.times[index]) }
+        }
+        node.clock.raise(to: times.max() ?? 0)
+        return times
     }
 }

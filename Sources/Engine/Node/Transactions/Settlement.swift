@@ -9,12 +9,7 @@ internal import Model
 ///
 /// Its timers affect only progress. Settling a write that is still running makes that write try again, or aborts its group.
 final class Settlement {
-    struct Candidate: Sendable {
-        let table: TableSchema
-        let partition: [UInt8]
-        /// The first open write; nil if a writer has met a lock.
-        var write: OpenWrites.Write?
-    }
+    typealias Candidate = OpenWriteTracker.Candidate
 
     /// A coordinator that has taken this many microseconds is not asked any more.
     private static let durationMax: Int64 = 60_000_000
@@ -110,8 +105,10 @@ final class Settlement {
     private func oldestStart(of id: NodeID) async -> Int64 {
         let node: Node = proxy.node
         guard id.uuid != node.hostID else { return node.transactions.oldestStart }
-        while let coordinator = node.coordinator, coordinator.isReachable(id), !node.transactions.isStopped {
-            if let answer = await coordinator.clocks(ofResponsive: [id])[id] { return answer.oldestStart }
+        while let coordinator = node.coordinator, coordinator.peers.isReachable(id), !node.transactions.isStopped {
+            if let answer = await coordinator.messenger.askResponsive([id], .read, for: ClockAnswer.self)[id] {
+                return answer.oldestStart
+            }
             let silence: Int64 = Int64((node.environment.clock.monotonicNanoseconds() - begun) / 1000)
             guard await silence < min(writeCount() * Self.silencePerWrite, Self.silenceMax) else { break }
             await proxy.backOff(attempt: .max)

@@ -10,7 +10,7 @@ import Synchronization
 /// Picking and closing times in tracked keyspaces (docs/internals/transactions.md).
 extension StorageProxy {
     /// How long a close waits for open writes, in nanoseconds.
-    static let closeTimeout: UInt64 = 10_000_000_000
+    package static let closeTimeout: UInt64 = 10_000_000_000
 
     /// While this node has so many open writes, a close that has timed out is repeated.
     private static let largeCommitCount: Int = 256
@@ -29,9 +29,7 @@ extension StorageProxy {
     private func raiseClock(to time: Int64) async throws(ProxyError) {
         node.clock.raise(to: time)
         guard !node.clock.covers(time) else { return }
-        let failure: String? = await withUnsafeContinuation { continuation in
-            node.raiseClock(to: time) { continuation.resume(returning: $0) }
-        }
+        let failure: String? = await completion { node.raiseClock(to: time, done: $0) }
         if let failure { throw .clock(failure) }
     }
 
@@ -144,9 +142,7 @@ extension StorageProxy {
         let keyspace: String = tracked.locks.keyspace
         if try await clocks(.close(time: time, keyspace: keyspace), in: keyspace, known: known, needsSchema: time > 0) == nil {
             let deadline: UInt64 = node.environment.clock.monotonicNanoseconds() + limit(Self.closeTimeout)
-            let error: ProxyError? = await withUnsafeContinuation { continuation in
-                node.close(time, in: keyspace, deadline: deadline) { continuation.resume(returning: $0) }
-            }
+            let error: ProxyError? = await completion { node.close(time, in: keyspace, deadline: deadline, done: $0) }
             if let error { throw error }
             // A lone node may have been joined meanwhile, by a node that has not seen its raised clock.
             _ = try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace, needsSchema: time > 0)
@@ -171,7 +167,7 @@ extension StorageProxy {
 
     /// Whether a majority of every range of a keyspace answers soon. It takes at most half of the time until the deadline.
     package func reachesMajority(in keyspace: String) async -> Bool {
-        let silent = node.coordinator?.silentNodes ?? []
+        let silent = node.coordinator?.peers.silentNodes ?? []
         let groups = silent.isEmpty ? [] : node.placement(of: keyspace)?.groups ?? []
         let seemsCutOff = groups.contains { group in group.count { isAlive($0) && !silent.contains($0) } <= group.count / 2 }
         var probe = self
@@ -211,16 +207,17 @@ extension StorageProxy {
         guard let (answers, view) = result else { return nil }
         if let (id, latest) = answers.max(by: { ($0.value.epoch, $0.key) < ($1.value.epoch, $1.key) }),
             let address = view.address(of: id), let coordinator = node.coordinator,
-            needsSchema ? !coordinator.serves(latest.epoch) : latest.epoch > view.epoch
+            needsSchema ? !coordinator.messenger.serves(latest.epoch) : latest.epoch > view.epoch
         {
             let news: InternodeMessage = InternodeMessage(.clockAnswer, epoch: latest.epoch, body: [])
             let deadline: UInt64 = node.environment.clock.monotonicNanoseconds() + limit(Self.closeTimeout)
             repeat {
                 await withUnsafeContinuation { continuation in
-                    coordinator.retry(news, from: address, owner: node.shards[0]) { continuation.resume() }
+                    coordinator.messenger.retry(news, from: address, owner: node.shards[0]) { continuation.resume() }
                 }
-            } while needsSchema && !coordinator.serves(latest.epoch) && node.environment.clock.monotonicNanoseconds() < deadline
-            guard !needsSchema || coordinator.serves(latest.epoch) else {
+            } while needsSchema && !coordinator.messenger.serves(latest.epoch)
+                && node.environment.clock.monotonicNanoseconds() < deadline
+            guard !needsSchema || coordinator.messenger.serves(latest.epoch) else {
                 throw .overloaded("this node does not have the cluster's latest schema yet; try again, or use another node")
             }
         }
@@ -238,22 +235,6 @@ extension ClusterView {
     }
 }
 
-extension Coordinator {
-    /// Reads the clocks of those of some nodes that do not seem to hang.
-    func clocks(ofResponsive ids: [NodeID]) async -> [NodeID: ClockAnswer] {
-        let answers: [NodeID: InternodeMessage] = await withUnsafeContinuation { continuation in
-            askResponsive(ids, .clock, ClockMessage.read.bytes) { continuation.resume(returning: $0) }
-        }
-        return answers.compactMapValues { $0.kind == .clockAnswer ? try? ClockAnswer(decoding: $0.body) : nil }
-    }
-}
-
-extension ProxyError {
-    static var closeTimeout: ProxyError { .replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false))) }
-
-    static func clock(_ failure: String) -> ProxyError { .overloaded("the node's clock cannot be stored: \(failure)") }
-}
-
 extension Node {
     /// Like `HybridClock.raise`, but a member gives up on a hanging disk after a write's timeout.
     func raiseClock(to time: Int64, done: @escaping @Sendable (String?) -> Void) {
@@ -269,7 +250,7 @@ extension Node {
     func close(_ wanted: Int64, in keyspace: String, deadline: UInt64, done: @escaping @Sendable (ProxyError?) -> Void) {
         if wanted == 0 {
             transactions.drainTime.store(environment.clock.monotonicNanoseconds(), ordering: .sequentiallyConsistent)
-            transactions.unfinished.runNow(on: self) { [self] in await GroupDriver.finish($0, on: self) }
+            unfinishedGroups.runNow(on: self) { [self] in await GroupDriver.finish($0, on: self) }
         }
         let time: Int64 = wanted == 0 ? clock.now() + 1 : wanted
         clock.raise(to: time) { [self] failure in
@@ -357,7 +338,7 @@ extension Node {
 }
 
 extension ReplicaService {
-    func serve(_ message: ClockMessage, epoch: UInt64, answer: @escaping Answer) {
+    func serve(_ message: ClockMessage, epoch: UInt64, on node: Node, answer: @escaping Answer) {
         let present: Int64? = if case .closePresent(let time, _) = message { max(time, node.clock.now(), 1) } else { nil }
         let reply: @Sendable (ProxyError?) -> Void = { [self] error in
             if let error { return answer(.failure, RequestFailure(.timeout, error.description).bytes) }

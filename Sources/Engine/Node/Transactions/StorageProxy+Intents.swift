@@ -39,15 +39,15 @@ extension StorageProxy {
     /// The other nodes that own tokens, and are neither down nor hanging.
     var responsivePeers: [NodeID] {
         guard let coordinator = node.coordinator else { return [] }
-        let silent = coordinator.silentNodes
-        return otherOwners.filter { coordinator.isReachable($0) && !silent.contains($0) }
+        let silent = coordinator.peers.silentNodes
+        return otherOwners.filter { coordinator.peers.isReachable($0) && !silent.contains($0) }
     }
 
     /// The `IntentNumbers` of the peers that answer within `timeout` nanoseconds.
     func ask(_ peers: [NodeID], _ question: IntentMessage, timeout: UInt64) async -> [[UInt64]] {
         guard let coordinator = node.coordinator, !peers.isEmpty else { return [] }
         return await withUnsafeContinuation { (continuation: UnsafeContinuation<[[UInt64]], Never>) in
-            let round = Round(of: peers, coordinator.view, coordinator, owner: node.shards[0]) { answers in
+            let round = Round(of: peers, coordinator.view, coordinator.messenger, owner: node.shards[0]) { answers in
                 let messages = answers.values.map(\.message).filter { $0.kind == .intentAnswer }
                 continuation.resume(returning: messages.compactMap { try? IntentNumbers(decoding: $0.body).values })
             }
@@ -67,8 +67,8 @@ extension StorageProxy {
             guard let news = node.intents.announcement(of: coordinator.local, time: time, isUrgent: isUrgent) else { return }
             let message = InternodeMessage(.intent, epoch: 0, body: news.bytes)
             let view: ClusterView = coordinator.view
-            for peer in view.nodes where peer.id != view.local && coordinator.isReachable(peer.id) {
-                coordinator.send(message, to: peer.id, view)
+            for peer in view.nodes where peer.id != view.local && coordinator.peers.isReachable(peer.id) {
+                coordinator.messenger.send(message, to: peer.id, view)
             }
         }
         if delay == 0 { send() } else { node.shards[0].executor.schedule(after: delay, send) }
@@ -89,8 +89,8 @@ extension StorageProxy {
                 node.intents.forget(of: peer)
                 done.call(true)
             }
-            guard coordinator.isReachable(peer), !coordinator.silentNodes.contains(peer) else { return giveUp() }
-            let round = Round(of: [peer], coordinator.view, coordinator, owner: shard) { [node] answers in
+            guard coordinator.peers.isReachable(peer), !coordinator.peers.silentNodes.contains(peer) else { return giveUp() }
+            let round = Round(of: [peer], coordinator.view, coordinator.messenger, owner: shard) { [node] answers in
                 guard let message = answers[peer]?.message, message.kind == .intentAnswer,
                     let answer = try? IntentAnswer(decoding: message.body)
                 else { return giveUp() }
@@ -105,7 +105,7 @@ extension StorageProxy {
 }
 
 extension ReplicaService {
-    func serve(_ message: IntentMessage, answer: @escaping Answer) {
+    func serve(_ message: IntentMessage, on node: Node, answer: @escaping Answer) {
         switch message {
         case .announce(let sender, let time, let entries): node.intents.note(entries, of: sender, time: time)
         case .writers(let collection): answer(.intentAnswer, IntentNumbers(node.intents.writers(of: collection)).bytes)

@@ -59,7 +59,7 @@ package struct UpsertLease {
                 node.unlockUpserts(keys, of: owner)
             } else if let coordinator = node.coordinator {
                 let message = InternodeMessage(.intent, epoch: 0, body: IntentMessage.unlock(owner, keys: keys).bytes)
-                coordinator.send(message, to: keeper, coordinator.view)
+                coordinator.messenger.send(message, to: keeper, coordinator.view)
             }
         }
     }
@@ -69,7 +69,7 @@ extension Node {
     func lockUpserts(_ keys: [UInt64], for owner: UpsertLocks.Owner, lease: UInt64) -> [UInt64] {
         intents.upsertLocks.withLock { locks in
             locks.lock(keys, for: owner, lease: lease, now: environment.clock.monotonicNanoseconds()) {
-                $0.uuid == hostID || coordinator?.isReachable($0) == true
+                $0.uuid == hostID || coordinator?.peers.isReachable($0) == true
             }
         }
     }

@@ -26,16 +26,11 @@ extension StorageProxy {
     package func writeMark(of table: TableSchema) async -> WriteMark? {
         let peers = otherOwners.filter(isAlive)
         guard peers.isEmpty || isEnabled(.writeMarks) else { return nil }
-        let own: WriteTimesAnswer = await withUnsafeContinuation { continuation in
-            node.writeMark(of: table.storageID) { continuation.resume(returning: $0) }
-        }
+        let own: WriteTimesAnswer = await completion { node.writeMark(of: table.storageID, done: $0) }
         var mark = WriteMark(own: own)
         guard let coordinator = node.coordinator, !peers.isEmpty else { return mark }
-        let request = ClockMessage.writeMark(storageID: table.storageID).bytes
-        let answers: [NodeID: InternodeMessage] = await withUnsafeContinuation { continuation in
-            coordinator.askResponsive(peers, .clock, request) { continuation.resume(returning: $0) }
-        }
-        mark.others = answers.compactMapValues { $0.kind == .clockAnswer ? try? WriteTimesAnswer(decoding: $0.body) : nil }
+        let request = ClockMessage.writeMark(storageID: table.storageID)
+        mark.others = await coordinator.messenger.askResponsive(peers, request, for: WriteTimesAnswer.self)
         return mark.others.count == peers.count ? mark : nil
     }
 }

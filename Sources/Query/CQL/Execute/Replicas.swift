@@ -18,7 +18,7 @@ extension CQLError {
         _ level: Consistency,
         writing type: WriteType? = nil,
         commit: Consistency? = nil,
-        _ proxy: StorageProxy
+        _ proxy: some MemberLookup
     ) {
         let translated: CQLError? =
             switch error {
@@ -36,7 +36,7 @@ extension CQLError {
     }
 
     /// What a client is told of a write that its replicas didn't confirm; nil if they did.
-    init?(_ outcome: ReplicaOutcome, _ level: Consistency, _ type: WriteType, _ proxy: StorageProxy) {
+    init?(_ outcome: ReplicaOutcome, _ level: Consistency, _ type: WriteType, _ proxy: some MemberLookup) {
         switch outcome {
         case .success: return nil
         case .overloaded(let limit): self = .overloaded(limit)
@@ -62,7 +62,7 @@ extension CQLError {
     }
 
     /// What a client is told of a read that gave nothing.
-    init(_ refusal: ReadRefusal, _ level: Consistency, _ proxy: StorageProxy) {
+    init(_ refusal: ReadRefusal, _ level: Consistency, _ proxy: some MemberLookup) {
         switch refusal {
         case .malformed(let id, let error):
             self.init(.server, "the answer of node \(id) can't be decoded: \(error)")
@@ -90,7 +90,7 @@ extension CQLError {
     }
 
     /// What a client is told of a Paxos operation that didn't come to an end; nil if it did.
-    private init?(_ outcome: PaxosOutcome, _ serial: Consistency, _ level: Consistency, isRead: Bool, _ proxy: StorageProxy) {
+    private init?(_ outcome: PaxosOutcome, _ serial: Consistency, _ level: Consistency, isRead: Bool, _ proxy: some MemberLookup) {
         switch outcome {
         case .applied, .notApplied, .read: return nil
         case .appliedUnconfirmed(let received, let required):
@@ -152,7 +152,7 @@ extension CQLError {
         )
     }
 
-    private static func sentence(_ failures: [Cluster.ReplicaFailure], _ proxy: StorageProxy) -> String {
+    private static func sentence(_ failures: [Cluster.ReplicaFailure], _ proxy: some MemberLookup) -> String {
         failures.map { failure in
             let address = proxy.member(failure.id)?.address.description
             return "\(address ?? failure.id.description) says: \(failure.failure.text)"
@@ -174,7 +174,7 @@ extension CQLError.Answers {
 }
 
 extension CQLError.Failures {
-    init(_ failures: [Cluster.ReplicaFailure], _ proxy: StorageProxy) {
+    init(_ failures: [Cluster.ReplicaFailure], _ proxy: some MemberLookup) {
         self.init(
             failures.map { failure in
                 let reason = failure.failure.reason.rawValue
@@ -186,4 +186,15 @@ extension CQLError.Failures {
             }
         )
     }
+}
+
+/// Gives errors the addresses of the replicas that have failed.
+protocol MemberLookup {
+    func member(_ id: NodeID) -> NodeRecord?
+}
+
+extension StorageProxy: MemberLookup {}
+
+extension ClusterView: MemberLookup {
+    func member(_ id: NodeID) -> NodeRecord? { node(id) }
 }

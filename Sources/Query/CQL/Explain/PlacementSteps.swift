@@ -45,7 +45,7 @@ struct PlacementSteps {
             var detail: String = "\(node.address) in \(node.location.dataCenter)/\(node.location.rack)"
             if replicaSets.count > 1 { detail += ", \(owned) of \(replicaSets.count) \(isScan ? "token ranges" : "partitions")" }
             if node.id == view.local { detail += ", coordinator" }
-            if !coordinator.isAlive(node.id) { detail += ", down" }
+            if !coordinator.peers.isAlive(node.id) { detail += ", down" }
             var replica: PlanStep = PlanStep("Replica", detail)
             replica.replica = node.id
             step.children.append(replica)

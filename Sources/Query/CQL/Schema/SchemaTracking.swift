@@ -54,8 +54,8 @@ struct SchemaTracking: Sendable {
     /// - Parameter table: `SchemaPlan.trackedTable`. A node that has dropped out during its change goes on with plain writes.
     func finish(confirming table: TableSchema?, done: @escaping @Sendable (Result<[String], CQLError>) -> Void) {
         settle { warnings in
-            guard let table, let member = node.member else { return done(.success(warnings)) }
-            member.awaitTracking(of: table) { lagging, isCertain in
+            guard let table, let control = node.control else { return done(.success(warnings)) }
+            control.awaitTracking(of: table) { lagging, isCertain in
                 guard let lagging else { return done(.success(warnings)) }
                 let text =
                     "\(table.qualifiedName) was altered, but a node has not confirmed that (\(lagging)), and writes through it may"

@@ -56,7 +56,7 @@ extension SystemTables {
         for view in schema.tables where view.view != nil {
             rows.append(Self.row(of: view, isBuilt: viewProgress(view).isBuilt, on: context.hostID))
             for node in others {
-                guard let isBuilt = coordinator?.hasBuilt(view, on: node.id) else { continue }
+                guard let isBuilt = coordinator?.peers.hasBuilt(view, on: node.id) else { continue }
                 rows.append(Self.row(of: view, isBuilt: isBuilt, on: node.id.uuid))
             }
         }

@@ -87,7 +87,7 @@ struct SystemTables {
     private func local(_ schema: Schema) -> VirtualRows.Row {
         let view = coordinator?.view
         let record = view.flatMap { $0.node($0.local) }
-        let version = view.flatMap { coordinator?.schemaVersion(of: $0.local) } ?? schema.version
+        let version = view.flatMap { coordinator?.peers.schemaVersion(of: $0.local) } ?? schema.version
         var row: VirtualRows.Row = [
             "key": ValueCoding.text("local"),
             "bootstrapped": ValueCoding.text("COMPLETED"),
@@ -147,7 +147,7 @@ struct SystemTables {
                 "release_version": ValueCoding.text(SystemContext.releaseVersion),
                 "tokens": Self.set(node.tokens.map(\.description)),
             ]
-            if let version = coordinator.schemaVersion(of: node.id) {
+            if let version = coordinator.peers.schemaVersion(of: node.id) {
                 row["schema_version"] = ValueCoding.uuid(version)
             }
             rows.append(row)

@@ -4,6 +4,7 @@ package import Assembly
 internal import BSON
 internal import CQL
 internal import CQLProtocol
+internal import ControlPlane
 internal import Documents
 internal import Environment
 package import Model

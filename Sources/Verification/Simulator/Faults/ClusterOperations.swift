@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Cluster
+internal import ControlPlane
 internal import Environment
 internal import Model
 internal import Node

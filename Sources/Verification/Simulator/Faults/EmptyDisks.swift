@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import ControlPlane
 internal import Environment
 internal import Model
 internal import Node

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Cluster
+internal import ControlPlane
 internal import Environment
 internal import Model
 internal import Node
@@ -117,7 +118,7 @@ final class OperatedCluster {
             let coordinators = isLone ? [] : try running.map { try member($0).coordinator }
             return coordinators.allSatisfy { own in
                 own.view.replicationChanges.isEmpty && !own.view.nodes.contains(where: \.state.isUnderWay)
-                    && coordinators.allSatisfy { own.isReachable($0.local) && own.view.epoch == $0.view.epoch }
+                    && coordinators.allSatisfy { own.peers.isReachable($0.local) && own.view.epoch == $0.view.epoch }
             }
         }
     }

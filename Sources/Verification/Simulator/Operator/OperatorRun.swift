@@ -142,7 +142,7 @@ final class OperatorRun {
         try cluster.stop(machine)
         cluster.machines.removeAll { $0 === machine }
         let member = try cluster.member(pick(cluster.machines))
-        try cluster.wait(for: "the node to be marked down") { !member.coordinator.isAlive(id) }
+        try cluster.wait(for: "the node to be marked down") { !member.coordinator.peers.isAlive(id) }
         try cluster.perform("removenode") { member.removeNode(id, done: $0) }
     }
 

@@ -3,6 +3,7 @@
 import AdminProtocol
 import Bytes
 import CQL
+internal import ControlPlane
 internal import Documents
 import Foundation
 import Model

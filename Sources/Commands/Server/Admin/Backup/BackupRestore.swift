@@ -4,6 +4,7 @@ import AdminProtocol
 internal import BSON
 import Bytes
 import CQL
+internal import ControlPlane
 internal import Documents
 import Model
 internal import Node

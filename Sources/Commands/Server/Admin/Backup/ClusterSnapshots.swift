@@ -30,7 +30,7 @@ struct ClusterSnapshots: Sendable {
         guard peers.isEmpty || node.proxy.isEnabled(.exactRestores) else {
             throw AdminFailure(.failed, "--cluster needs feature level 5; until then, \(advice)")
         }
-        if let down = peers.first(where: { node.coordinator?.isReachable($0.id) == false }) {
+        if let down = peers.first(where: { node.coordinator?.peers.isReachable($0.id) == false }) {
             throw AdminFailure(
                 .failed,
                 "the node \(down.address) is down; start it, or \(advice)"

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+internal import ControlPlane
 internal import Documents
 import Model
 internal import Node

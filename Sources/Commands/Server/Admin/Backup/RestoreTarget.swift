@@ -5,6 +5,7 @@ internal import BSON
 import CQL
 import CQLProtocol
 internal import Cluster
+internal import ControlPlane
 internal import Documents
 internal import Environment
 import Model
@@ -71,7 +72,7 @@ struct RestoreTarget: Sendable {
     private func missingNodes(for replication: [String: String]) -> [NodeRecord] {
         guard let coordinator = node.coordinator, let strategy = ReplicationStrategy(options: replication) else { return [] }
         let view = coordinator.view
-        let down = members.filter { $0.id != view.local && !coordinator.isReachable($0.id) }
+        let down = members.filter { $0.id != view.local && !coordinator.peers.isReachable($0.id) }
         guard !down.isEmpty else { return [] }
         var missing: Set<NodeID> = []
         for range in ReplicaMap(strategy, nodes: view.nodes, local: view.local).ranges {
@@ -141,8 +142,8 @@ struct RestoreTarget: Sendable {
         func isBuilt(_ view: TableSchema) -> Bool {
             guard node.viewBuilder.progress(of: view).isBuilt else { return false }
             guard let coordinator = node.coordinator else { return true }
-            return members.filter { $0.id != coordinator.view.local && coordinator.isReachable($0.id) }
-                .allSatisfy { coordinator.hasBuilt(view, on: $0.id) == true }
+            return members.filter { $0.id != coordinator.view.local && coordinator.peers.isReachable($0.id) }
+                .allSatisfy { coordinator.peers.hasBuilt(view, on: $0.id) == true }
         }
         for _ in 0..<600 where !views.allSatisfy(isBuilt) { await context.wait(milliseconds: 50) }
         return views.filter { !isBuilt($0) }

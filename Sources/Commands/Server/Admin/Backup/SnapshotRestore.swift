@@ -2,6 +2,7 @@
 
 import AdminProtocol
 import CQL
+internal import ControlPlane
 internal import Environment
 import Model
 internal import Node
@@ -118,9 +119,7 @@ struct SnapshotRestore: Sendable {
             do throws(RestoreError) {
                 try await node.keepRestoredTombstones(of: translation.target)
                 if links(saved, translation, plan) {
-                    let result: Result<Int, RestoreError> = await withCheckedContinuation { continuation in
-                        node.restore(saved.facts) { continuation.resume(returning: $0) }
-                    }
+                    let result: Result<Int, RestoreError> = await completion { node.restore(saved.facts, done: $0) }
                     restored.sstables += try result.get()
                 } else {
                     try await write(saved, translation, &restored)

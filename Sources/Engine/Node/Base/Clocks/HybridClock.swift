@@ -71,9 +71,9 @@ package final class HybridClock: Sendable {
     }
 
     /// Ignores the wall clock until `adopt`, since a node may start with a wrong one.
-    func distrustWallClock() { adopt(ClockSamples.Limits(reached: .min, unpassed: .max)) }
+    package func distrustWallClock() { adopt(ClockSamples.Limits(reached: .min, unpassed: .max)) }
 
-    func adopt(_ limits: ClockSamples.Limits) {
+    package func adopt(_ limits: ClockSamples.Limits) {
         reached.store(limits.reached, ordering: .relaxed)
         unpassed.store(limits.unpassed, ordering: .relaxed)
         expiry.limit(toOffset: limits.reached)
@@ -92,7 +92,7 @@ package final class HybridClock: Sendable {
     }
 
     /// Raises the clock, and calls back on any thread once `covers` holds, or with the reason why it does not.
-    func raise(to time: Int64, done: @escaping @Sendable (String?) -> Void) {
+    package func raise(to time: Int64, done: @escaping @Sendable (String?) -> Void) {
         raise(to: time)
         if covers(time) { done(nil) } else { renew(for: (min(time, .max / 2), done)) }
     }
@@ -128,22 +128,4 @@ package final class HybridClock: Sendable {
 
     /// Leaves the file to the next process.
     func close() { isClosed.withLock { $0 = true } }
-}
-
-extension Node {
-    /// The present as events report it, in microseconds since 1970. Unlike the hybrid clock, it returns after it was ahead.
-    package var wallTime: Int64 { clock.limiting(environment.clock.microsecondsSinceEpoch()) }
-
-    /// The wall time for a record of a history. While the hybrid clock is not ahead, it is 0, which stands for the record's timestamp.
-    ///
-    /// A commit gets its timestamp after its records are made, so a slow one would otherwise look like a clock that is ahead.
-    package var recordedWallTime: Int64 {
-        let hybridTime = clock.raisedTime
-        let time = wallTime
-        return hybridTime <= time + 1000 && proxy.isEnabled(.exactRestores) ? 0 : time
-    }
-}
-
-extension StorageProxy {
-    package var recordedWallTime: Int64 { node.recordedWallTime }
 }

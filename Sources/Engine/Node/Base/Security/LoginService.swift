@@ -61,7 +61,7 @@ package struct LoginService: Sendable {
 
     private static let fingerprintsMax: Int = 16_384
 
-    let node: Node
+    let node: NodeContext
 
     private var memory: LoginMemory { node.loginMemory }
     private var now: UInt64 { node.environment.clock.monotonicNanoseconds() }

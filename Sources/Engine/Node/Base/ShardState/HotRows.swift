@@ -3,7 +3,6 @@
 internal import Bytes
 internal import Cluster
 internal import Environment
-internal import Model
 
 /// Lets the coordinators of a contended partition take turns, so that their rounds do not abort each other.
 ///
@@ -13,7 +12,7 @@ final class HotRows: @unchecked Sendable {  // Owner: the shard's executor.
     /// In nanoseconds: how long a partition counts as contended, how long a turn may last, and how long one is waited for.
     private static let memory: UInt64 = 500_000_000
     private static let lease: UInt64 = 100_000_000
-    private static let patience: UInt64 = 500_000_000
+    static let patience: UInt64 = 500_000_000
     private static let countMax: Int = 1024
 
     /// Gets whether others had to be waited for.
@@ -26,44 +25,16 @@ final class HotRows: @unchecked Sendable {  // Owner: the shard's executor.
 
     // MARK: Coordinator
 
-    func noteContention(in partition: TablePartition, _ node: Node) {
+    func noteContention(in partition: TablePartition, _ node: NodeContext) {
         if contended.count >= Self.countMax { contended = [:] }
         contended[partition] = node.environment.clock.monotonicNanoseconds()
     }
 
-    func isContended(_ partition: TablePartition, _ node: Node) -> Bool {
+    func isContended(_ partition: TablePartition, _ node: NodeContext) -> Bool {
         guard !contended.isEmpty, let last = contended[partition] else { return false }
-        if node.environment.clock.monotonicNanoseconds() - last < Self.memory { return node.proxy.isEnabled(.turns) }
+        if node.environment.clock.monotonicNanoseconds() - last < Self.memory { return node.isEnabled(.turns) }
         contended[partition] = nil
         return false
-    }
-
-    /// Calls `body` on the shard's executor when the turn has come. It gets the function that ends the turn.
-    ///
-    /// - Parameter timeout: how many nanoseconds the caller can wait at most.
-    func withTurn(
-        at partition: TablePartition,
-        of keyspace: String,
-        timeout: UInt64,
-        _ coordinator: Coordinator,
-        _ shard: Shard,
-        body: @escaping @Sendable (@escaping @Sendable () -> Void) -> Void
-    ) {
-        let (view, silent): (ClusterView, [NodeID]) = (coordinator.view, coordinator.silentNodes)
-        let replicas: [NodeID] =
-            view.placement(of: keyspace)?.map.replicas(of: partition.key.withView { Key.token(of: $0) }).natural ?? []
-        guard timeout > Self.patience, let arbiter = replicas.first(where: { coordinator.isReachable($0) && !silent.contains($0) })
-        else { return body {} }
-        let turn: UInt64 = coordinator.node.environment.random.next()
-        let round: Round = Round(of: [arbiter], view, coordinator, owner: shard) { [self] answers in
-            if answers[arbiter]?.message.body == [1] { noteContention(in: partition, coordinator.node) }
-            body { [self] in
-                guard arbiter != view.local else { return end(turn, at: partition, shard) }
-                let end: ClockMessage = .turn(partition, turn, isEnd: true)
-                coordinator.send(InternodeMessage(.clock, epoch: 0, body: end.bytes), to: arbiter, view)
-            }
-        }
-        round.ask(.clock, ClockMessage.turn(partition, turn, isEnd: false).bytes, timeout: Self.patience, epoch: 0)
     }
 
     // MARK: Arbiter

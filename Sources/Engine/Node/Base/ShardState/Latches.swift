@@ -32,10 +32,6 @@ struct Latches {
         slots[slot(of: Name(table: table.storageID, token: Key.token(of: key)))]?.holder
     }
 
-    func covers(_ update: some PartitionUpdate) -> Bool {
-        count > 0 && update.partition.withView { covers($0, of: update.table) }
-    }
-
     func coversAnyPartition(of storageID: UUID) -> Bool { count > 0 && slots.contains { $0?.name.table == storageID } }
 
     /// Takes a latch, or returns who has it.

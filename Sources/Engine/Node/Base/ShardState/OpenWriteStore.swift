@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
-internal import Cluster
+package import Bytes
+package import Cluster
 package import Model
 internal import Storage
 
@@ -101,10 +101,10 @@ package enum OpenWriteStore {
     }
 
     /// Only a list has members.
-    typealias Row = (partition: TablePartition, write: OpenWrites.Write, members: [TablePartition])
+    package typealias Row = (partition: TablePartition, write: OpenWrites.Write, members: [TablePartition])
 
     /// The open write in a row; nil if it was released.
-    static func write(key: ByteView, fragment: ByteView) throws(MalformedBytes) -> Row? {
+    package static func write(key: ByteView, fragment: ByteView) throws(MalformedBytes) -> Row? {
         var row: RowFragment = try RowFragment(fragment)
         guard let cell = try row.nextCell(), cell.flags.hasValue, row.deletion?.covers(cell.timestamp) != true else { return nil }
         var reader: ByteReader = ByteReader(cell.value)

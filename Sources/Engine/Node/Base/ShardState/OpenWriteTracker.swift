@@ -28,6 +28,13 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         var latestClock: Int64 = .min
     }
 
+    struct Candidate: Sendable {
+        let table: TableSchema
+        let partition: [UInt8]
+        /// The first open write; nil if a writer has met a lock.
+        var write: OpenWrites.Write?
+    }
+
     private struct Close {
         let keyspace: String
         let time: Int64
@@ -69,7 +76,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     }
 
     /// Mirrors a write whose row (`OpenWriteStore.Mutation`) is written in the same turn.
-    func open(_ write: OpenWrites.Write, in partition: TablePartition, of keyspace: String, _ shard: Shard, _ node: Node) {
+    func open(_ write: OpenWrites.Write, in partition: TablePartition, of keyspace: String, _ shard: Shard, _ node: NodeContext) {
         open(write, inAll: CollectionOfOne(partition), of: keyspace, shard, node)
     }
 
@@ -78,7 +85,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         inAll partitions: some Sequence<TablePartition>,
         of keyspace: String,
         _ shard: Shard,
-        _ node: Node
+        _ node: NodeContext
     ) {
         func add(to writes: inout OpenWrites) -> Int { partitions.count { writes.open(write, in: $0) } }
         let count = add(to: &keyspaces[keyspace, default: OpenWrites()])
@@ -91,8 +98,8 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     }
 
     /// Notes what a value that is proposed or committed tells about a partition's open writes.
-    func noteValue(ofSize size: Int, isHome: Bool, in partition: TablePartition, of keyspace: String, _ node: Node) {
-        guard isHome || size > StorageProxy.smallRowSizeMax else { return }
+    func noteValue(ofSize size: Int, isHome: Bool, in partition: TablePartition, of keyspace: String, _ node: NodeContext) {
+        guard isHome || size > NodeOptions.smallRowSizeMax else { return }
         let since: UInt64 = node.environment.clock.monotonicNanoseconds() + UInt64(size) * Self.patiencePerByte
         let old: [OpenWrites.Write]? = keyspaces[keyspace]?.update(partition) { write in
             write.since = since
@@ -105,19 +112,19 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     }
 
     /// Makes the closes of later times wait until `endHold`, and returns the clock.
-    func hold(_ node: Node) -> Int64 {
+    func hold(_ node: NodeContext) -> Int64 {
         let clock: Int64 = node.clock.now()
         holds.append(clock)
         return clock
     }
 
-    func endHold(_ clock: Int64, _ node: Node) {
+    func endHold(_ clock: Int64, _ node: NodeContext) {
         if let index = holds.firstIndex(of: clock) { holds.remove(at: index) }
         answerCloses(node)
     }
 
     /// The items must be of one keyspace.
-    func release(_ items: some Sequence<PaxosBatch.Item>, _ shard: Shard, _ node: Node) {
+    func release(_ items: some Sequence<PaxosBatch.Item>, _ shard: Shard, _ node: NodeContext) {
         guard !keyspaces.isEmpty else { return }
         var known: (keyspace: String, index: Dictionary<String, OpenWrites>.Index)?
         for item in items {
@@ -133,7 +140,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         answerCloses(node)
     }
 
-    func release(_ partition: TablePartition, _ ballots: ClosedRange<Ballot>, _ shard: Shard, _ node: Node) {
+    func release(_ partition: TablePartition, _ ballots: ClosedRange<Ballot>, _ shard: Shard, _ node: NodeContext) {
         guard let keyspace = shard.store.table(storageID: partition.storageID)?.schema.keyspace else { return }
         release(partition, ballots, in: keyspace, shard, node)
     }
@@ -143,7 +150,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         _ ballots: ClosedRange<Ballot>,
         in keyspace: String,
         _ shard: Shard,
-        _ node: Node
+        _ node: NodeContext
     ) {
         guard let writes = keyspaces[keyspace]?.release(partition, ballots), !writes.isEmpty else { return }
         forget(writes, in: partition, of: keyspace, node)
@@ -151,7 +158,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         answerCloses(node)
     }
 
-    private func forget(_ writes: [OpenWrites.Write], in partition: TablePartition, of keyspace: String, _ node: Node) {
+    private func forget(_ writes: [OpenWrites.Write], in partition: TablePartition, of keyspace: String, _ node: NodeContext) {
         for write in writes where !write.isListed {
             released.release(write, in: partition, now: node.environment.clock.secondsSinceEpoch())
         }
@@ -161,7 +168,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     }
 
     /// A row that stays is only settled again after a restart, so its deletion waits for others to share a sync with.
-    private func eraseLater(_ shard: Shard, _ node: Node) {
+    private func eraseLater(_ shard: Shard, _ node: NodeContext) {
         if released.bytes.count < Self.releasedSizeMax, newLists.memberCount < Self.listedCountMax, !node.transactions.isStopped {
             sweepLater(shard, node)
         } else {
@@ -190,7 +197,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         isDrain: Bool,
         deadline: UInt64,
         _ shard: Shard,
-        _ node: Node,
+        _ node: NodeContext,
         done: @escaping @Sendable (Bool) -> Void
     ) {
         let blockers: Int = keyspaces[keyspace]?.count(blocking: time, isDrain: isDrain) ?? 0
@@ -208,7 +215,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
         sweepLater(shard, node)
     }
 
-    private func answerCloses(_ node: Node) {
+    private func answerCloses(_ node: NodeContext) {
         guard !closes.isEmpty else { return }
         let now: UInt64 = node.environment.clock.monotonicNanoseconds()
         let isOver: (Close) -> Bool = { [self] in isMet($0) || $0.deadline <= now }
@@ -222,9 +229,9 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     // MARK: Lists
 
     /// The write that this node's replica opens for a batch.
-    func newWrite(_ ballot: Ballot, of coordinator: NodeID, _ shard: Shard, _ node: Node) -> OpenWrites.Write {
+    func newWrite(_ ballot: Ballot, of coordinator: NodeID, _ shard: Shard, _ node: NodeContext) -> OpenWrites.Write {
         var write = node.newOpenWrite(ballot, of: coordinator)
-        let level = node.coordinator?.routes(shard).view.featureLevel ?? .tables
+        let level = node.clusterLevel ?? .tables
         write.isListed =
             level >= ClusterFeature.sharedRounds.level && hasReadLists.load(ordering: .acquiring)
             && keyspaces.values.reduce(0) { $0 + $1.partitions.count } < Self.listableCountMax
@@ -232,7 +239,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     }
 
     /// Call it in the turn in which `OpenWriteStore.opening` is written.
-    func noteRows(of write: OpenWrites.Write, in partitions: [TablePartition], _ node: Node) {
+    func noteRows(of write: OpenWrites.Write, in partitions: [TablePartition], _ node: NodeContext) {
         guard write.isListed, let first = partitions.first else { return }
         newLists.deletions.release(
             write,
@@ -286,7 +293,7 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     }
 
     /// A new owner reads the open writes of its ranges by token. Returns whether each of them has its own row now.
-    func prepareForStreaming(_ shard: Shard, _ node: Node) -> Bool {
+    func prepareForStreaming(_ shard: Shard, _ node: NodeContext) -> Bool {
         guard !node.knowsListedWrites else { return replaceLists(shard) }
         for other in node.shards {
             other.executor.execute {
@@ -297,7 +304,12 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     }
 
     /// Opens the members of stored lists on their shards, whose number may have changed, and then calls `done` on this one.
-    private func distribute(_ lists: [OpenWriteStore.Row], _ shard: Shard, _ node: Node, done: @escaping @Sendable () -> Void) {
+    private func distribute(
+        _ lists: [OpenWriteStore.Row],
+        _ shard: Shard,
+        _ node: NodeContext,
+        done: @escaping @Sendable () -> Void
+    ) {
         guard !lists.isEmpty, !hasReadLists.load(ordering: .acquiring) else { return done() }
         let opened = Countdown<Never>(node.shards.count) { _ in shard.executor.execute(done) }
         let stored = Countdown<Void>(node.shards.count) { [self] failure in
@@ -328,13 +340,14 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     // MARK: Loading
 
     /// Reads the table, which a restart or streaming has filled. Closes wait until that has succeeded.
-    func load(_ shard: Shard, _ node: Node, done: @escaping @Sendable () -> Void) {
+    func load(_ shard: Shard, _ node: NodeContext, done: @escaping @Sendable () -> Void) {
         eraseReleased(shard)
         (isLoaded, isLoading, loadCount) = (false, true, loadCount + 1)
         load(from: [], number: loadCount, shard, node, done)
     }
 
-    private func load(from lower: [UInt8], number: Int, _ shard: Shard, _ node: Node, _ done: @escaping @Sendable () -> Void) {
+    private func load(from lower: [UInt8], number: Int, _ shard: Shard, _ node: NodeContext, _ done: @escaping @Sendable () -> Void)
+    {
         let now: Int64 = node.environment.clock.secondsSinceEpoch()
         shard.store.read { () throws(StorageError) -> (writes: [OpenWriteStore.Row], next: [UInt8]?) in
             guard let table = shard.store.table(storageID: OpenWriteStore.table.storageID),
@@ -399,11 +412,11 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     /// The partitions whose first open write was opened by a monotonic time, after those of dropped tables were released.
     ///
     /// So are those of ranges that this node has lost: their new owners have copied them, and no release comes here any more.
-    func overdue(openedBy time: UInt64, _ shard: Shard, _ node: Node) -> [Settlement.Candidate] {
-        var found: [Settlement.Candidate] = []
+    func overdue(openedBy time: UInt64, _ shard: Shard, _ node: NodeContext) -> [Candidate] {
+        var found: [Candidate] = []
         for (keyspace, writes) in keyspaces.sorted(by: { $0.key < $1.key }) {
             let old = writes.partitions.filter { _, list in Self.isOverdue(list[0], openedBy: time) }
-            let owned: [TokenRange] = (old.isEmpty ? nil : node.coordinator?.view.rangesKept(of: keyspace)) ?? [.all]
+            let owned: [TokenRange] = (old.isEmpty ? nil : node.clusterView?.rangesKept(of: keyspace)) ?? [.all]
             for (partition, list) in old.sorted(by: { $0.key < $1.key }) {
                 let token: Token = partition.key.withView { Key.token(of: $0) }
                 guard let table = shard.store.table(storageID: partition.storageID)?.schema, shard.tracking(of: table) != nil,
@@ -412,13 +425,13 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
                     release(partition, latestBallot.andEarlier, in: keyspace, shard, node)
                     continue
                 }
-                found.append(Settlement.Candidate(table: table, partition: partition.key, write: list[0]))
+                found.append(Candidate(table: table, partition: partition.key, write: list[0]))
             }
         }
         return found
     }
 
-    private func sweepLater(_ shard: Shard, _ node: Node) {
+    private func sweepLater(_ shard: Shard, _ node: NodeContext) {
         guard !isSweeping else { return }
         isSweeping = true
         // The replicas of a partition should not all settle it at once.
@@ -437,21 +450,14 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
             guard case let extremes = overdueExtremes(openedBy: time), !extremes.isEmpty else { return }
             isSettling = true
             Task(executorPreference: shard.executor) { [self] in
-                let settlement = Settlement(node.proxy)
-                // Listing the partitions of a large commit in every sweep would cost more than the commit itself.
-                if await !settlement.areRunning(extremes) {
-                    let candidates: [Settlement.Candidate] = await withUnsafeContinuation { continuation in
-                        shard.run { continuation.resume(returning: self.overdue(openedBy: time, $0, node)) }
-                    }
-                    await settlement.run(candidates)
-                }
+                await node.settle(extremes, openedBy: time, on: shard)
                 shard.executor.execute { [self] in isSettling = false }
             }
         }
     }
 }
 
-extension Node {
+extension NodeContext {
     /// Whether every shard has its members of the lists that were stored before the start.
     var knowsListedWrites: Bool { shards.allSatisfy { $0.openWrites.hasReadLists.load(ordering: .acquiring) } }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 internal import Cluster
 package import Model
 internal import Storage
@@ -278,7 +278,7 @@ package enum PaxosStore {
     /// the deletion purged: it would come back.
     ///
     /// - Parameter now: in seconds since 1970.
-    static func moving(
+    package static func moving(
         _ mutation: [UInt8],
         of tables: [TableSchema],
         now: Int64
@@ -310,5 +310,21 @@ package enum PaxosStore {
     /// Later ballots have later timestamps, but for those of one microsecond that are nearly alike. All fit (`Ballot.microsMax`).
     private static func timestamp(_ ballot: Ballot) -> Int64 {
         Int64(clamping: ballot.micros << 10 | ballot.tag >> 52)
+    }
+
+    /// Stores confirmations, on the shard of the items.
+    static func confirm(_ items: [PaxosBatch.Item], _ shard: Shard, _ node: NodeContext) {
+        guard shard.store.hasRoom, !shard.store.isDiskFull else { return }
+        let now = node.environment.clock.secondsSinceEpoch()
+        var mutation = MutationWriter(capacity: 96 * items.count)
+        var row = ByteWriter(capacity: 64)
+        mutation.begin(table: table.storageID)
+        for item in items {
+            row.removeAll()
+            appendConfirmation(of: item.ballot, now: now, to: &row)
+            key(item.partition.key, item.partition.storageID).withView { mutation.add(key: $0, value: row.view) }
+        }
+        shard.store.writeInThisTurn(mutation.bytes.view, timing: .unsynced) { _ in }
+        extendLifetime(mutation)
     }
 }

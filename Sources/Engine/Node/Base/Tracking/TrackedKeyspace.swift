@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Bytes
-internal import Cluster
-internal import Environment
+package import Cluster
 package import Model
 package import Storage
 
@@ -101,36 +100,10 @@ package struct TrackedKeyspace: Sendable {
         return holdsLock(try locks.get(key.view, partitionLength: partition.count))
     }
 
-    private func isLocked(_ partition: TablePartition, _ lookup: RowLookup) throws(StorageError) -> Bool {
-        try lookup.withRow(lockRow(of: partition).key, partitionLength: partition.key.count, of: locks, Self.holdsLock)
-    }
-
-    private static func holdsLock(_ fragment: ByteView?) -> Bool {
+    static func holdsLock(_ fragment: ByteView?) -> Bool {
         guard let fragment else { return false }
         // A damaged lock stays a lock.
         do { return try value(in: fragment) != nil } catch { return true }
-    }
-
-    /// Runs the decision of an update, unless its partition is locked.
-    func decide<Update: PartitionUpdate>(
-        _ update: Update,
-        _ lookup: RowLookup,
-        timestamp: Int64,
-        wallTime: Int64,
-        planted: PlantedBugs
-    ) throws(Update.Failure) -> UpdateDecision<Update.Value> {
-        let wallTime: Int64 = planted.contains(.stampByWallClock) ? timestamp : wallTime
-        guard !update.managesLocks, !planted.contains(.writeThroughLock) else {
-            return try update.decide(lookup, timestamp: timestamp, wallTime: wallTime)
-        }
-        let isLocked: Bool
-        do throws(StorageError) {
-            isLocked = try self.isLocked(TablePartition(update.table.storageID, update.partition), lookup)
-        } catch {
-            throw update.failure(.storage(error))
-        }
-        guard !isLocked else { throw update.failure(.locked) }
-        return try update.decide(lookup, timestamp: timestamp, wallTime: wallTime)
     }
 
     /// The mutation of a group's step; empty if it writes nothing.
@@ -186,11 +159,30 @@ package struct TrackedKeyspace: Sendable {
     }
 }
 
-extension Shard {
-    /// The table's keyspace, if the table's writes are tracked. Call it on the executor.
-    package func tracking(of table: TableSchema) -> TrackedKeyspace? {
-        guard !trackedKeyspaces.isEmpty, table.collection == nil ? table.options.isTracked : table.name != TableSchema.receiptsName
-        else { return nil }
-        return trackedKeyspaces[table.keyspace]
+/// A row of a table, by its whole key.
+package struct RowKey: Sendable {
+    package let table: TableSchema
+    package let key: [UInt8]
+    /// The columns of which an update needs only the timestamps. See `RowLookup.omission`.
+    package var omittedColumns: ColumnSet
+
+    package init(_ table: TableSchema, _ key: [UInt8], omitting omittedColumns: ColumnSet = ColumnSet()) {
+        self.omittedColumns = omittedColumns
+        self.table = table
+        self.key = key
+    }
+}
+
+extension Schema {
+    /// The edits that make the histories of some keyspaces start anew, after writes were lost or have bypassed them.
+    ///
+    /// They remove the horizon instead of moving it, because a change stream could pass a new one before it is published. The next
+    /// horizon is then later than every position that was given out: it follows the clocks of all members that answer.
+    package func restartingHistories(of keyspaces: some Sequence<String>) -> [SchemaEdit] {
+        // The BSON document `{v: 1}`.
+        let starting: [UInt8] = [12, 0, 0, 0, 0x10, UInt8(ascii: "v"), 0, 1, 0, 0, 0, 0]
+        return keyspaces.compactMap { TrackedKeyspace($0, in: self)?.history }.filter { $0.collection != starting }.map {
+            .putTable($0.changing(collection: starting))
+        }
     }
 }

@@ -33,8 +33,6 @@ final class TransactionRegistry: Sendable {
     static let finishDelay: UInt64 = 250_000_000
 
     private let state: Mutex<State> = Mutex(State())
-    /// The groups that are applied, and whose homes still have their locks.
-    let unfinished: DeferredBatch<GroupDriver> = DeferredBatch(delay: TransactionRegistry.finishDelay)
     /// When the last drain began, on the monotonic clock. It may be waiting for the groups that began before.
     let drainTime: Atomic<UInt64> = Atomic(0)
     private let stopped: Atomic<Bool> = Atomic(false)

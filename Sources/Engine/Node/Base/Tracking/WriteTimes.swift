@@ -112,55 +112,20 @@ final class WriteTimes: @unchecked Sendable {  // The slots are atomic.
     }
 
     /// The time of each key. A change of the schema or of the replicas counts as a write of all keys.
-    func times(of keys: [UInt32], on node: Node) -> [Int64] {
+    func times(of keys: [UInt32], on node: NodeContext) -> [Int64] {
         let least = leastTime(on: node)
         return keys.map { max(least, slots[slot(of: WriteKey(rawValue: $0))].load(ordering: .sequentiallyConsistent)) }
     }
 
-    func time(of key: WriteKey, on node: Node) -> Int64 {
+    func time(of key: WriteKey, on node: NodeContext) -> Int64 {
         max(leastTime(on: node), slots[slot(of: key)].load(ordering: .sequentiallyConsistent))
     }
 
-    private func leastTime(on node: Node) -> Int64 {
-        let epoch = node.schemaEpoch &+ (node.coordinator?.view.epoch ?? 0)
+    private func leastTime(on node: NodeContext) -> Int64 {
+        let epoch = node.schemaEpoch &+ (node.clusterView?.epoch ?? 0)
         return floor.withLock { floor in
             if floor.epoch != epoch { floor = (epoch, max(floor.time, node.clock.now())) }
             return floor.time
         }
-    }
-}
-
-extension StorageProxy {
-    /// `writeTimes` for one key; nil if other nodes would have to be asked.
-    package func localWriteTime(of key: WriteKey) -> Int64? { isAlone ? node.writeTimes.time(of: key, on: node) : nil }
-
-    /// Tells for each key whether it has changed after a closed time, without a read and without waiting for any write.
-    ///
-    /// A time is above the closed one if a later write with that key was visible anywhere before the call. Sometimes it is without
-    /// such a write. Returns nil if the cluster has nodes that cannot tell.
-    ///
-    /// - Parameters:
-    ///   - keyspace: any that has the same replicas as the keys' tables.
-    ///   - reported: `IndexPage.writeTimes`. If they have all keys, nobody is asked, and the answer is about the time of that page.
-    package func writeTimes(
-        of keys: [WriteKey],
-        in keyspace: String,
-        reported: [UInt32: Int64] = [:]
-    ) async throws(ProxyError) -> [Int64]? {
-        guard isAlone || isEnabled(.historyDeltas) else { return nil }
-        let hashes = keys.map(\.rawValue)
-        let result: (answers: [NodeID: WriteTimesAnswer], view: ClusterView)? =
-            isAlone || hashes.allSatisfy({ reported[$0] != nil })
-            ? nil : try await askMajorities(.clock, ClockMessage.writeTimes(hashes).bytes, in: keyspace, timeout: Self.closeTimeout)
-        var times = node.writeTimes.times(of: hashes, on: node)
-        for index in times.indices { times[index] = max(times[index], reported[hashes[index]] ?? 0) }
-        for (id, answer) in result?.answers ?? [:] {
-            guard answer.times.count == times.count else {
-                throw .replicaRead(.malformed(id, MalformedBytes(offset: 0, expected: "a time for each key")))
-            }
-            for index in times.indices { times[index] = max(times[index], answer.times[index]) }
-        }
-        node.clock.raise(to: times.max() ?? 0)
-        return times
     }
 }

@@ -97,14 +97,3 @@ struct CounterDeletions {
         }
     }
 }
-
-extension TableStore {
-    /// A timestamp, `start` or later, that no entry in a key range exceeds.
-    ///
-    /// A range that is too long for one turn gets the latest timestamp of the whole table.
-    func timestampBound(from start: Int64, in bounds: KeyBounds) throws(StorageError) -> Int64 {
-        var latest = start
-        let rest = try forEachTimestamp(from: start, in: bounds, workMax: 1024) { latest = max(latest, $0) }
-        return rest == nil ? latest : maxTimestamp
-    }
-}

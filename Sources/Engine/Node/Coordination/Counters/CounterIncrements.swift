@@ -72,17 +72,17 @@ package enum CounterIncrements {
     }
 
     /// The increments of one row, by column.
-    typealias Sums = [UInt32: Int64]
+    package typealias Sums = [UInt32: Int64]
 
     /// What is to be added to the counters of a row.
-    struct Row {
-        let table: UUID
-        let key: [UInt8]
-        var sums: Sums
+    package struct Row {
+        package let table: UUID
+        package let key: [UInt8]
+        package var sums: Sums
         /// Decimal clustering values as they were written, by column.
         var originalKeys: [UInt32: [UInt8]] = [:]
 
-        var id: CounterState.RowID { CounterState.RowID(table: table, key: key) }
+        package var id: CounterState.RowID { CounterState.RowID(table: table, key: key) }
     }
 
     private static func counted(
@@ -126,7 +126,7 @@ package enum CounterIncrements {
     }
 
     /// The increments of a mutation by row, each row once; what else is in it goes to `rest`.
-    static func takeApart(
+    package static func takeApart(
         _ mutation: [UInt8],
         _ rest: inout MutationWriter
     ) throws(MalformedBytes) -> [Row] {
@@ -207,7 +207,7 @@ package enum CounterIncrements {
     }
 
     /// Adds a row's increments to the last total of each column, and returns those as a fragment.
-    static func add(_ row: Row, to totals: inout [UInt32: [CounterTotal]], horizon: Int64) -> [UInt8] {
+    package static func add(_ row: Row, to totals: inout [UInt32: [CounterTotal]], horizon: Int64) -> [UInt8] {
         encode(row) { column, number in
             guard var total = totals[column]?.popLast() else { invariantFailure("an increment without a total") }
             total.value &+= number

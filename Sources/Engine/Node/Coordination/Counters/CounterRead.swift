@@ -62,8 +62,8 @@ struct CounterRead: Sendable {
             guard failure == nil, questions.count > batch.count else { return done(failure) }
             owner.executor.execute { read(questions.dropFirst(batch.count), done: done) }
         }
-        let silent = coordinator.silentNodes
-        let prompt = peers.filter { coordinator.isAlive($0) && !silent.contains($0) }
+        let silent = coordinator.peers.silentNodes
+        let prompt = peers.filter { coordinator.peers.isAlive($0) && !silent.contains($0) }
         let timeout = coordinator.options.writeTimeout
         for question in batch {
             ask(prompt, question, timeout: timeout / 8) { first in
@@ -71,7 +71,7 @@ struct CounterRead: Sendable {
                     noteUnheard(besides: first)
                     return gate.finish()
                 }
-                ask(peers.filter { coordinator.isAlive($0) && !first.contains($0) }, question, timeout: timeout / 2) { rest in
+                ask(peers.filter { coordinator.peers.isAlive($0) && !first.contains($0) }, question, timeout: timeout / 2) { rest in
                     noteUnheard(besides: first + rest)
                     gate.finish(isEnough(first + rest) ? nil : .timeout(received: 0, required: rule.required, hasData: false))
                 }
@@ -82,14 +82,14 @@ struct CounterRead: Sendable {
     /// Any one replica may have acknowledged a deletion at `ONE`.
     private func noteUnheard(besides answered: [NodeID]) {
         let unheard = others.filter {
-            peers.contains($0) ? !answered.contains($0) : !coordinator.isReachable($0) || coordinator.lacksLease
+            peers.contains($0) ? !answered.contains($0) : !coordinator.peers.isReachable($0) || coordinator.lacksLease
         }
         guard !unheard.isEmpty else { return }
         let centers = unheard.compactMap { view.dataCenter(of: $0) }
         let formQuorum = centers.contains { ConsistencyRule(.localQuorum, factors, localDataCenter: $0).isMet(by: centers) }
         // An application that increments at ONE is likely to delete at ONE too.
         let doubt: CounterState.Doubt =
-            formQuorum || rule.required == 1 ? .anyDeletion : .belowQuorum(lastReturn: coordinator.lastReturn)
+            formQuorum || rule.required == 1 ? .anyDeletion : .belowQuorum(lastReturn: coordinator.peers.lastReturn)
         found.change { $0.doubt = max($0.doubt, doubt) }
     }
 
@@ -103,11 +103,11 @@ struct CounterRead: Sendable {
         switch question {
         case .row(let row):
             var request = ReadRequest(storageID: row.table, bounds: .oneRow(row.key), rowsMax: 1, now: now, timeout: timeout)
-            if coordinator.node.proxy.isEnabled(.trimmedReads) { request.timestampsFrom = .max }
+            if coordinator.node.isEnabled(.trimmedReads) { request.timestampsFrom = .max }
             return request
         case .timestamp(let table, let bounds, let start):
             var request = ReadRequest(storageID: table, bounds: bounds, rowsMax: 1024, now: now, timeout: timeout)
-            if coordinator.node.proxy.isEnabled(.trimmedReads) { request.timestampsFrom = start }
+            if coordinator.node.isEnabled(.trimmedReads) { request.timestampsFrom = start }
             return request
         }
     }
@@ -132,7 +132,7 @@ struct CounterRead: Sendable {
     /// Calls `done` with the nodes that have answered.
     private func ask(_ ids: [NodeID], _ question: Question, timeout: UInt64, done: @escaping @Sendable ([NodeID]) -> Void) {
         let request = request(for: question)
-        Round(of: ids, view, coordinator, owner: owner) { answers in
+        Round(of: ids, view, coordinator.messenger, owner: owner) { answers in
             let answered = ids.filter { id in
                 guard let message = answers[id]?.message, message.kind == .readAnswer,
                     let answer = try? request.answer(decoding: message.body), answer.data != nil
@@ -145,7 +145,7 @@ struct CounterRead: Sendable {
             guard let fence = refusals.first(where: { RequestFailure(answer: $0.message).reason == .staleEpoch }) else {
                 return done(answered)
             }
-            coordinator.retry(fence.message, from: fence.address, owner: owner) { done(answered) }
+            coordinator.messenger.retry(fence.message, from: fence.address, owner: owner) { done(answered) }
         }.ask(.read, request.bytes, timeout: timeout)
     }
 }

@@ -7,7 +7,7 @@ internal import Storage
 
 /// What the replicas that a leader has read know about the counters of a mutation.
 package struct CounterState: Sendable {
-    struct RowID: Hashable, Sendable {
+    package struct RowID: Hashable, Sendable {
         let table: UUID
         let key: [UInt8]
     }

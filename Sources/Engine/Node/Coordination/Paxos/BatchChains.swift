@@ -31,7 +31,7 @@ struct BatchChains {
 
     private let coordinator: Coordinator
     private let shard: Shard
-    private let options: UpdateOptions
+    private let levels: (serial: Consistency, commit: Consistency)
     /// The last item's table and kind, and for each range of its ring that was met, the place in `groups`.
     private var table: TableSchema?
     private var isFollowUp: Bool = false
@@ -39,8 +39,8 @@ struct BatchChains {
     private var places: [Int: Int?] = [:]
     private let silent: [NodeID]
 
-    init(_ coordinator: Coordinator, _ shard: Shard, _ options: UpdateOptions) {
-        (self.coordinator, self.shard, self.options, silent) = (coordinator, shard, options, coordinator.silentNodes)
+    init(_ coordinator: Coordinator, _ shard: Shard, serial: Consistency, commit: Consistency) {
+        (self.coordinator, self.shard, levels, silent) = (coordinator, shard, (serial, commit), coordinator.peers.silentNodes)
     }
 
     /// All items must be of one keyspace.
@@ -76,13 +76,13 @@ struct BatchChains {
             let route = coordinator.paxosRoute(
                 to: token,
                 in: table.keyspace,
-                serial: options.serial,
-                level: options.commit,
+                serial: levels.serial,
+                level: levels.commit,
                 owner: shard
             ),
             // Another thread may have changed the ring since the first item.
             route.view.placement(of: table.keyspace)?.map === placement?.map,
-            route.savesSyncs(of: table, at: options.commit, on: shard),
+            route.savesSyncs(of: table, at: levels.commit, on: shard),
             let chain = route.chain(silent: silent, on: shard)
         else { return nil }
         let new: Group = Group(table: table, view: route.view, chain: chain, areFollowUps: isFollowUp)
@@ -99,7 +99,7 @@ extension Coordinator {
     /// Sends a round that has no answer.
     func tell(_ id: NodeID, _ round: PaxosBatch.Round, _ items: [PaxosBatch.Item], _ view: ClusterView) {
         let batch = PaxosBatch(round, items, timeout: options.writeTimeout / 1000)
-        send(InternodeMessage(.paxosBatch, epoch: 0, body: batch.bytes), to: id, view)
+        messenger.send(InternodeMessage(.paxosBatch, epoch: 0, body: batch.bytes), to: id, view)
     }
 
     /// `done` gets the votes on the executor of `owner`, or nil after a failure or a timeout.
@@ -113,7 +113,7 @@ extension Coordinator {
         takeRows: (@Sendable ([UInt8]) -> Bool)? = nil,
         done: @escaping @Sendable ([UInt64]?) -> Void
     ) {
-        let round = Round(of: [id], view, self, owner: owner) { [hasRows = batch.round == .read] answers in
+        let round = Round(of: [id], view, messenger, owner: owner) { [hasRows = batch.round == .read] answers in
             guard let message = answers[id]?.message, message.kind == .paxosAnswer else { return done(nil) }
             guard hasRows else { return done(try? PaxosVotes(decoding: message.body).votes) }
             guard let answer = try? PaxosRows(decoding: message.body), takeRows?(answer.rows) == true else { return done(nil) }
@@ -133,7 +133,7 @@ extension Coordinator {
         onTimeout: (@Sendable () -> Void)? = nil,
         done: @escaping @Sendable ([UInt64]?) -> Void
     ) {
-        let (once, requests): (Once<[UInt64]?>, PendingRequests) = (Once(done), pending[owner.index])
+        let (once, requests): (Once<[UInt64]?>, PendingRequests) = (Once(done), messenger.pending[owner.index])
         let number: UInt64 = requests.add(timeout: timeout) { event in
             guard case .timeout = event else { return }
             owner.paxosStatistics.demote(view.local)

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
-internal import Storage
 
 /// Tells replicas which of their promises have led to a commit at a majority, so that a `PaxosSurvey` can pass over those.
 ///
@@ -25,7 +23,7 @@ final class Confirmations: @unchecked Sendable {  // Owner: the shard's executor
 
     func add(_ items: [PaxosBatch.Item], for id: NodeID, _ coordinator: Coordinator, _ shard: Shard) {
         guard !items.isEmpty else { return }
-        guard id != coordinator.local else { return Self.store(items, shard, coordinator.node) }
+        guard id != coordinator.local else { return PaxosStore.confirm(items, shard, coordinator.node) }
         unsent[id, default: []] += items
         guard unsent[id, default: []].count < Self.countMin else { return send(to: id, coordinator) }
         guard !exchange(&isTimed, with: true) else { return }
@@ -36,25 +34,9 @@ final class Confirmations: @unchecked Sendable {  // Owner: the shard's executor
     }
 
     private func send(to id: NodeID, _ coordinator: Coordinator) {
-        guard let items = unsent.removeValue(forKey: id), coordinator.isReachable(id) else { return }
+        guard let items = unsent.removeValue(forKey: id), coordinator.peers.isReachable(id) else { return }
         for start in stride(from: 0, to: items.count, by: PaxosBatch.countMax) {
             coordinator.tell(id, .confirm, Array(items[start...].prefix(PaxosBatch.countMax)), coordinator.view)
         }
-    }
-
-    /// A replica's part, on the shard of the items.
-    static func store(_ items: [PaxosBatch.Item], _ shard: Shard, _ node: Node) {
-        guard shard.store.hasRoom, !shard.store.isDiskFull else { return }
-        let now = node.environment.clock.secondsSinceEpoch()
-        var mutation = MutationWriter(capacity: 96 * items.count)
-        var row = ByteWriter(capacity: 64)
-        mutation.begin(table: PaxosStore.table.storageID)
-        for item in items {
-            row.removeAll()
-            PaxosStore.appendConfirmation(of: item.ballot, now: now, to: &row)
-            PaxosStore.key(item.partition.key, item.partition.storageID).withView { mutation.add(key: $0, value: row.view) }
-        }
-        shard.store.writeInThisTurn(mutation.bytes.view, timing: .unsynced) { _ in }
-        extendLifetime(mutation)
     }
 }

@@ -60,7 +60,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         self.keyspace = keyspace
         self.operation = operation
         self.route = route
-        requests = coordinator.pending[owner.index]
+        requests = coordinator.messenger.pending[owner.index]
         self.coordinator = coordinator
         self.owner = owner
         self.completion = completion
@@ -76,7 +76,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         settings.expectsLargeValues = operation.table.collection != nil || operation.reads.count > 256
         settings.roundTimeout += extra
         proposer = PaxosProposer(request, seed: coordinator.node.environment.random.next(), settings: settings)
-        proposer.silent = coordinator.silentNodes
+        proposer.silent = coordinator.peers.silentNodes
         let savesSyncs: Bool = operation.decide != nil && coordinator.node.shardMap.shard(of: operation.token) == owner.index
             && route.savesSyncs(of: operation.table, at: operation.level, on: owner)
         rounds = route.rounds(silent: proposer.silent, savesSyncs: savesSyncs, on: owner)
@@ -142,7 +142,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             proposer.silent = wasSilent + [view.local]
             owner.paxosStatistics.demote(view.local)
         }
-        for id in proposer.silent where !wasSilent.contains(id) { coordinator.noteSilent(id) }
+        for id in proposer.silent where !wasSilent.contains(id) { coordinator.peers.noteSilent(id) }
         perform(actions)
     }
 
@@ -169,13 +169,13 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             if failure.reason == .staleSchema {
                 isFenced = true
                 // Fetches the replica's schema, for the caller's next attempt.
-                coordinator.retry(message, from: address, owner: owner) {}
+                coordinator.messenger.retry(message, from: address, owner: owner) {}
             }
             if let restart = takeRestart(after: failure) {
-                return coordinator.retry(message, from: address, owner: owner, restart)
+                return coordinator.messenger.retry(message, from: address, owner: owner, restart)
             }
             if failure.reason == .staleEpoch, !isOver {
-                return coordinator.retry(message, from: address, owner: owner) { [self] in
+                return coordinator.messenger.retry(message, from: address, owner: owner) { [self] in
                     follow(to: message.epoch, after: ReplicaFailure(id, failure))
                 }
             }
@@ -317,7 +317,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
                 InternodeMessage.Header(.paxos, request: number, epoch: view.epoch).append(to: &writer)
                 message.append(to: &writer)
             }
-            coordinator.network.send(writer.view, to: address)
+            coordinator.messenger.network.send(writer.view, to: address)
         }
     }
 

@@ -103,3 +103,34 @@ extension Coordinator {
         return route
     }
 }
+
+extension HotRows {
+    /// Calls `body` on the shard's executor when the turn has come. It gets the function that ends the turn.
+    ///
+    /// - Parameter timeout: how many nanoseconds the caller can wait at most.
+    func withTurn(
+        at partition: TablePartition,
+        of keyspace: String,
+        timeout: UInt64,
+        _ coordinator: Coordinator,
+        _ shard: Shard,
+        body: @escaping @Sendable (@escaping @Sendable () -> Void) -> Void
+    ) {
+        let (view, silent): (ClusterView, [NodeID]) = (coordinator.view, coordinator.peers.silentNodes)
+        let replicas: [NodeID] =
+            view.placement(of: keyspace)?.map.replicas(of: partition.key.withView { Key.token(of: $0) }).natural ?? []
+        guard timeout > Self.patience,
+            let arbiter = replicas.first(where: { coordinator.peers.isReachable($0) && !silent.contains($0) })
+        else { return body {} }
+        let turn: UInt64 = coordinator.node.environment.random.next()
+        let round: Round = Round(of: [arbiter], view, coordinator.messenger, owner: shard) { [self] answers in
+            if answers[arbiter]?.message.body == [1] { noteContention(in: partition, coordinator.node) }
+            body { [self] in
+                guard arbiter != view.local else { return end(turn, at: partition, shard) }
+                let end: ClockMessage = .turn(partition, turn, isEnd: true)
+                coordinator.messenger.send(InternodeMessage(.clock, epoch: 0, body: end.bytes), to: arbiter, view)
+            }
+        }
+        round.ask(.clock, ClockMessage.turn(partition, turn, isEnd: false).bytes, timeout: Self.patience, epoch: 0)
+    }
+}

@@ -188,7 +188,7 @@ final class ReplicaIndexScan: FanOutQuery {
     func readOwnPart(_ place: Int, of cover: ReplicaCover, _ terms: RequestTerms, done: @escaping @Sendable (IndexPage?) -> Void) {
         guard var local = try? request(for: place, of: cover).localScan(program?.tests) else { return done(nil) }
         local.snapshot = snapshot?.state
-        fanOut.coordinator.replica.read(local, terms) { result in
+        fanOut.coordinator.replica.read(local, terms, on: proxy.node) { result in
             if case .success(.page(let page)) = result { done(page) } else { done(nil) }
         }
     }
@@ -198,7 +198,8 @@ final class ReplicaIndexScan: FanOutQuery {
         var local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, makeFold: program?.tests.makeFold)
         local.snapshot = snapshot?.state
         local.askedSnapshot = askedSnapshot
-        fanOut.coordinator.replica.read(local, RequestTerms(epoch: view.epoch, deadline: fanOut.deadline)) { [self] result in
+        let terms = RequestTerms(epoch: view.epoch, deadline: fanOut.deadline)
+        fanOut.coordinator.replica.read(local, terms, on: proxy.node) { [self] result in
             fanOut.owner.run { [self] _ in
                 switch result {
                 case .success(.notBuilt) where fanOut.hasLeftPinned: fanOut.returnToPinned(self)

@@ -86,10 +86,3 @@ package final class ScanSnapshot: Sendable {
         }
     }
 }
-
-extension Node {
-    /// Whether `StorageProxy.scanIndex` may be given a snapshot.
-    package var hasScanSnapshots: Bool {
-        (coordinator == nil || featureLevel >= .exactAnswers) && !environment.planted.contains(.loseMovedRow)
-    }
-}

@@ -68,6 +68,8 @@ final class ScanSnapshots: Sendable {
         let own = ended.filter { $0.value.expiry == nil }.keys.sorted()
         guard !own.isEmpty else { return }
         let message = InternodeMessage(.clock, epoch: 0, body: ClockMessage.releaseScans(own).bytes)
-        for id in node.proxy.otherOwners where coordinator.isReachable(id) { coordinator.send(message, to: id, coordinator.view) }
+        for id in node.proxy.otherOwners where coordinator.peers.isReachable(id) {
+            coordinator.messenger.send(message, to: id, coordinator.view)
+        }
     }
 }

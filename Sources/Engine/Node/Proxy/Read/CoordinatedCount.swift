@@ -62,7 +62,7 @@ struct CoordinatedCount: Sendable {
             part.ranges = ranges
             part.options = request.options.union(.digest).subtracting(.durable)
             let message = RowCountMessage(timeout: timeout / 1000, request: part)
-            coordinator.ask([id], message, in: view, owner: owner, timeout: timeout) { replies in
+            coordinator.messenger.ask([id], message, in: view, owner: owner, timeout: timeout) { replies in
                 if let tallies = replies[id]?.tallies, tallies.count == ranges.count { answers.change { $0[id] = tallies } }
                 gate.finish()
             }

@@ -180,7 +180,7 @@ private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard'
         let countdown: Countdown<NodeID> = Countdown(lists.count) { [self] in $0 == nil ? next() : completion(nil) }
         for (id, own) in lists {
             request.ranges = own.map(\.bounds)
-            let round: Round = Round(of: [id], view, coordinator, owner: owner) { [self] replies in
+            let round: Round = Round(of: [id], view, coordinator.messenger, owner: owner) { [self] replies in
                 guard let message = replies[id]?.message, message.kind == .readAnswer, let parts = try? parts(of: message.body),
                     parts.count == own.count, zip(parts, own).allSatisfy({ take($0, $1) })
                 else { return countdown.finish(id) }

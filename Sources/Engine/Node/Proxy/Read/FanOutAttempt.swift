@@ -39,7 +39,11 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
     func start(timeout: UInt64) {
         let now: UInt64 = coordinator.node.environment.clock.monotonicNanoseconds()
         let isOwnFirst: Bool = timeout > 2 * Self.patience && query.readsOwnPartFirst(of: cover, view)
-        number = coordinator.pending[fanOut.owner.index].add(timeout: timeout, slow: isOwnFirst ? Self.patience : nil, at: now) {
+        number = coordinator.messenger.pending[fanOut.owner.index].add(
+            timeout: timeout,
+            slow: isOwnFirst ? Self.patience : nil,
+            at: now
+        ) {
             [self] in handle($0)
         }
         unsentTimeout = timeout
@@ -59,7 +63,7 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
         guard awaitedCount > 0, let timeout = unsentTimeout.take() else { return }
         fanOut.hasOwnPart = hasOwnPart
         for (place, node) in cover.nodes.enumerated() where node.id != view.local {
-            coordinator.send(message(for: place, timeout: timeout), to: node.id, view)
+            coordinator.messenger.send(message(for: place, timeout: timeout), to: node.id, view)
         }
         fanOut.hasOwnPart = false
     }
@@ -72,7 +76,7 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
     private func askHere(_ request: InternodeMessage) {
         coordinator.replica.handle(request) { [self] kind, body in
             let answer: InternodeMessage = InternodeMessage(kind, epoch: view.epoch, body: body)
-            fanOut.owner.run { [self] _ in record(.message(answer, coordinator.network.address), of: view.local) }
+            fanOut.owner.run { [self] _ in record(.message(answer, coordinator.messenger.network.address), of: view.local) }
         }
     }
 
@@ -82,7 +86,7 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
         case .unreachable(let id): record(.unreachable, of: id)
         case .answer(let message, let address): if let id = view.node(at: address) { record(.message(message, address), of: id) }
         case .timeout:
-            for case (let node, .awaited) in zip(cover.nodes, responses) { coordinator.noteSilent(node.id) }
+            for case (let node, .awaited) in zip(cover.nodes, responses) { coordinator.peers.noteSilent(node.id) }
             end()
         }
     }
@@ -98,7 +102,7 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
 
     private func end() {
         awaitedCount = 0
-        coordinator.pending[fanOut.owner.index].remove(number)
+        coordinator.messenger.pending[fanOut.owner.index].remove(number)
         fanOut.take(responses, cover, query)
     }
 }

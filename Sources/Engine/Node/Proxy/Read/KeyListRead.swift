@@ -81,18 +81,19 @@ final class KeyListRead: @unchecked Sendable {  // Owner: the shard's executor.
         // The delay is that of one row. A preferred replica may be far away.
         let delay: UInt64? = read.proxy.preference == nil ? statistics.begin(read.table) : nil
         let patience: UInt64 = min(delay.map { max(4 * min($0, timeout), Self.patienceMin) } ?? timeout / 2, timeout)
-        number = coordinator.pending[owner.index].add(timeout: patience, at: startedAt) { [self] in handle($0) }
+        number = coordinator.messenger.pending[owner.index].add(timeout: patience, at: startedAt) { [self] in handle($0) }
         let view: ClusterView = route.view
         for part in parts where part.id != view.local {
             statistics.scores.asked(part.id)
-            coordinator.send(
+            coordinator.messenger.send(
                 InternodeMessage(.read, request: number, epoch: view.epoch, body: part.request.bytes),
                 to: part.id,
                 view
             )
         }
         guard let own = parts.first(where: { $0.id == view.local }) else { return }
-        coordinator.replica.read(own.request, RequestTerms(epoch: view.epoch, deadline: startedAt + timeout)) { [self] result in
+        let terms = RequestTerms(epoch: view.epoch, deadline: startedAt + timeout)
+        coordinator.replica.read(own.request, terms, on: read.proxy.node) { [self] result in
             owner.run { [self] _ in record(try? result.get(), of: route.view.local) }
         }
     }
@@ -170,7 +171,7 @@ final class KeyListRead: @unchecked Sendable {  // Owner: the shard's executor.
             for (row, position) in zip(answer.rows, parts[place].positions) { Self.add(row, to: &rows[position]) }
         }
         guard !parts.contains(where: \.isAwaited) else { return }
-        coordinator.pending[owner.index].remove(number)
+        coordinator.messenger.pending[owner.index].remove(number)
         end()
     }
 
@@ -213,6 +214,7 @@ extension ReplicaService {
     func read(
         _ request: KeyListRequest,
         _ terms: RequestTerms,
+        on node: Node,
         done: @escaping @Sendable (Result<KeyListAnswer, RequestFailure>) -> Void
     ) {
         let owner: Shard = node.shards.first { $0.executor.isCurrent } ?? node.shards[0]

@@ -107,6 +107,7 @@ extension ReplicaService {
     func findNearest(
         _ request: NearestRequest,
         _ terms: RequestTerms,
+        on node: Node,
         done: @escaping @Sendable (Result<NearestAnswer, RequestFailure>) -> Void
     ) {
         (node.shards.first { $0.executor.isCurrent } ?? node.shards[0]).run { [self] shard in

@@ -143,6 +143,7 @@ extension ReplicaService {
     func read(
         _ scan: LocalIndexScan,
         _ terms: RequestTerms,
+        on node: Node,
         done: @escaping @Sendable (Result<OrderedScanResult, RequestFailure>) -> Void
     ) {
         var scan: LocalIndexScan = scan

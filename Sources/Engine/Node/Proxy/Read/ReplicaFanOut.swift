@@ -136,7 +136,7 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
     }
 
     private func isUsable(_ cover: ReplicaCover) -> Bool {
-        cover.nodes.allSatisfy { !excluded.contains($0.id) && ($0.id == coordinator.local || coordinator.isReachable($0.id)) }
+        cover.nodes.allSatisfy { !excluded.contains($0.id) && ($0.id == coordinator.local || coordinator.peers.isReachable($0.id)) }
     }
 
     /// Whether the last attempt has asked other replicas than those of `pinnedCover`.
@@ -153,7 +153,7 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
 
     private func cover(_ routes: Routes, isWanted: ((TokenRange) -> Bool)?) throws(ProxyError) -> ReplicaCover {
         let isUsual: Bool =
-            isWanted == nil && excluded.isEmpty && slow.isEmpty && preference == nil && coordinator.silentNodes.isEmpty
+            isWanted == nil && excluded.isEmpty && slow.isEmpty && preference == nil && coordinator.peers.silentNodes.isEmpty
         let route: ReadRoute? = isUsual ? routes.route(readingFrom: table.keyspace, level) : nil
         let now: UInt64 = coordinator.node.environment.clock.monotonicNanoseconds()
         if let known = route?.cover, now < known.expiry { return known.nodes }
@@ -200,7 +200,7 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
             guard message.kind == Query.messages.answer else {
                 let failure: RequestFailure = RequestFailure(answer: message)
                 if mayRestart(after: failure) {
-                    return coordinator.retry(message, from: address, owner: owner) { self.start(query) }
+                    return coordinator.messenger.retry(message, from: address, owner: owner) { self.start(query) }
                 }
                 exclude(id, Self.error(of: id, failure, required: cover.required))
                 continue

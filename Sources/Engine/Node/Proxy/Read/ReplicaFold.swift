@@ -13,6 +13,7 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
     private let request: FoldRequest
     private let terms: RequestTerms
     private let service: ReplicaService
+    private let node: Node
     private let program: (any ScanProgram)?
     private let digestsRows: Bool
     private let outputMax: Int
@@ -21,14 +22,21 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
     /// - Parameters:
     ///   - digestsRows: whether the digest covers all of each row.
     ///   - outputMax: the page ends when the program's output has so many bytes.
-    init(_ request: FoldRequest, _ terms: RequestTerms, _ service: ReplicaService, digestsRows: Bool = false, outputMax: Int = .max)
-    {
+    init(
+        _ request: FoldRequest,
+        _ terms: RequestTerms,
+        _ service: ReplicaService,
+        on node: Node,
+        digestsRows: Bool = false,
+        outputMax: Int = .max
+    ) {
         self.digestsRows = digestsRows
         self.outputMax = outputMax
         self.request = request
         self.terms = terms
         self.service = service
-        program = request.program.isEmpty ? nil : service.node.scanPrograms.load(request.program)
+        self.node = node
+        program = request.program.isEmpty ? nil : node.scanPrograms.load(request.program)
     }
 
     func start(_ done: @escaping Completion) {
@@ -73,13 +81,13 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
             }
             var scan: ScanRequest = ScanRequest(table.schema, at: .one, bounds: bounds)
             scan.sink = self
-            RangeScan(scan, proxy: service.node.proxy, now: request.now) { [self] in finishPage($0, done) }.startLocally()
+            RangeScan(scan, proxy: node.proxy, now: request.now) { [self] in finishPage($0, done) }.startLocally()
         }
     }
 
     /// Whether three quarters of the request's time are left.
     private var isEarly: Bool {
-        let now: UInt64 = service.node.environment.clock.monotonicNanoseconds()
+        let now: UInt64 = node.environment.clock.monotonicNanoseconds()
         return now < terms.deadline && (terms.deadline - now) / 1000 > request.timeout / 4 * 3
     }
 

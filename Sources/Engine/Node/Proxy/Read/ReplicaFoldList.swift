@@ -18,6 +18,7 @@ struct ReplicaFoldList: Sendable {
     let request: FoldListRequest
     let terms: RequestTerms
     let service: ReplicaService
+    let node: Node
 
     func start(_ done: @escaping @Sendable (Result<FoldListAnswer, RequestFailure>) -> Void) {
         guard !request.ranges.isEmpty else { return done(.success(FoldListAnswer(parts: []))) }
@@ -28,7 +29,6 @@ struct ReplicaFoldList: Sendable {
                 }
             )
         }
-        let node: Node = service.node
         let laneCount: Int = min(request.program.isEmpty ? .max : max(request.bytesMax / Self.laneBytesMin, 1), node.shards.count)
         var lanes: [[Int]] = Array(repeating: [], count: laneCount)
         for (index, range) in request.ranges.enumerated() {
@@ -44,7 +44,7 @@ struct ReplicaFoldList: Sendable {
             return batch.finish(indices) { _ in .success(.notReached) }
         }
         let single: FoldRequest = request.single(at: index)
-        ReplicaFold(single, terms, service, digestsRows: request.digestsRows, outputMax: bytesLeft).start { result in
+        ReplicaFold(single, terms, service, on: node, digestsRows: request.digestsRows, outputMax: bytesLeft).start { result in
             switch result {
             case .failure(let failure): batch.finish(indices) { _ in .failure(failure) }
             case .success(let answer):

@@ -60,7 +60,7 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
         predicate = search.makePredicate?()
         wanted = search.request.limit
         nearest = NearestMatches(of: query)
-        memory = MemoryReservation(coordinator.node.memory.forRequest(), .stages)
+        memory = MemoryReservation(proxy.node.memory.forRequest(), .stages)
     }
 
     func start() { fanOut.start(self) }
@@ -191,7 +191,7 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
     /// Filters the rows that were offered: for one time slice on the shard, and then off it.
     private func filter(then next: @escaping @Sendable () -> Void) {
         unfiltered.sort { $1.precedes($0) }
-        let meter: NearestMeter = NearestMeter(fanOut.coordinator.node) { [self] in interruption }
+        let meter: NearestMeter = NearestMeter(proxy.node) { [self] in interruption }
         guard !meter.completes(filterRows) else { return next() }
         meter.computeOffShard({ self.filterRows() }, returningTo: fanOut.owner) { [self] outcome in
             if case .failure(let error) = outcome { completion(.failure(error)) } else { next() }

@@ -35,7 +35,7 @@ package struct ReplicaSource: Sendable {
     package var options: CoordinatorOptions { coordinator.options }
 
     /// Whether requests may set `wantsUsage`.
-    package var reportsUsage: Bool { coordinator.reportsUsage }
+    package var reportsUsage: Bool { coordinator.peers.reportsUsage }
 
     /// Whether this node's own rows of a token are answer enough.
     package func isHere(_ token: Token) -> Bool { (level == .one || level == .localOne) && hasLocalReplica(of: token) }
@@ -85,14 +85,5 @@ package struct ReplicaSource: Sendable {
                 completion(.success(rows))
             }
         }
-    }
-}
-
-extension Node {
-    /// Where a keyspace's rows are; nil if this node's store alone has them.
-    package func placement(of keyspace: String, on shard: Shard? = nil) -> ClusterView.Placement? {
-        if let shard { return coordinator?.placement(of: keyspace, owner: shard) }
-        guard let view = coordinator?.view, !view.isAlone else { return nil }
-        return view.placement(of: keyspace)
     }
 }

@@ -39,7 +39,7 @@ extension StorageProxy {
     }
 }
 
-extension Node {
+extension NodeContext {
     /// Adds up the tallies of this node's shards.
     fileprivate func countRows(_ request: RowCountRequest, done: @escaping @Sendable (Result<[RowTally], ProxyError>) -> Void) {
         let sums: Collected<[RowTally]> = Collected(request.ranges.map { _ in RowTally() })

@@ -70,7 +70,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         else { return indices }
         // Batches cannot use the reserve, and a proposal that the own replica refuses would have an unknown outcome.
         guard !shard.store.isDiskFull else { return indices }
-        var chains: BatchChains = BatchChains(coordinator, shard, options)
+        var chains = BatchChains(coordinator, shard, serial: options.serial, commit: options.commit)
         var tokens: TokenSet = TokenSet(capacity: indices.count)
         var others: [Int] = []
         for index in indices {
@@ -123,7 +123,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     }
 
     private var shard: Shard { source.shard }
-    private var node: Node { coordinator.node }
+    private var node: Node { source.proxy.node }
 
     private func startBatch(after promise: PreparedHome.Promise? = nil) {
         begun = node.environment.clock.monotonicNanoseconds()
@@ -340,7 +340,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         let keepHints: @Sendable ([UInt64]?) -> Void = { [coordinator, spare = group.chain.spare] votes in
             if votes == nil { Self.keepHints(batch.items, for: spare, coordinator) }
         }
-        guard coordinator.isReachable(group.chain.spare) else { return keepHints(nil) }
+        guard coordinator.peers.isReachable(group.chain.spare) else { return keepHints(nil) }
         coordinator.send(batch, to: group.chain.spare, group.view, owner: shard, done: keepHints)
     }
 
@@ -376,7 +376,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     private func confirm(_ positions: [Int]) {
         let wanted = positions.filter { Confirmations.areWanted(for: source.updates[members[$0].index].table, in: group.view) }
         let items = wanted.map { PaxosBatch.Item(members[$0].item.partition, ballot: members[$0].item.ballot) }
-        shard.confirmations.add(items, for: group.chain.partner, coordinator, shard)
+        coordinator.confirmations[shard.index].add(items, for: group.chain.partner, coordinator, shard)
     }
 
     /// Ends the open writes that the last commit has not ended. Those of an unknown outcome stay until they are settled.

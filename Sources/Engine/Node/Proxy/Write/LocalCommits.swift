@@ -4,11 +4,11 @@ internal import Environment
 import Synchronization
 
 /// The running `LocalCommit`s of a node, for which closes, schema changes, joins and a stop must wait. Use it on any thread.
-final class LocalCommits: Sendable {
+package final class LocalCommits: Sendable {
     /// How often deadlines are checked, in nanoseconds.
     private static let sweepInterval: UInt64 = 100_000_000
 
-    typealias Completion = @Sendable (ProxyError?) -> Void
+    package typealias Completion = @Sendable (ProxyError?) -> Void
 
     private struct Commit {
         let keyspaces: Set<String>
@@ -109,7 +109,7 @@ final class LocalCommits: Sendable {
     /// - Parameters:
     ///   - keyspace: nil for all.
     ///   - time: leaves out the commits with later timestamps. The hybrid clock must have reached it.
-    func wait(
+    package func wait(
         in keyspace: String?,
         upTo time: Int64 = .max,
         deadline: UInt64 = .max,

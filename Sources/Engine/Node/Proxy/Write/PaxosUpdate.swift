@@ -24,7 +24,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     /// The values of the decisions to write, by ballot time: a proposal may win after a later one was made.
     @ShardOwned private var proposals: [(time: Int64, value: Update.Value, release: Ballot?)] = []
     /// Those of the proposals that were made without a `SchemaLease`, by ballot time.
-    @ShardOwned private var journalEntries: [Int64: WriteJournal.Entry] = [:]
+    @ShardOwned private var journalEntries: [Int64: JournalEntry] = [:]
     @ShardOwned private var tracked: TrackedKeyspace?
     /// In a tracked keyspace: the ballot and the promised clock of the last attempt that was decided on.
     @ShardOwned private var attempt: (ballot: Ballot, clock: Int64)?
@@ -154,7 +154,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
         // Three rounds with a 16 MiB document need longer than those of any CQL statement.
         let timeout = coordinator.options.casTimeout * (update.table.collection == nil ? 1 : 5)
         let now = update.expiryTime ?? clock.secondsSinceEpoch()
-        let wantsUsage: Bool = update.table.collection == nil && coordinator.reportsUsage
+        let wantsUsage: Bool = update.table.collection == nil && coordinator.peers.reportsUsage
         var reads: [ReadRequest] = rows.map { row in
             var read: ReadRequest = ReadRequest(row: row.key, of: row.table, now: now, timeout: timeout)
             read.wantsUsage = wantsUsage
@@ -266,8 +266,8 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
         let view: ClusterView = coordinator.view
         shard.openWrites.release(partition, ballots, shard, proxy.node)
         let message: InternodeMessage = InternodeMessage(.clock, epoch: 0, body: ClockMessage.release(partition, ballots).bytes)
-        for id in replicasToTell(in: view) where id != view.local && coordinator.isReachable(id) {
-            coordinator.send(message, to: id, view)
+        for id in replicasToTell(in: view) where id != view.local && coordinator.peers.isReachable(id) {
+            coordinator.messenger.send(message, to: id, view)
         }
     }
 
@@ -276,7 +276,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
             case let view = coordinator.routes(shard).view, Confirmations.areWanted(for: update.table, in: view)
         else { return }
         let items = [PaxosBatch.Item(partition, ballot: ballot)]
-        for id in replicasToTell(in: view) { shard.confirmations.add(items, for: id, coordinator, shard) }
+        for id in replicasToTell(in: view) { coordinator.confirmations[shard.index].add(items, for: id, coordinator, shard) }
     }
 
     private func replicasToTell(in view: ClusterView) -> [NodeID] {

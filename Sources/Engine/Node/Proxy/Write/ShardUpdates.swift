@@ -334,12 +334,3 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         batch.finish(indices) { .failure(updates[indices[indices.startIndex + $0]].failure(error)) }
     }
 }
-
-extension Shard {
-    /// Whether the shard's store knows an index of the table that `planned` does not have.
-    ///
-    /// Call it on the executor.
-    func hasNewerIndexes(than planned: TableSchema) -> Bool {
-        store.table(storageID: planned.storageID).map { $0.schema.nextIndexID > planned.nextIndexID } ?? false
-    }
-}

@@ -111,7 +111,7 @@ package final class BatchReplayer: Sendable {
             defer { (state.oldestBefore, state.oldest) = (state.oldest, .max) }
             return min(state.oldest, state.oldestBefore)
         }
-        node.member?.note(batchesSettled: min(begun, oldest))
+        node.control?.note(.batchesSettled(min(begun, oldest)))
     }
 
     private func replay(
@@ -335,8 +335,8 @@ package final class BatchReplayer: Sendable {
                 owner: shard,
                 settles: true,
                 since: since
-            ) { outcome in
-                done(CQLError(outcome, .any, .batchLog, coordinator.proxy))
+            ) { [node] outcome in
+                done(CQLError(outcome, .any, .batchLog, node.proxy))
             }
             return
         }

@@ -204,7 +204,7 @@ final class ReplicaPointRead: @unchecked Sendable {  // Owner: the shard's execu
             let answers: MergedAnswers
             switch result {
             case .success(let merged): answers = merged
-            case .failure(let refusal): throw CQLError(refusal, level, coordinator.proxy)
+            case .failure(let refusal): throw CQLError(refusal, level, coordinator.view)
             }
             let rows = try key.withView { (view) throws(CQLError) in
                 try reader.read(view, partitionLength: partitionLength, of: answers, request)

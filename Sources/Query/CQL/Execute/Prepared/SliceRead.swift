@@ -76,7 +76,7 @@ final class SliceRead: @unchecked Sendable {  // Owner: the shard that it is on.
         }
         replicas.read(reader.replicaRequest(request, replicas), of: reader.table) { [self] result in
             switch result {
-            case .failure(let error): (hasSucceeded, failure) = (false, CQLError(error, replicas.level, replicas.coordinator.proxy))
+            case .failure(let error): (hasSucceeded, failure) = (false, CQLError(error, replicas.level, replicas.coordinator.view))
             case .success(let answers):
                 hasSucceeded = reader.read(request, from: answers, into: &rows)
                 (cost, figures) = (reader.cost, reader.figures)

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 extension OpenWriteStore {
@@ -21,7 +22,7 @@ extension OpenWriteStore {
     }
 }
 
-extension Coordinator {
+extension ClusterMember {
     /// Raises this node's clock durably to every time that is closed in some keyspaces, before it becomes one of their replicas.
     ///
     /// `lost` are the nodes that are down for good. Returns why it failed, or nil.
@@ -43,13 +44,13 @@ extension Coordinator {
 
     /// The latest clock of all owners of tokens but some; nil if one does not answer.
     func latestClock(without lost: [NodeID]) async -> Int64? {
-        let view: ClusterView = view
-        let others: [NodeID] = view.nodes.filter { $0.state.ownsTokens && $0.id != local && !lost.contains($0.id) }.map(\.id)
+        let view = coordinator.view
+        let others: [NodeID] = view.nodes.filter { $0.state.ownsTokens && $0.id != id && !lost.contains($0.id) }.map(\.id)
         guard !others.isEmpty else { return node.clock.now() }
-        return await withUnsafeContinuation { done in
-            ask(others, ClockMessage.read, in: view, owner: node.shards[0], timeout: StorageProxy.closeTimeout) { answers in
-                done.resume(returning: answers.count == others.count ? answers.values.map(\.clock).max() : nil)
-            }
+        let timeout = StorageProxy.closeTimeout
+        let answers = await completion {
+            coordinator.messenger.ask(others, ClockMessage.read, in: view, owner: node.shards[0], timeout: timeout, done: $0)
         }
+        return answers.count == others.count ? answers.values.map(\.clock).max() : nil
     }
 }

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Node
 internal import Storage
 
 /// Tombstones that an earlier release has purged although a replica had missed them: 0.4.0 by an explicit timeout, others always.
@@ -54,7 +55,7 @@ extension ClusterMember {
         let timeouts = node.schema.tables.map(\.purging).filter { $0.isExplicit && $0.heedsAbsences }.map(\.grace)
         let downtime = (absences.startedAt - (absences.absences.lastHeard.values.max() ?? 0)) / 1_000_000
         absences.purges.awaitsPeers = !coordinator.view.isAlone && downtime >= timeouts.reduce(Self.day, min)
-        if absences.purges.awaitsPeers { coordinator.refuseAllRequests() }
+        if absences.purges.awaitsPeers { coordinator.messenger.refuseAllRequests() }
         if absences.purges.isStale { absences.staleRanges.withhold(self) }
     }
 
@@ -93,7 +94,7 @@ extension ClusterMember {
 
     /// Whether a peer may have deleted rows too. One that is up says so itself.
     func isStale(_ peer: NodeID) -> Bool {
-        let speakers = coordinator.isReachable(peer) ? [peer] : coordinator.view.replicaPeers
+        let speakers = coordinator.peers.isReachable(peer) ? [peer] : coordinator.view.replicaPeers
         return speakers.contains { missedPurge(of: peer, accordingTo: $0) != nil }
     }
 
@@ -132,7 +133,7 @@ extension ClusterMember {
         }
         guard absences.purges.awaitsPeers, !peers.isEmpty || gossip.hasSettled(self), discovery.supersession == nil else { return }
         absences.purges.awaitsPeers = false
-        coordinator.acceptRequests()
+        coordinator.messenger.acceptRequests()
     }
 
     /// Whether this node keeps its rows after a partition. Both sides may have missed tombstones, and one must be the reference.

@@ -44,34 +44,6 @@ package enum RestoreError: Error, Sendable, CustomStringConvertible {
 /// As with files of other nodes, deletions of the table are kept meanwhile: what they hide may be in files that are still to
 /// come. Timestamps stay, so what was written later than the snapshot wins, and so do deletions that weren't purged before.
 extension Node {
-    /// Puts a snapshot back into its table; `done` is called with how many SSTables came. In a cluster each node does so for
-    /// itself, with what it has and still owns.
-    package func restore(
-        _ snapshot: SnapshotFacts,
-        done: @escaping @Sendable (Result<Int, RestoreError>) -> Void
-    ) {
-        environment.reading.execute { [self] in
-            let contents: SnapshotContents
-            do throws(SnapshotError) {
-                contents = try snapshots.contents(of: snapshot)
-            } catch {
-                return done(.failure(.snapshot(error)))
-            }
-            makeTable(of: contents) { [self] result in
-                switch result {
-                case .success(let table):
-                    let goOn = { @Sendable [self] in putBack(contents, into: table, done: done) }
-                    guard let member, table.purging.isByRepair else { return goOn() }
-                    member.forgetProofs(of: table) { error in
-                        if let error { return done(.failure(.storage(.file(error)))) }
-                        goOn()
-                    }
-                case .failure(let error): done(.failure(error))
-                }
-            }
-        }
-    }
-
     /// Runs `body` on a thread that may wait for files.
     package func readingFiles<Value: Sendable>(_ body: @escaping @Sendable (any FileSystem) throws -> Value) async throws -> Value {
         try await completion { done in
@@ -79,37 +51,7 @@ extension Node {
         }.get()
     }
 
-    /// Keeps repairs from freeing a table's tombstones for a week: other nodes may yet restore the rows that they hide.
-    package func keepRestoredTombstones(of table: TableSchema) async throws(RestoreError) {
-        guard let member, table.purging.isByRepair else { return }
-        let error: FileError? = await completion { member.forgetProofs(of: table, pause: 7 * 86_400_000_000, done: $0) }
-        if let error { throw .storage(.file(error)) }
-    }
-
-    /// Makes the table of a snapshot if there is none of its name, with the same ids of columns and indexes: the files go by
-    /// them.
-    private func makeTable(
-        of contents: SnapshotContents,
-        done: @escaping @Sendable (Result<TableSchema, RestoreError>) -> Void
-    ) {
-        let old = contents.table
-        let random = environment.random
-        guard old.view == nil else { return done(.failure(.ofView(old.qualifiedName))) }
-        changeSchema({ (schema) throws(RestoreError) -> [SchemaEdit] in
-            var plan = RestorePlan(into: schema) { UUID(random: random.next(), random.next()) }
-            plan.add(snapshot: old)
-            guard plan.translations.allSatisfy(plan.canLink) else {
-                throw .refused("\(old.qualifiedName) has changed, so it cannot take the snapshot's files")
-            }
-            return try plan.checkedEdits()
-        }, done: { result in
-            done(result.mapError(RestoreError.init).flatMap { schema in
-                schema.table(id: old.id).map { .success($0) } ?? .failure(.refused("\(old.qualifiedName) was dropped meanwhile"))
-            })
-        })
-    }
-
-    func putBack(
+    package func putBack(
         _ contents: SnapshotContents,
         into table: TableSchema,
         done: @escaping @Sendable (Result<Int, RestoreError>) -> Void
@@ -168,7 +110,7 @@ extension TableSchema {
     /// Whether no column or index has an id that another one had in `old`, the same table at another time. Where it was made
     /// anew from an older snapshot, or by its statement, ids may have been given again: also those of what had been dropped
     /// before `old`, of which files may still have values and postings.
-    func agrees(with old: TableSchema) -> Bool {
+    package func agrees(with old: TableSchema) -> Bool {
         // Who makes a table may give it the id of one that was dropped, and another key.
         let areSameKeys = [(partitionKey, old.partitionKey), (clustering, old.clustering)].allSatisfy { own, other in
             own.elementsEqual(other) {

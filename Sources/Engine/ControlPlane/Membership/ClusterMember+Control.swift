@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+package import Model
+package import Node
+
+extension ClusterMember: ClusterControl {
+    package var journalRefusal: String? { journalStatus?.refusal }
+
+    package func store(_ entry: JournalEntry, neighbor: @escaping @Sendable () -> NodeID?, done: @escaping @Sendable (Bool) -> Void)
+    {
+        control.execute { [self] in
+            // A copy outlives the loss of this node. That of an increment would count twice.
+            if !entry.tables.contains(where: \.isCounter), let neighbor = neighbor() {
+                post(LeaseMessage(.write, time: entry.arrival, mutation: entry.mutation), to: neighbor)
+            }
+            journal.append(entry, self, done: done)
+        }
+    }
+
+    package func keptRanges(of keyspace: String) -> [TokenRange] { leftovers.keptRanges(of: keyspace) }
+    package func lastCopies(of storageID: UUID) -> [TokenRange] { leftovers.lastCopies(of: storageID) }
+
+    package func note(_ event: NodeEvent) {
+        switch event {
+        case .repaired(let proof): note(proof)
+        case .batchesSettled(let time): note(batchesSettled: time)
+        case .lostRows: noteLostRows()
+        case .removingRows: transferNotes.restartRebuilds()
+        case .cleanedUp: control.execute { [self] in leftovers.lookAgain() }
+        }
+    }
+
+    package var repairsBySchedule: Bool { settings.repairsBySchedule }
+
+    /// In microseconds since 1970.
+    var wallTime: Int64 { node.environment.clock.microsecondsSinceEpoch() }
+
+    /// Makes all nodes keep their tombstones and repair at once, because a replica lacks rows. On any thread.
+    func noteLostRows() {
+        control.execute { [self] in
+            gossip.say(.lostRowsAt, String(wallTime))
+            absences.observe(self)
+        }
+    }
+}

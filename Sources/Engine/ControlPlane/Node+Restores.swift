@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Environment
+package import Model
+package import Node
+package import Storage
+
+extension Node {
+    /// The masks of a saved table and of its later forms, dropped ones too: a restore must not show what was masked since.
+    package func masks(restoring saved: TableSchema) -> ColumnMasks {
+        let present = [schema.table(id: saved.id), schema.table(saved.keyspace, saved.name)].compactMap { $0 }
+        let forms = predecessors.all(namedAs: saved) + present
+        var masks = saved.masks
+        for index in forms.indices.dropFirst(forms.firstIndex { $0.id == saved.id } ?? 0) where !forms[index].masks.isEmpty {
+            let form = forms[index]
+            // If the table went on, this form has the last word only on the columns that it lost.
+            let next = forms[(index + 1)...].first { $0.id == form.id }
+            let lost = next?.droppedColumns.filter { !saved.droppedColumns.contains($0) }.map(\.name)
+            // The columns of a primary key may have been renamed.
+            let keys = Array(zip(saved.partitionKey + saved.clustering, form.partitionKey + form.clustering))
+            let namesakes = saved.columns.compactMap { column in form.column(column.name).map { (column, $0) } }
+            for (column, known) in keys + namesakes where known.type.description == column.type.description {
+                guard let mask = form.masks.byColumn[known.id], lost?.contains(known.name) != false else { continue }
+                masks.byColumn[column.id] = mask
+                masks.secret = form.masks.secret
+            }
+        }
+        return masks
+    }
+
+    /// Puts a snapshot back into its table; `done` is called with how many SSTables came. In a cluster each node does so for
+    /// itself, with what it has and still owns.
+    package func restore(
+        _ snapshot: SnapshotFacts,
+        done: @escaping @Sendable (Result<Int, RestoreError>) -> Void
+    ) {
+        environment.reading.execute { [self] in
+            let contents: SnapshotContents
+            do throws(SnapshotError) {
+                contents = try snapshots.contents(of: snapshot)
+            } catch {
+                return done(.failure(.snapshot(error)))
+            }
+            makeTable(of: contents) { [self] result in
+                switch result {
+                case .success(let table):
+                    let goOn = { @Sendable [self] in putBack(contents, into: table, done: done) }
+                    guard let member, table.purging.isByRepair else { return goOn() }
+                    member.forgetProofs(of: table) { error in
+                        if let error { return done(.failure(.storage(.file(error)))) }
+                        goOn()
+                    }
+                case .failure(let error): done(.failure(error))
+                }
+            }
+        }
+    }
+
+    /// Keeps repairs from freeing a table's tombstones for a week: other nodes may yet restore the rows that they hide.
+    package func keepRestoredTombstones(of table: TableSchema) async throws(RestoreError) {
+        guard let member, table.purging.isByRepair else { return }
+        let error: FileError? = await completion { member.forgetProofs(of: table, pause: 7 * 86_400_000_000, done: $0) }
+        if let error { throw .storage(.file(error)) }
+    }
+
+    /// Makes the table of a snapshot if there is none of its name, with the same ids of columns and indexes: the files go by
+    /// them.
+    private func makeTable(
+        of contents: SnapshotContents,
+        done: @escaping @Sendable (Result<TableSchema, RestoreError>) -> Void
+    ) {
+        let old = contents.table
+        let random = environment.random
+        guard old.view == nil else { return done(.failure(.ofView(old.qualifiedName))) }
+        changeSchema(
+            { (schema) throws(RestoreError) -> [SchemaEdit] in
+                var plan = RestorePlan(into: schema) { UUID(random: random.next(), random.next()) }
+                plan.add(snapshot: old)
+                guard plan.translations.allSatisfy(plan.canLink) else {
+                    throw .refused("\(old.qualifiedName) has changed, so it cannot take the snapshot's files")
+                }
+                return try plan.checkedEdits()
+            },
+            done: { result in
+                done(
+                    result.mapError(RestoreError.init).flatMap { schema in
+                        schema.table(id: old.id).map { .success($0) }
+                            ?? .failure(.refused("\(old.qualifiedName) was dropped meanwhile"))
+                    }
+                )
+            }
+        )
+    }
+}
+
+/// Repeats the idempotent requests of backups and restores. A timeout or an overload must not end a job of hours.
+extension Node {
+    typealias RetriedCompletion<Value> = @Sendable (Result<Value, ProxyError>) -> Void
+
+    /// Runs a request, and repeats it with backoff after timeouts and overloads.
+    func retrying<Value: Sendable>(
+        attempts: Int = 9,
+        _ request: (@escaping RetriedCompletion<Value>) -> Void
+    ) async throws(ProxyError) -> Value {
+        var attempt = 0
+        while true {
+            let result: Result<Value, ProxyError> = await completion(of: request)
+            let delay: UInt64 = 100_000_000 << attempt
+            attempt += 1
+            guard case .failure(let error) = result, [.overloaded, .timeout].contains(error.kind), attempt < attempts else {
+                return try result.get()
+            }
+            await completion { done in environment.background.schedule(after: delay) { done(()) } }
+        }
+    }
+
+    /// Runs a request at `level`, or else at `QUORUM`, and returns the level that it met.
+    func retrying<Value: Sendable>(
+        preferring level: Consistency,
+        _ request: (Consistency, @escaping RetriedCompletion<Value>) -> Void
+    ) async throws(ProxyError) -> (value: Value, level: Consistency) {
+        // A node that hangs would cost each request a timeout, until gossip marks it down.
+        let isAnyHung = coordinator.map { $0.peers.silentNodes.contains(where: $0.peers.isAlive) } ?? false
+        if !isAnyHung, let value: Value = try? await retrying(attempts: 2, { request(level, $0) }) { return (value, level) }
+        return (try await retrying { request(.quorum, $0) }, .quorum)
+    }
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+package import Cluster
+package import Environment
+package import Model
+package import Storage
+import Synchronization
+
+/// The part of a `Node` that its lower layers get. It leads to no coordinator or proxy.
+///
+/// It is a superclass so that passing it costs a request no further reference.
+package class NodeContext: @unchecked Sendable {  // Only `cluster` is mutable.
+    package let environment: Environment
+    package let options: NodeOptions
+    package let shards: [Shard]
+    package let shardMap: ShardMap
+    /// Names the node for good.
+    package let hostID: UUID
+    /// Gives the timestamps of all writes that this node coordinates.
+    package let writeClock: WriteClock
+    /// Gives those of tracked keyspaces.
+    package let clock: HybridClock
+    let transactions: TransactionRegistry = TransactionRegistry()
+    let writeTimes: WriteTimes = WriteTimes()
+    package let audit: AuditLog
+    let loginMemory: LoginMemory
+    package let files: TableFiles
+    package let folderVersion: FolderVersion
+    package let diskWatch: DiskWatch = DiskWatch()
+    /// The schema for readers, who don't wait for a change that is being made durable.
+    private let published: Mutex<Schema>
+    private let publishedEpoch: Atomic<UInt64>
+    /// Written once, before `hasJoined` is set, and read only after that: each request asks.
+    private var cluster: (view: LatestView, control: any ClusterControl)?
+    private let hasJoined: Atomic<Bool> = Atomic(false)
+
+    init(
+        _ environment: Environment,
+        _ options: NodeOptions,
+        _ shards: (all: [Shard], map: ShardMap),
+        _ hostID: UUID,
+        _ clock: HybridClock,
+        _ folderVersion: FolderVersion,
+        _ files: TableFiles,
+        _ schema: Schema
+    ) {
+        self.environment = environment
+        self.options = options
+        self.shards = shards.all
+        shardMap = shards.map
+        self.hostID = hostID
+        self.clock = clock
+        self.files = files
+        self.folderVersion = folderVersion
+        writeClock = WriteClock(environment)
+        audit = AuditLog(environment, options.security.audit)
+        loginMemory = LoginMemory(hashing: options.security.hashing ?? environment.background)
+        published = Mutex(schema)
+        publishedEpoch = Atomic(schema.epoch)
+    }
+
+    /// `Node` ends the open writes that their coordinators have abandoned, which takes every layer.
+    func settle(_ extremes: [OpenWrites.Write], openedBy time: UInt64, on shard: Shard) async {
+        invariantFailure("only a whole node settles writes")
+    }
+}
+
+extension NodeContext {
+    var isInCluster: Bool { hasJoined.load(ordering: .acquiring) }
+
+    /// These three are nil outside a cluster.
+    package var control: (any ClusterControl)? { isInCluster ? cluster?.control : nil }
+    var clusterView: ClusterView? { isInCluster ? cluster?.view.value : nil }
+    var clusterLevel: FeatureLevel? { isInCluster ? cluster?.view.featureLevel : nil }
+
+    /// The level in force: the cluster's, or the data folder's outside a cluster. It never falls.
+    package var featureLevel: FeatureLevel { clusterLevel ?? folderVersion.level }
+
+    /// The flushes and compactions that run, and how the shards take writes.
+    package var tasks: BackgroundTasks { files.tasks }
+
+    func isEnabled(_ feature: ClusterFeature) -> Bool { featureLevel >= feature.level }
+
+    func publish(_ view: LatestView, _ control: any ClusterControl) {
+        cluster = (view, control)
+        hasJoined.store(true, ordering: .releasing)
+    }
+
+    /// Makes a schema the readers', unless a later one has overtaken it. `replacing` first gets the old one, under the lock.
+    func publish(_ new: Schema, replacing: (Schema) -> Void) {
+        published.withLock { schema in
+            guard new.epoch > schema.epoch else { return }
+            replacing(schema)
+            schema = new
+            publishedEpoch.store(new.epoch, ordering: .releasing)
+        }
+    }
+
+    /// The shard that owns a token.
+    package func shard(of token: Token) -> Shard { shards[shardMap.shard(of: token)] }
+
+    /// The schema as of the last change for which the stores of all shards are ready.
+    package var schema: Schema { published.withLock { $0 } }
+
+    /// The epoch of `schema`, without its lock: for caches that each request checks.
+    package var schemaEpoch: UInt64 { publishedEpoch.load(ordering: .acquiring) }
+
+    /// Calls `done` when every shard has run `body`.
+    package func onEachShard(
+        _ body: @escaping @Sendable (Shard, @escaping @Sendable (StorageError?) -> Void) -> Void,
+        done: @escaping @Sendable (StorageError?) -> Void
+    ) {
+        let gate = Countdown(shards.count, done: done)
+        for shard in shards {
+            shard.executor.execute { body(shard) { gate.finish($0) } }
+        }
+    }
+
+    /// The present as events report it, in microseconds since 1970. Unlike the hybrid clock, it returns after it was ahead.
+    package var wallTime: Int64 { clock.limiting(environment.clock.microsecondsSinceEpoch()) }
+
+    /// The wall time for a record of a history. While the hybrid clock is not ahead, it is 0, which stands for the record's timestamp.
+    ///
+    /// A commit gets its timestamp after its records are made, so a slow one would otherwise look like a clock that is ahead.
+    package var recordedWallTime: Int64 {
+        let hybridTime = clock.raisedTime
+        let time = wallTime
+        return hybridTime <= time + 1000 && isEnabled(.exactRestores) ? 0 : time
+    }
+}

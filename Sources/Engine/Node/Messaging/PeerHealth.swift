@@ -1,0 +1,186 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Environment
+package import Model
+import Synchronization
+
+/// What this node knows of the others: who is alive, who is slow or cannot be reached, and which schema and views each has.
+package final class PeerHealth: Sendable {
+    enum Suspicion {
+        /// It has let a request time out. It is asked after other replicas.
+        case silent
+        /// No connection to it can be made. Requests treat it as down.
+        case unreachable
+    }
+
+    private struct State {
+        /// In ascending order.
+        var alive: [NodeID] = []
+        /// Those of `alive` that have failed since their last message: gossip takes 20 s to mark a node down.
+        var suspects: [NodeID: Suspicion] = [:]
+        var patience: [NodeID: Patience] = [:]
+        /// When a node that was down or suspected was last heard again, in microseconds since 1970.
+        var lastReturn: Int64 = .min
+        /// The nodes that have failed to adopt a schema in time and have not caught up since, as with a full disk.
+        var behind: Set<NodeID> = []
+        /// The schema that this node's shards have.
+        var schemaVersion: UUID?
+        /// The schemas that the others have, as they say.
+        var schemas: [NodeID: UUID] = [:]
+        var builtViews: [NodeID: BuiltViews] = [:]
+    }
+
+    let latest: LatestView
+    private let local: NodeID
+    private let clock: any Clock
+    private let state: Mutex<State> = Mutex(State())
+    /// Whether `State.suspects` has entries. Each message that arrives asks.
+    private let hasSuspects: Atomic<Bool> = Atomic(false)
+    private let allReportUsage: Atomic<Bool> = Atomic(false)
+
+    init(_ view: ClusterView, clock: any Clock) {
+        latest = LatestView(view)
+        local = view.local
+        self.clock = clock
+    }
+
+    /// Both as of one moment.
+    var aliveAndSuspects: ([NodeID], [NodeID: Suspicion]) { state.withLock { ($0.alive, $0.suspects) } }
+
+    /// Notes whether a node answers.
+    package func note(_ id: NodeID, isAlive: Bool) {
+        state.withLock { state in
+            let place = state.alive.place(of: id)
+            guard isAlive != (place != nil) else { return }
+            if let place { state.alive.remove(at: place) } else { state.alive.insert(id, at: state.alive.firstIndexAtLeast(id)) }
+            if place == nil { state.lastReturn = clock.microsecondsSinceEpoch() }
+            suspect(id, nil, &state)
+            latest.changeCount.add(1, ordering: .releasing)
+        }
+    }
+
+    /// Whether a node gives signs of life.
+    package func isAlive(_ id: NodeID) -> Bool {
+        state.withLock { id == local || $0.alive.place(of: id) != nil }
+    }
+
+    /// Whether reads may set `wantsUsage`: not while a node of an earlier version is alive.
+    package var reportsUsage: Bool { allReportUsage.load(ordering: .acquiring) }
+
+    package func note(reportsUsage: Bool) {
+        // Each read loads it: a store without a change would take its cache line from all shards.
+        if reportsUsage != self.reportsUsage { allReportUsage.store(reportsUsage, ordering: .releasing) }
+    }
+
+    /// Notes the schema that this node's shards have.
+    package func note(schemaVersion: UUID) { state.withLock { $0.schemaVersion = schemaVersion } }
+
+    /// Notes the schema that another node says it has.
+    package func note(schemaOf id: NodeID, _ version: UUID) { state.withLock { $0.schemas[id] = version } }
+
+    /// The version of the schema that a node has; nil if it isn't known.
+    package func schemaVersion(of id: NodeID) -> UUID? {
+        state.withLock { id == local ? $0.schemaVersion : $0.schemas[id] }
+    }
+
+    /// Notes which views another node says that it has built.
+    package func note(builtViewsOf id: NodeID, _ text: String?) {
+        guard let text else { return }
+        state.withLock { $0.builtViews[id] = BuiltViews(text) }
+    }
+
+    /// Whether another node has built a view; nil as long as it hasn't said.
+    package func hasBuilt(_ view: TableSchema, on id: NodeID) -> Bool? {
+        state.withLock { $0.builtViews[id]?.contains(view) }
+    }
+
+    // MARK: Suspects
+
+    /// Whether a node is alive, and the last attempt to connect to it has not failed.
+    package func isReachable(_ id: NodeID) -> Bool { isAlive(id) && !isUnreachable(id) }
+
+    /// Whether a node cannot be reached although gossip has not marked it down.
+    func isUnreachable(_ id: NodeID) -> Bool { state.withLock { $0.suspects[id] == .unreachable } }
+
+    /// The nodes that have let a request time out, and have sent nothing since.
+    package var silentNodes: [NodeID] {
+        guard hasSuspects.load(ordering: .relaxed) else { return [] }
+        return state.withLock { $0.suspects.filter { $0.value == .silent }.keys.sorted() }
+    }
+
+    /// Notes that a node has let a request time out.
+    func noteSilent(_ id: NodeID) {
+        state.withLock { if id != local, $0.alive.place(of: id) != nil, $0.suspects[id] == nil { suspect(id, .silent, &$0) } }
+    }
+
+    /// For how many nanoseconds a node's answer is worth waiting for, if the request can do without it.
+    package func patience(with id: NodeID) -> UInt64 {
+        let now = clock.monotonicNanoseconds()
+        return state.withLock { $0.behind.contains(id) ? 0 : ($0.patience[id] ?? Patience()).timeout(at: now) }
+    }
+
+    package func note(_ id: NodeID, isBehind: Bool) {
+        state.withLock { _ = isBehind ? $0.behind.update(with: id) : $0.behind.remove(id) }
+    }
+
+    func noteMessage(from address: NodeAddress) {
+        guard hasSuspects.load(ordering: .relaxed), let id = latest.value.node(at: address) else { return }
+        state.withLock { state in
+            guard state.suspects[id] != nil else { return }
+            suspect(id, nil, &state)
+            state.lastReturn = clock.microsecondsSinceEpoch()
+        }
+    }
+
+    var lastReturn: Int64 { state.withLock { $0.lastReturn } }
+
+    private func suspect(_ id: NodeID, _ suspicion: Suspicion?, _ state: inout State) {
+        if state.suspects[id] == .unreachable || suspicion == .unreachable { latest.changeCount.add(1, ordering: .releasing) }
+        state.suspects[id] = suspicion
+        let now = clock.monotonicNanoseconds()
+        if suspicion == .silent { state.patience[id, default: Patience()].noteSilence(at: now) }
+        if suspicion == nil { state.patience[id]?.noteMessage(at: now) }
+        hasSuspects.store(!state.suspects.isEmpty, ordering: .relaxed)
+    }
+
+    /// Notes that a connection has failed, and returns whether that is news.
+    func noteUnreachable(_ id: NodeID) -> Bool {
+        state.withLock { state in
+            guard state.alive.place(of: id) != nil, state.suspects[id] != .unreachable else { return false }
+            suspect(id, .unreachable, &state)
+            return true
+        }
+    }
+}
+
+/// The materialized views that a node has built, as it tells the others by gossip: of each the last eight hexadecimal
+/// digits of its storage id.
+package struct BuiltViews: Sendable, Equatable {
+    private static let markSize = 8
+    /// What a value of gossip has room for beside the others. Of further views it isn't said that they are built.
+    static let countMax = 400
+
+    private let marks: Set<String>
+
+    package init(_ views: some Sequence<TableSchema>) { marks = Set(views.prefix(Self.countMax).map(Self.mark)) }
+
+    /// What another node has said.
+    init(_ text: String) {
+        var marks: Set<String> = []
+        var rest = text[...]
+        while rest.count >= Self.markSize {
+            marks.insert(String(rest.prefix(Self.markSize)))
+            rest = rest.dropFirst(Self.markSize)
+        }
+        self.marks = marks
+    }
+
+    package var text: String { marks.sorted().joined() }
+
+    func contains(_ view: TableSchema) -> Bool { marks.contains(Self.mark(view)) }
+
+    private static func mark(_ view: TableSchema) -> String {
+        TextDigits.padded(String(UInt32(truncatingIfNeeded: view.storageID.low), radix: 16), markSize)
+    }
+}
