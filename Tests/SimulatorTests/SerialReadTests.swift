@@ -36,7 +36,8 @@ import Testing
         for c in 1...2 { try cluster.ask("INSERT INTO k.t (p, c, v) VALUES (1, \(c), 0)", .all) }
         let writer = Writer(cluster)
         writer.go()
-        for _ in 0..<100 {
+        // With some seeds, the reader wins its first hundred rounds.
+        for round in 0..<1000 where round < 100 || writer.appliedCount == 0 {
             let read = "SELECT v FROM k.t WHERE p = 1 AND c IN (1, 2) ORDER BY c \(order)"
             let rows = try cluster.ask(read, of: 1, .serial)
             #expect(rows.rows.count == 2)
