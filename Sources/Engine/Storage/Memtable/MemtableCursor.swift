@@ -53,12 +53,13 @@ package final class MemtableCursor {
 
     /// Goes to the next entry. Only after `seek(atOrAfter:)`.
     ///
-    /// - Parameter lines: how many cache lines of the rows ahead are fetched.
-    package func next(lines: Int = 3) {
+    /// - Parameter fetchesValues: for a caller that reads every value whole.
+    package func next(fetchesValues: Bool = false) {
         if isAtMarker {
             marker = memtable.markers.next(marker)
         } else {
-            row = memtable.rows.next(row, lines: lines)
+            if fetchesValues { memtable.rows.prefetchValue(after: row) }
+            row = memtable.rows.next(row)
         }
         chooseSmaller()
     }

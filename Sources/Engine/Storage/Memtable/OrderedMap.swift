@@ -238,6 +238,14 @@ package struct OrderedMap {
         return settled(Position(leaf: position.leaf, index: position.index + 1))
     }
 
+    /// Fetches the start of a value ahead, whose entry `next` has fetched. A value that has grown no longer follows its key.
+    func prefetchValue(after position: Position) {
+        let ahead = position.index + OrderedMap.lookahead / 2
+        guard ahead < nodeCount(position.leaf) else { return }
+        let value = value(Position(leaf: position.leaf, index: ahead))
+        prefetch(value.base, lines: min(value.count / OrderedMap.lineSize + 2, 16))
+    }
+
     /// The place before `position`.
     package func previous(_ position: Position) -> Position {
         let ahead = position.index - OrderedMap.lookahead

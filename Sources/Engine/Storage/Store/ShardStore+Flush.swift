@@ -269,7 +269,7 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
             try output.writer.add(key: key, value: value)
             done += key.count + value.count
             entryCount += 1
-            cursor.next(lines: min((key.count + value.count) / OrderedMap.lineSize + 2, 12))
+            cursor.next(fetchesValues: true)
         }
         self.output = nil
         return .some(try files.publish(output, schema: schema, ranges: ranges, removing: []))
