@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Cluster
 internal import Environment
 package import Model
 package import Node
@@ -26,6 +27,15 @@ extension Node {
             }
         }
         return masks
+    }
+
+    /// The schema after a plan, with the tokens that its new colocated keyspaces would get now.
+    package func placedSchema(of plan: RestorePlan) async -> Schema {
+        guard let member else { return plan.schema }
+        let placed: [SchemaEdit] = await completion { [edits = plan.edits] done in
+            member.control.execute { done(member.gossip.load(member).choosingTokens(for: edits)) }
+        }
+        return placed.reduce(into: plan.schema) { if case .putKeyspace = $1 { $0.apply($1, version: $0.version) } }
     }
 
     /// Puts a snapshot back into its table; `done` is called with how many SSTables came. In a cluster each node does so for

@@ -2,6 +2,7 @@
 """A colocated keyspace lives on one set of replicas, through everything that moves or restores data."""
 
 import json
+import subprocess
 from contextlib import ExitStack
 
 import pytest
@@ -118,3 +119,21 @@ def test_tools_and_movements_follow_the_replicas(start, tmp_path):
     leaver.admin("decommission")
     nodes.remove(leaver)
     check(nodes[0])
+
+
+def test_a_restore_needs_only_the_replicas_that_a_new_keyspace_gets(start, tmp_path):
+    node = start("0", seeds=None)
+    others = [start(name, seeds=node) for name in "12"]
+    wait_for(lambda: node.admin("status").count("\nUN ") == 3, "three nodes that are up")
+    cql(node, f"CREATE KEYSPACE shop WITH {TWO} AND colocated = true; CREATE KEYSPACE spread WITH {TWO}")
+    cql(node, "CREATE TABLE shop.t (k int PRIMARY KEY);" + "".join(f"INSERT INTO shop.t (k) VALUES ({key});" for key in KEYS))
+    node.admin("backup", tmp_path / "backup")
+    # Two replicas of some token stay up.
+    kept = owners([node, *others])
+    [down] = [each for each in [node, *others] if each not in kept]
+    down.kill()
+    wait_for(lambda: all("\nDN " in each.admin("status") for each in kept), "the node to be down")
+    restore = [BINARY, "admin", "--port", str(kept[0].admin_port), "restore", tmp_path / "backup", "--as", "copy"]
+    assert "is down" in subprocess.run([*restore, "spread"], capture_output=True, text=True, check=False).stderr
+    output_of(*restore, "shop")
+    assert is_colocated(kept[0], "copy") and sorted(row["k"] for row in rows(kept[0], "SELECT k FROM copy.t")) == KEYS

@@ -156,8 +156,8 @@ def test_a_view_with_another_pipeline_keeps_only_the_known_grants_of_its_time(ne
     assert early.changed.find_one()["number"] == late.changed.find_one()["number"] == "4111"
 
 
-@pytest.mark.parametrize("source", ["followed", "one view", "snapshot"])
-def test_later_grants_on_readers_of_a_widened_view_end_or_get_a_warning(new_shop, source):
+@pytest.mark.parametrize("source", ["followed", "one view", "no time", "no roles", "snapshot"])
+def test_later_grants_on_dropped_views_and_on_readers_of_a_widened_one_end(new_shop, source):
     shop = new_shop()
     db = shop.client.shop
     db.cards.insert_one({"number": "4111"})
@@ -179,7 +179,10 @@ def test_later_grants_on_readers_of_a_widened_view_end_or_get_a_warning(new_shop
                     yield name
 
     early = reader("early")
-    if source != "snapshot":
+    if source in ("no time", "no roles"):
+        shop.admin("backup", shop.backup, *(["shop"] if source == "no roles" else []))
+        restore = ["restore", shop.backup]
+    elif source != "snapshot":
         restore = ["restore", "--cluster-time", "--at", shop.follow(), shop.backup]
     else:
         restore = ["restoresnapshot", "-t", shop.admin("snapshot", "shop")["name"]]
@@ -191,19 +194,11 @@ def test_later_grants_on_readers_of_a_widened_view_end_or_get_a_warning(new_shop
     assert list(exposing(late)) == ["plain"]
     db.dropped.drop()
     db.plain.drop()
-    if source != "snapshot":
-        now = datetime.datetime.now(datetime.UTC).isoformat()
-        wait_for(lambda: shop.follow() > now, "the drops in the backup")
     report = shop.admin(*restore, *(["shop.dropped"] if source == "one view" else ["shop", "--replace"]))
-    warned = dict(re.findall(r"view shop.(\w+) may show more .*? to (.*?);", str(report["warnings"])))
-    assert set(exposing(late)) == set(warned)
-    if source == "followed":
-        assert warned == {"plain": "shop.role:late"} and list(exposing(early)) == names
-        assert "shop.role:late on shop.joined" in str(report["plan"])
-    elif source == "one view":
-        assert not warned and list(exposing(early)) == ["dropped"] and "shop.role:late on shop.dropped" in str(report["plan"])
-    else:
-        assert set(warned) == set(exposing(early)) == {"outer", "joined", "dropped", "plain"}
+    assert list(exposing(late)) == []
+    assert list(exposing(early)) == {"followed": names, "no time": names, "one view": ["dropped"]}.get(source, [])
+    ended = re.findall(r"loses a grant to shop.role:late on shop.(\w+)", str(report["plan"]))
+    assert set(ended) == ({"dropped"} if source == "one view" else set(names))
 
 
 def test_read_write_cannot_uncover_a_masked_column(new_shop):

@@ -145,7 +145,7 @@ struct RestoreCommand: ConnectedCommand {
         var report = newReport(of: selection, from: backup, at: time)
         var common: [String: AdminRequest.Value] = ["id": .text(mark(of: backup, at: cut))]
         if replace { common["replace"] = .flag(true) }
-        var identity = common.merging(["schema": .base64(sentSchema(of: selection, from: source).encoded)]) { $1 }
+        let identity = common.merging(["schema": .base64(sentSchema(of: selection, from: source).encoded)]) { $1 }
         func begin(isDryRun: Bool, sendsOriginal: Bool = false) async throws -> RestoreStep {
             var arguments = identity.merging(["merge": .flag(merge), "dry_run": .flag(isDryRun)]) { $1 }
             if newName != nil { arguments["renamed"] = .flag(true) }
@@ -161,10 +161,6 @@ struct RestoreCommand: ConnectedCommand {
         // Only a followed backup knows the grants of a time. A node without `details` would refuse the argument.
         let returnsGrants = at != nil && newName == nil && step.details != nil
         let created = selection.saved.tables.map(\.title).filter { returnsGrants && step.existing?.contains($0) == false }
-        if let redefined = (source as? ReplayedBackup)?.redefined(among: created), !redefined.isEmpty {
-            identity["redefined"] = .texts(redefined)
-            step = try await begin(isDryRun: true)
-        }
         var roles = try await restoreRoles(of: source, with: selection.restored, created: created, client, isDryRun: true)
         try await source.prepare(tables)
         let replaced = tables.filter { replace && step.existing?.contains(selection.source(of: $0).title) != false }

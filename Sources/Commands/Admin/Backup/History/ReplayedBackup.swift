@@ -92,26 +92,6 @@ final class ReplayedBackup: RestoreSource {
         return Entry.blocks(of: overlay.applied(to: base, of: table), table: table)
     }
 
-    /// Those of some views of documents whose last definition in the history differs from that of the time.
-    func redefined(among titles: [String]) -> [String] {
-        let views = schema.tables.filter { $0.isDocumentView && titles.contains($0.title) }
-        guard !views.isEmpty, !schema.roles.all.isEmpty else { return [] }
-        var last: [String: TableSchema] = [:]
-        var newest = backup.schema
-        // Damage after the time must not stop the restore.
-        try? log.read(log.segments) { block in
-            if case .schema(let later) = block { newest = later }
-            guard case .seal(let seal) = block, seal.end >= time else { return true }
-            for record in try BackupRecord.decoded(Array(seal.definitions ?? Data()))
-            where record.kind == .definition && record.time > time {
-                for case .putTable(let view) in try record.value.decodeAll(SchemaEdit.init(from:)) { last[view.title] = view }
-            }
-            for view in views { last[view.title] = newest.table(view.keyspace, view.name) ?? last[view.title] }
-            return true
-        }
-        return views.filter { (last[$0.title] ?? $0).collection != $0.collection }.map(\.title)
-    }
-
     /// Follows the catalog up to the time, and returns the last schema from before it.
     private func readCatalog() throws -> Schema {
         var latest = backup.schema

@@ -20,7 +20,6 @@ enum BackupCommands {
     private static let schema: Argument = Argument("schema", .text, "The encoded schema edits, in base64.")
     private static let id: Argument = Argument("id", .text, "The backup's id.")
     private static let replace: Argument = Argument("replace", .flag, "Fill staging tables, which then replace the existing ones.")
-    private static let redefined: Argument = Argument("redefined", .texts, "Dropped views that last had another definition.")
 
     static let all: [NodeCommand] = own + HistoryCommands.all
 
@@ -67,7 +66,7 @@ enum BackupCommands {
             "Check a backup's schema for conflicts, and create what is missing.",
             [
                 schema, id, Argument("merge", .flag, "Accept tables that contain data."), Argument("dry_run", .flag, "Only check."),
-                Argument("renamed", .flag, "The names are new, so check them too."), replace, redefined,
+                Argument("renamed", .flag, "The names are new, so check them too."), replace,
                 Argument("original", .text, "The schema under its saved names, whose later masks the new tables get."),
             ],
             needs: NodeCommand.restoring
@@ -90,7 +89,7 @@ enum BackupCommands {
             "restorefinish",
             .change,
             "Check unique indexes, and mark a restore as complete.",
-            [schema, id, replace, redefined],
+            [schema, id, replace],
             needs: NodeCommand.restoring
         ) {
             (arguments, context) throws(AdminFailure) in try await Restore(arguments, context).finish()

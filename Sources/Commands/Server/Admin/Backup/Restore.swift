@@ -25,7 +25,6 @@ struct Restore: Sendable {
     private let target: RestoreTarget
     /// Set with `--replace`.
     private let replacement: Replacement?
-    private var redefinedViews: [String] = []
 
     private var node: Node { target.context.node }
 
@@ -33,7 +32,6 @@ struct Restore: Sendable {
         let originals = try arguments.text("original") == nil ? nil : arguments.savedSchema("original")
         let replaces = arguments.flag("replace", default: false)
         try self.init(arguments.savedSchema(), originals: originals, mark: Self.mark(arguments), replaces: replaces, context)
-        redefinedViews = arguments.texts("redefined")
     }
 
     /// For the tables of one node's snapshots, or of all nodes'. With a mark, they replace the present ones.
@@ -125,7 +123,7 @@ struct Restore: Sendable {
         let unlinked = plan.translations.filter { files[$0.source.qualifiedName]?.links($0, plan, on: node) != true }
         let written = Set(mark == nil ? unlinked.map(\.target.keyspace) : saved.keyspaceNames)
         let merged = plan.translations.filter { schema.table(id: $0.target.id).map(isMarked) == false }
-        let obstacles = target.obstacles(toWriting: written, in: plan.schema)
+        let obstacles = target.obstacles(toWriting: written, in: await node.placedSchema(of: plan))
         var check = check
         check.conflicts += obstacles + (replacement?.conflicts(in: schema) ?? [])
         check.add(plan, merged: merged, target)
@@ -139,7 +137,6 @@ struct Restore: Sendable {
         var step = describe(plan)
         step.warnings = try check.verdict(canReplace: replacement == nil && obstacles.isEmpty && step.existing != [])
         step.warnings += replacement?.typeWarnings(in: schema) ?? []
-        step.warnings += grants(in: schema).warnings
         step.clusterIds = await node.clusterIDs().map(\.description)
         guard !check.isDryRun else { return step }
         if mark != nil {
@@ -155,9 +152,7 @@ struct Restore: Sendable {
         return step
     }
 
-    private func grants(in schema: Schema) -> ViewGrants {
-        ViewGrants(saved: saved, present: schema, replaces: replacement != nil, redefined: redefinedViews)
-    }
+    private func grants(in schema: Schema) -> ViewGrants { ViewGrants(saved: saved, present: schema, replaces: replacement != nil) }
 
     /// What the lines of a plan say about the present tables.
     func describe(_ plan: RestorePlan) -> RestoreStep {

@@ -4,14 +4,14 @@ import AdminProtocol
 internal import Documents
 import Model
 
-/// A view that returns to a definition that may show more keeps only the grants that are known to have existed with it.
+/// A view that may show more after a restore keeps only the grants that are known to have existed at the saved time.
+///
+/// That is one that returns from a drop or to a wider definition, and each view that reads it.
 struct ViewGrants {
     /// Has no roles if the source does not know them.
     let saved: Schema
     let present: Schema
     let replaces: Bool
-    /// The dropped views whose last known definition is not the saved one.
-    let redefined: [String]
 
     /// The present roles without the grants that end.
     var remainingRoles: [RoleSchema] { saved.tables.reduce(into: present.roles.all) { endLater(on: $1, of: &$0) } }
@@ -20,33 +20,20 @@ struct ViewGrants {
     @discardableResult
     func endLater(on view: TableSchema, of roles: inout [RoleSchema]) -> [String] {
         guard mayShowMore(view) else { return [] }
-        // Without saved roles, the grants on an unchanged view only get a warning.
-        let unchanged = saved.roles.all.isEmpty ? [] : withReaders([view]).filter { !mayShowMore($0) }
-        return ([view] + unchanged).flatMap { each in
+        return ([view] + readers(of: view).filter { !mayShowMore($0) }).flatMap { each in
             takeLater(on: each, from: &roles)
                 .map { "\(PlannedRestore.losesGrant) \($0.role) on \(each.qualifiedName) (to give it again: \($0.statement))" }
         }
     }
 
-    /// Names the grants that stay for lack of facts: the last definition of a dropped view, or the roles of the saved time.
-    var warnings: [String] {
-        var roles = remainingRoles
-        let doubtful = saved.tables.filter { mayShowMore($0) || ($0.isDocumentView && present.table($0.keyspace, $0.name) == nil) }
-        return withReaders(doubtful).compactMap { view in
-            let names = Set(takeLater(on: view, from: &roles).map(\.role)).sorted().joined(separator: ", ")
-            guard !names.isEmpty else { return nil }
-            return "the view \(view.qualifiedName) may show more than when it was granted to \(names); check these grants"
-        }
-    }
-
-    /// Adds the views of documents that will read these at any depth, whether they are restored or not.
-    private func withReaders(_ views: [TableSchema]) -> [TableSchema] {
+    /// The views of documents that will read one at any depth, whether they are restored or not.
+    private func readers(of view: TableSchema) -> [TableSchema] {
         let (winner, loser) = replaces ? (saved, present) : (present, saved)
         var others = (winner.tables + loser.tables.filter { winner.table($0.keyspace, $0.name) == nil })
-            .filter { other in other.isDocumentView && !views.contains { $0 === other } }
+            .filter { $0.isDocumentView && $0 !== view }
             .map { (view: $0, inputs: $0.viewInputs) }
-        var found = views
-        var pending = views
+        var found: [TableSchema] = []
+        var pending = [view]
         while let input = pending.popLast() {
             let start = others.partition { $0.view.keyspace == input.keyspace && $0.inputs.contains(input.name) }
             pending += others[start...].map(\.view)
@@ -99,7 +86,8 @@ struct ViewGrants {
     }
 
     private func mayShowMore(_ view: TableSchema) -> Bool {
-        guard let current = present.table(view.keyspace, view.name) else { return redefined.contains(view.qualifiedName) }
+        // Privileges on a view of documents outlast its drop, and its last definition is unknown.
+        guard let current = present.table(view.keyspace, view.name) else { return view.isDocumentView }
         guard replaces else { return false }
         if view.isDocumentView || current.isDocumentView { return view.collection != current.collection }
         // A materialized view gets another query only by being created again.
