@@ -176,7 +176,7 @@ def shows_output(language, text):
         # What follows a prompted command is its output, however it begins.
         prompts = {line.startswith("$ ") for line in lines}
         return len(prompts) > 1 or not all(map(TYPED.match, lines))
-    is_code = language in ("python", "js", "swift", "sh", "sql", "yaml", "mermaid")
+    is_code = language in ("python", "java", "go", "js", "swift", "sh", "sql", "yaml", "mermaid")
     return not is_code or re.search(r"print\(.*  (#|//) |^\s*(#|//|--) *(=>|[Pp]rints|[Oo]utput)", text, re.MULTILINE) is not None
 
 
