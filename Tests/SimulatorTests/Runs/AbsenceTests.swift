@@ -134,6 +134,45 @@ import Testing
         #expect(try rows(cluster).isEmpty)
     }
 
+    enum Ending: CaseIterable { case jump, stop, crash }
+
+    /// The clock is wrong only for one statement, or for one run without peers.
+    @Test(arguments: [25, -200], Ending.allCases)
+    func anUnmeasuredSkewPutsNoDeletionOutsideAHold(seconds: Int64, ending: Ending) throws {
+        let cluster = try makeCluster(east: 1, west: 1, options: "gc_grace_seconds = 0")
+        let coordinator = cluster.machines[0]
+        try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0) USING TIMESTAMP 1")
+        run(seconds: 5)
+        try cluster.stop(cluster.machines[1])
+        if ending == .stop { try cluster.stop(coordinator) }
+        coordinator.clock.jump(microseconds: seconds * 1_000_000)
+        if ending == .stop { try cluster.start(coordinator) }
+        try cluster.execute("DELETE FROM k.t WHERE id = 0", at: .one)
+        if ending == .stop { try cluster.stop(coordinator) }
+        if ending == .crash { coordinator.crash(.none) }
+        coordinator.clock.jump(microseconds: -seconds * 1_000_000)
+        if ending != .jump { try cluster.start(coordinator) }
+        run(seconds: 3)
+        try cluster.start(cluster.machines[1])
+        run(seconds: 70)
+        try cluster.compact()
+        #expect(try filesAfterCompaction(cluster) == 1)
+        #expect(try rows(cluster).isEmpty)
+        try cluster.repair()
+        run(seconds: 3)
+        #expect(try cluster.member(coordinator).absences.absences.gaps.isEmpty)
+    }
+
+    @Test(arguments: [(90, 10), (110, 110)]) func onlyALaterRepairCoversASlowDeletion(begun: Int64, proven: Int64) {
+        let id = UUID(high: 1, low: 1)
+        var absences = Absences()
+        absences.noteHeard(NodeID(id), at: 100)
+        absences.noteAway(NodeID(id), startedAt: 0)
+        absences.repairs.succeeded(id, .all, begun: begun)
+        _ = absences.cover(deletedAt: 10, since: 120)
+        #expect(absences.repairs.provenTime(id, .all) == proven)
+    }
+
     @Test func theAgeOfAFileDatesItsFutureTimestamps() throws {
         let cluster = try makeCluster(east: 1, west: 1, planted: [.purgeDespiteAbsence])
         let members = try cluster.machines.map(cluster.member)

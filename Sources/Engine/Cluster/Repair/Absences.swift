@@ -60,6 +60,18 @@ package struct Absences: Sendable, Equatable {
         for (peer, gap) in gaps where gap.end >= time { gaps[peer]?.start = Gap.undated }
     }
 
+    /// Makes the gaps that had not ended by `time` cover a tombstone that has just arrived, and returns whether that changed any.
+    package mutating func cover(deletedAt: Int64, since time: Int64) -> Bool {
+        var hasChanged = false
+        for (peer, gap) in gaps where gap.end >= time {
+            gaps[peer]?.start = min(gap.start, deletedAt)
+            // A repair from before the absence has not seen it, whatever its time.
+            let hasBackdated = repairs.backdate(to: deletedAt, through: min(gap.missedSince, gap.end - 1))
+            hasChanged = hasChanged || hasBackdated || deletedAt < gap.start
+        }
+        return hasChanged
+    }
+
     /// Some replica may lack tombstones of any age, whatever repairs have shown before.
     package mutating func noteLoss(among peers: [NodeID], now: Int64) {
         for peer in peers where gaps[peer]?.isOpen == false { gaps[peer] = gaps[peer].map { Gap(start: $0.start, end: now) } }

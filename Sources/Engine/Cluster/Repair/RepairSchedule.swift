@@ -192,6 +192,14 @@ package struct RepairSchedule: Sendable, Equatable {
         return true
     }
 
+    /// Lets the proofs of a period count only for its start, and returns whether there were any.
+    package mutating func backdate(to start: Int64, through end: Int64) -> Bool {
+        let isAffected = { (span: Span) in span.time > start && span.time <= end }
+        guard proven.values.contains(where: { $0.contains(where: isAffected) }) else { return false }
+        proven = proven.mapValues { spans in spans.map { isAffected($0) ? Span(range: $0.range, time: start) : $0 } }
+        return true
+    }
+
     /// Forgets what is proven of a table.
     package mutating func forget(_ table: UUID) { proven[table] = nil }
 

@@ -60,6 +60,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     let verifier: HoldVerifier = HoldVerifier()
     /// Set while no peer has a gap: all replicated tables of this schema then have this one horizon.
     @MemberOwned private var common: (schema: Schema, view: ClusterView, horizon: PurgeHorizon)?
+    /// The earliest time of the deletions that have arrived in each of the last seconds of the monotonic clock.
+    @MemberOwned private var arrivals: [Int64: Int64] = [:]
 
     init(_ node: Node, notice: (String) -> Void) {
         file = CheckedFile("\(node.options.dataDirectory)/cluster/absences", node.environment.fileSystem)
@@ -78,6 +80,14 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
 
     func save(_ member: ClusterMember) {
         guard member.identity != nil else { return }
+        if member.isStopped {
+            coverArrivals(member)
+            // A peer may be down unnoticed. The next start opens a gap for each anyway.
+            if let start = arrivals.values.min() {
+                absences.adopt(start: start, of: Array(absences.lastHeard.keys), now: member.wallTime)
+            }
+            checkClocks(member)
+        }
         var contents = ByteWriter(capacity: 256)
         contents.append(UInt8(1))
         absences.encode(to: &contents)
@@ -101,6 +111,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         // This node may now share ranges with a peer whose absence only others have seen, or still remember.
         if hasNewPeers, let start = earliestGapOfPeers(member) { absences.adopt(start: start, of: peers, now: now) }
         guard hasNewPeers || absences.gaps != before.gaps else { return }
+        coverArrivals(member)
         placementEpoch = view.placementEpoch
         holds = [:]
         savedAt = 0
@@ -112,8 +123,25 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             .min().map { $0 == Absences.Gap.undated ? $0 : max($0, 0) }
     }
 
+    /// Widens the gaps to the deletions that arrive around them, since a coordinator's clock may be wrong without anyone noticing.
+    private func coverArrivals(_ member: ClusterMember) {
+        let times = member.node.shards.reduce(into: DeletionTimes()) { $0.formUnion($1.store.takeArrivals()) }
+        let now = member.wallTime
+        let slot = member.now / Self.second
+        if times.latestWrite > (now + Self.skewMax) / Self.second { skewedAt = member.now }
+        if times.earliest <= now / Self.second {
+            arrivals[slot] = min(arrivals[slot] ?? .max, max(times.earliest, 0) * Self.second)
+        }
+        if let earliest = arrivals.values.min(), absences.cover(deletedAt: earliest, since: now - Self.returnMargin) {
+            holds = [:]
+            savedAt = 0
+        }
+        arrivals = arrivals.filter { slot - $0.key < Self.skewMemory / Self.second }
+    }
+
     /// A deletion has its time from its coordinator's clock. Peers may have seen a wrong one while this node was down.
     private func checkClocks(_ member: ClusterMember) {
+        coverArrivals(member)
         if member.clocks.skew > Self.skewMax { skewedAt = member.now }
         let isSkewed = skewedAt.map { member.now - $0 < Self.skewMemory } == true
         guard isSkewed || earliestGapOfPeers(member) == Absences.Gap.undated else { return }
@@ -209,7 +237,10 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         let now = member.wallTime
         // A silent peer may be down, which gossip takes 20 s to notice. The limit also holds if this process is suspended.
         let heard = view.replicaPeers.filter { absences.gaps[$0]?.isOpen != true }.map { absences.lastHeard[$0] ?? 0 }.min()
-        let limit = heard.map { (now - $0 < Self.heartbeatAgeMax ? now + Self.heartbeatAgeMax : $0) / Self.second } ?? .max
+        let missed = heard.map {
+            now - $0 < Self.heartbeatAgeMax ? now + Self.heartbeatAgeMax : min($0, arrivals.values.min() ?? .max)
+        }
+        let limit = missed.map { $0 / Self.second } ?? .max
         let isPlanted = member.node.environment.planted.contains(.purgeDespiteAbsence)
         var horizons: [UUID: PurgeHorizon] = [:]
         var presences: [UUID: Range<Int64>] = [:]

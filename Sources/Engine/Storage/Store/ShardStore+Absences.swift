@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 internal import Environment
 package import Model
+internal import Synchronization
 
 extension TableStore {
     /// Whether a replica may have missed a tombstone of a file, or a value that expires, with a time before `horizon`.
@@ -63,6 +65,23 @@ extension LiveSSTable {
 }
 
 extension ShardStore {
+    /// The times of the deletions that have arrived since the last call, which any thread may make.
+    package func takeArrivals() -> DeletionTimes { arrivals.withLock { exchange(&$0, with: DeletionTimes()) } }
+
+    func noteArrival(_ key: ByteView, _ value: ByteView, in table: TableSchema) throws(MalformedBytes) {
+        let times = try DeletionTimes(key: key, value: value)
+        guard !times.isEmpty, table.purging.heedsAbsences, table.keyspace != "system" else { return }
+        arrivals.withLock { $0.formUnion(times) }
+    }
+
+    /// Only its files show that an earlier run had a fast clock.
+    func noteOpening(of files: [LiveSSTable]) {
+        for file in files {
+            let written = min(file.reader.statistics.createdAt / 1_000_000, file.reader.statistics.maxLocalTime)
+            arrivals.withLock { $0.latestWrite = max($0.latestWrite, written) }
+        }
+    }
+
     /// Sets the times before which no replica has missed a tombstone by being down, by storage id.
     package func note(absenceHorizons: [UUID: PurgeHorizon], presences: [UUID: Range<Int64>]) {
         for (storageID, horizon) in absenceHorizons {

@@ -3,6 +3,7 @@
 package import Bytes
 package import Environment
 package import Model
+internal import Synchronization
 
 /// The engine of one shard: its commit log, its tables, their flushes and compactions.
 ///
@@ -228,6 +229,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         table.awaitedCount = awaitedTables.removeValue(forKey: schema.storageID) ?? 0
         table.repairHorizon = repairHorizons.map { $0[schema.storageID] ?? .never }
         if schema.keyspace == "system" { table.absenceHorizon = PurgeHorizon(.max) }
+        noteOpening(of: sstables)
         tables.add(table)
         publishIndexes(table)
     }
@@ -363,4 +365,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         idleWaiters.removeAll()
         for waiter in waiters { waiter() }
     }
+
+    /// See `takeArrivals`.
+    let arrivals: Mutex<DeletionTimes> = Mutex(DeletionTimes())
 }
