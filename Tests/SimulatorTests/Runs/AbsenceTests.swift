@@ -14,6 +14,7 @@ import Testing
 @Suite final class AbsenceTests {
     private static let timeout: String = "gc_grace_seconds = 5 AND tombstone_gc = {'mode': 'timeout'}"
     private let world: World = World(seed: 1)
+    private var featureLevel: Int?
 
     deinit { world.end() }
 
@@ -21,6 +22,7 @@ import Testing
     private func makeCluster(east: Int, west: Int, options: String = timeout, planted: PlantedBugs = []) throws -> OperatedCluster {
         let cluster = OperatedCluster(world, planted: planted)
         cluster.isLone = false
+        cluster.featureLevel = featureLevel
         cluster.repairsBySchedule = false
         for index in 0..<east + west { try cluster.add(in: index < east ? "east" : "west") }
         try cluster.execute(
@@ -209,7 +211,8 @@ import Testing
         #expect(try rows(cluster).isEmpty)
     }
 
-    @Test func aReplicaWithABadDiskCountsAsAbsent() throws {
+    @Test(arguments: [5, 6]) func aReplicaWithABadDiskCountsAsAbsent(level: Int) throws {
+        featureLevel = level
         let cluster = try makeCluster(east: 1, west: 1)
         let bad = cluster.machines[1]
         let node = try cluster.member(bad).node
@@ -220,10 +223,16 @@ import Testing
         try cluster.execute("DELETE FROM k.t WHERE id = 0", at: .one)
         run(seconds: 20)
         #expect(try filesAfterCompaction(cluster) == 1)
+        #expect(try cluster.member(bad).gossip.gossiper.own[.diskFailing] == (level == 6 ? "true" : nil))
         bad.crash(.none)
         bad.disk.writeErrorShare = 0
         try cluster.start(bad)
         #expect(try rows(cluster).isEmpty)
+        try cluster.settle()
+        run(seconds: 3)
+        try cluster.repair()
+        run(seconds: 3)
+        #expect(try filesAfterCompaction(cluster) == 0)
     }
 
     @Test func theLowestHostIDPrevailsIfEqualSidesHaveBothPurged() throws {

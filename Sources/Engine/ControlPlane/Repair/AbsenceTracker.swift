@@ -62,6 +62,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     @MemberOwned private var common: (schema: Schema, view: ClusterView, horizon: PurgeHorizon)?
     /// The earliest time of the deletions that have arrived in each of the last seconds of the monotonic clock.
     @MemberOwned private var arrivals: [Int64: Int64] = [:]
+    /// Whether the last tick has announced a failing disk as a loss of rows.
+    @MemberOwned private var isDiskLoss: Bool = false
 
     init(_ node: Node, notice: (String) -> Void) {
         file = CheckedFile("\(node.options.dataDirectory)/cluster/absences", node.environment.fileSystem)
@@ -174,6 +176,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             member.gossip.say(.lostRowsAt, String(startedAt))
             observe(member)
         }
+        announceDisk(member)
         let now = member.wallTime
         let gaps = absences.gaps
         absences.keepOnly(Set(member.coordinator.view.replicaPeers), now: now)
@@ -183,18 +186,29 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         noteNewTables(member, isCurrent: isCurrent)
         tellShards(member)
         if isCurrent, !gaps.isEmpty { absences.close(except: holds.values.reduce(into: []) { $0.formUnion($1.peers) }) }
-        if absences.gaps.isEmpty {
+        if absences.gaps.isEmpty, !isDiskLoss {
             member.gossip.say(.lostRowsAt, "")
             try? lostRows.take()?.noteRepaired()
         }
         staleRanges.tick(member)
         if !member.repairsBySchedule, !absences.gaps.isEmpty { verifier.tick(member) }
         if member.coordinator.view.featureLevel >= .exactAnswers {
-            member.gossip.say(.diskFailing, member.node.diskWatch.isFailing ? "true" : "")
             droppedHints.tick(member, hasAbsences: !absences.gaps.isEmpty)
         }
         member.gossip.say(.unrepairedSince, absences.gaps.values.map(\.start).min().map { String($0) } ?? "")
         if gaps != absences.gaps || abs(now - savedAt) > Self.saveInterval { save(member) }
+    }
+
+    /// Below level 6, each second of a failing disk counts as a loss of rows, for which nodes of 0.4.0 keep their tombstones too.
+    private func announceDisk(_ member: ClusterMember) {
+        let isFailing = member.node.diskWatch.isFailing
+        let hasKey = member.coordinator.view.featureLevel >= .exactAnswers
+        if hasKey { member.gossip.say(.diskFailing, isFailing ? "true" : "") }
+        guard exchange(&isDiskLoss, with: isFailing && !hasKey) || isDiskLoss else { return }
+        let time = String(member.wallTime)
+        member.gossip.say(.lostRowsAt, time)
+        // This node opens its own gaps afterwards, because saving them could hang.
+        if isDiskLoss { knownLosses[member.id] = time } else { observe(member) }
     }
 
     /// A table that is created while all peers are present needs no repair for earlier absences.

@@ -24,6 +24,7 @@ final class OperatedCluster {
     private let planted: PlantedBugs
     /// The microseconds that were skipped, which a new machine's clock must show too.
     private var skipped: Int64 = 0
+    var featureLevel: Int?
 
     init(_ world: World, planted: PlantedBugs) {
         self.world = world
@@ -88,6 +89,7 @@ final class OperatedCluster {
     func start(_ machine: Machine) throws {
         starts += 1
         var options = NodeOptions(dataDirectory: "/data", shardCount: 1 + machine.index % 2)
+        options.featureLevelLimit = featureLevel
         options.store.memtableSpace = 64 << 10
         options.store.blockCacheSize = 64 << 10
         options.commitLog.segmentSize = 16 << 10
