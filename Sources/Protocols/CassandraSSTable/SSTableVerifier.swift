@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 package import Model
 
 /// Reads an SSTable to its end, to find everything that would stop its import before anything is written.
@@ -10,6 +10,8 @@ package final class SSTableVerifier {
     private let validator: EntryValidator
     /// The digest cannot be checked after a part of the file was read twice.
     private var hasSkipped: Bool = false
+    /// Gets each entry, in the form that a mutation has.
+    package var observe: (_ key: ByteView, _ value: ByteView) -> Void = { _, _ in }
 
     /// - Parameter scanner: one that has read no entry yet.
     package init(_ scanner: SSTableScanner, table: TableSchema) {
@@ -44,20 +46,26 @@ package final class SSTableVerifier {
         }
     }
 
+    private func check(key: ByteView, value: ByteView) -> String? {
+        if let problem = validator.problem(key: key, value: value) { return problem }
+        observe(key, value)
+        return nil
+    }
+
     private func problem() -> String? {
         switch scanner.entry {
         case .partition:
             guard let deletion = scanner.deletion else { return nil }
             var value = ByteWriter()
             EntryHeader.appendPartitionDeletion(deletion, to: &value)
-            return validator.problem(key: scanner.key.view, value: value.view)
+            return check(key: scanner.key.view, value: value.view)
         case .row:
             guard !RowMerge.isEmpty(scanner.value.view) else { return nil }
             rowCount += 1
-            return validator.problem(key: scanner.key.view, value: scanner.value.view)
+            return check(key: scanner.key.view, value: scanner.value.view)
         case .marker:
             var problem: String?
-            scanner.emitClosedRanges { problem = problem ?? validator.problem(key: $0, value: $1) }
+            scanner.emitClosedRanges { problem = problem ?? check(key: $0, value: $1) }
             return problem
         }
     }

@@ -331,9 +331,22 @@ def test_an_import_of_all_files_deletes_what_separate_ones_have_revived(node, se
     create(session, table)
     load(table, backups(tmp_path, table, "23"))
     purge(node, session, table)
-    for numbers in ("1", "123"):
-        load(table, backups(tmp_path, table, numbers))
+    before = rows(session, table)
+    assert "can bring deleted rows back" in load(table, backups(tmp_path, table, "1"), code=3)
+    assert rows(session, table) == before
+    load(table, backups(tmp_path, table, "1"), "--fresh")
+    load(table, backups(tmp_path, table, "123"))
     assert rows(session, table) == EXPECTED[table]["rows"]
+
+
+def test_a_snapshot_is_refused_only_if_it_is_older_than_purgeable_deletions(session, load, tmp_path):
+    create(session, "counters")
+    load("counters", backups(tmp_path, "counters", "23"))
+    folder = backups(tmp_path, "counters", "1").rename(tmp_path / "snapshot")
+    for grace, date, code in [(10**9, "1980-01-01", 0), (0, "1980-01-01", 3), (0, "2027-01-01", 0)]:
+        session.execute(f"ALTER TABLE counters WITH gc_grace_seconds = {grace}")
+        (folder / "manifest.json").write_text(json.dumps({"created_at": f"{date}T00:00:00Z"}))
+        load("counters", folder, "--dry-run", code=code)
 
 
 def test_a_truncated_or_recreated_table_loads_its_files_again(session, load):

@@ -118,7 +118,10 @@ struct CassandraImport {
             checkpoint = saved
             output.line("Resuming after \(Text.count(saved.counts.rows, "row")); --fresh starts over")
         } else {
-            try verify(finder.sstables, destination, size: size)
+            if !options.fresh {
+                try catchUp.refuseOutdated(scanners, for: destination.table, now: environment.clock.secondsSinceEpoch())
+            }
+            catchUp.note(try verify(finder.sstables, destination, size: size))
             checkpoint.warnings = Set(keyWarnings.compactMap(\.self)).sorted() + catchUp.warnings
         }
         checkpoint.warnings.forEach(output.warn)
@@ -176,7 +179,12 @@ struct CassandraImport {
         try? stateFile.write(Array(checkpoint.text.utf8))
     }
 
-    private func verify(_ sstables: [SSTableDescriptor], _ destination: LoadDestination, size: Int) throws(ImportError) {
+    private func verify(
+        _ sstables: [SSTableDescriptor],
+        _ destination: LoadDestination,
+        size: Int
+    ) throws(ImportError) -> DeletionTimes {
+        var deletions = DeletionTimes()
         var progress = Progress(output, now: now, totalBytes: size, unit: "rows verified")
         defer { progress.clear() }
         var (rows, bytes) = (0, 0)
@@ -186,6 +194,7 @@ struct CassandraImport {
         for sstable in sstables {
             let scanner = try scanner(sstable, destination)
             let verifier = SSTableVerifier(scanner, table: destination.table)
+            verifier.observe = { if let times = try? DeletionTimes(key: $0, value: $1) { deletions.formUnion(times) } }
             func step() throws(CassandraError) -> Bool {
                 try verifier.step { refusal in
                     refusedCount += 1
@@ -221,6 +230,7 @@ struct CassandraImport {
                     + "dropping and adding \(column)"
             )
         }
+        return deletions
     }
 
     private func write(

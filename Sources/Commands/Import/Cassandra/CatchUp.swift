@@ -4,6 +4,7 @@ internal import Bytes
 internal import CassandraSSTable
 internal import Environment
 internal import Model
+internal import Storage
 internal import TextFormat
 internal import ToolSupport
 
@@ -40,7 +41,7 @@ struct CatchUp {
             if hasData { warnOfDrop(of: name, at: time, in: table) }
         }
         // Incremental backups have every flushed tombstone, however old they are.
-        let snapshots = folders.filter { FilePath.name(of: InputStore.resolved($0.path)) != "backups" }
+        let snapshots = folders.filter { !$0.isBackups }
         let times = snapshots.compactMap(\.time)
         if !hasData { begun.snapshotTime = times.min() }
         completed = begun
@@ -64,6 +65,34 @@ struct CatchUp {
         let loaded = Set(begun.files)
         for scanner in scanners { scanner.isLoaded = scanner.fingerprint.map(loaded.contains) == true }
         completed.files = others + named.sorted()
+    }
+
+    mutating func note(_ deletions: DeletionTimes) {
+        begun.note(deletions)
+        completed.note(deletions)
+    }
+
+    /// Refuses new files that are older than tombstones which the table has loaded, and no longer has to keep.
+    ///
+    /// They are safe beside all files that were loaded before, since the merge then applies those tombstones.
+    func refuseOutdated(_ scanners: [SSTableScanner], for table: TableSchema, now: Int64) throws(ImportError) {
+        let horizon = table.purging.graceHorizon(now: now)
+        guard let deleted = begun.deletedThrough, begun.graceStart ?? .max < horizon,
+            !Set(begun.files).isSubset(of: scanners.compactMap(\.fingerprint))
+        else { return }
+        for scanner in scanners where !scanner.isLoaded {
+            // Old timestamps do not date a snapshot, whose files may come from a recent compaction.
+            guard let folder = folders.first(where: { $0.path == scanner.sstable.folder }),
+                let time = folder.isBackups ? scanner.minTimestamp : folder.time, time <= deleted, time / 1_000_000 < horizon
+            else { continue }
+            throw .failure(
+                """
+                \(scanner.sstable.dataPath) can bring deleted rows back: its data of \(Self.text(time)) is older than deletions \
+                that the table has loaded, whose grace period is over. Name the files of all earlier imports too, or pass --fresh \
+                to load it anyway\(CassandraImport.nothingWritten)
+                """
+            )
+        }
     }
 
     /// Warns of files that are new to the table, but older than its tombstones. They may be another node's, so they load.
@@ -116,4 +145,8 @@ struct CatchUp {
     static func text(_ microseconds: Int64) -> String {
         ValueCoding.timestamp(milliseconds: microseconds / 1000).withView(CQLType.timestamp.literal)
     }
+}
+
+extension SnapshotFolder {
+    fileprivate var isBackups: Bool { FilePath.name(of: InputStore.resolved(path)) == "backups" }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Model
+internal import Storage
 
 /// What a table remembers of the snapshots that it has taken, in its option `extensions`.
 ///
@@ -18,6 +19,10 @@ struct SourceRecord: Equatable {
     var dropTimes: [String: Int64] = [:]
     /// The fingerprints of the SSTables that were loaded completely, the latest last.
     var files: [UInt64] = []
+    /// The earliest start of a grace period among the loaded tombstones, in seconds since 1970.
+    var graceStart: Int64?
+    /// The largest timestamp of those tombstones.
+    var deletedThrough: Int64?
 
     init() {}
 
@@ -28,9 +33,17 @@ struct SourceRecord: Equatable {
             let time = UInt64(digits, radix: 16).map(Int64.init(bitPattern:))
             if name == "table" { tableID = digits }
             if name == "snapshot" { snapshotTime = time }
+            if name == "grace_start" { graceStart = time }
+            if name == "deleted_through" { deletedThrough = time }
             if name == "files" { files = digits.matches(of: #/.{16}/#).compactMap { UInt64($0.output, radix: 16) } }
             if name.hasPrefix("dropped.") { dropTimes[String(name.trimmingPrefix("dropped."))] = time }
         }
+    }
+
+    mutating func note(_ times: DeletionTimes) {
+        guard times.maxTimestamp > .min else { return }
+        graceStart = min(graceStart ?? .max, times.earliest)
+        deletedThrough = max(deletedThrough ?? .min, times.maxTimestamp)
     }
 
     /// The table's `extensions` with this record, as a literal of CQL.
@@ -39,6 +52,8 @@ struct SourceRecord: Equatable {
         var entries = table.options.extensions.filter { !$0.key.hasPrefix(Self.family) }
         entries[prefix + "table"] = tableID
         entries[prefix + "snapshot"] = snapshotTime.map(Self.digits)
+        entries[prefix + "grace_start"] = graceStart.map(Self.digits)
+        entries[prefix + "deleted_through"] = deletedThrough.map(Self.digits)
         if !files.isEmpty { entries[prefix + "files"] = files.suffix(Self.fileCountMax).map(Self.digits).joined() }
         for (column, time) in dropTimes { entries[prefix + "dropped." + column] = Self.digits(time) }
         return "{" + entries.sorted(by: <).map { "\(CQLIdentifier.stringLiteral($0)): 0x\($1)" }.joined(separator: ", ") + "}"
