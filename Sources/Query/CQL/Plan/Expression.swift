@@ -182,6 +182,7 @@ extension Expression {
         else { return nil }
         try charge(list.count)
         var views: [ByteView?] = []
+        views.reserveCapacity(16)
         do throws(MalformedBytes) {
             var reader = try ElementReader(collection: list)
             while !reader.isAtEnd { views.append(try reader.next()) }
@@ -189,6 +190,7 @@ extension Expression {
             throw .invalid("malformed collection: \(error)")
         }
         var elements: [[UInt8]?] = []
+        elements.reserveCapacity(views.count)
         for view in views {
             if let reason = view.flatMap({ element.validate($0) }) { throw .invalid(reason) }
             guard let view else {

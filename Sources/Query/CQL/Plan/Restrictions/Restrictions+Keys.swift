@@ -72,25 +72,29 @@ extension Restrictions {
             let values = try choice.values([column], bindings)
             try size.multiply(by: values, "partitions")
             try charge(size.work)
-            combinations = combinations.flatMap { start in values.map { start + $0 } }
+            combinations = combinations.first?.isEmpty == true ? values : combinations.flatMap { start in values.map { start + $0 } }
         }
+        // Without a tie in the sort there are no duplicates, and nothing needs to be hashed.
+        var hasTies = false
         if combinations.count > 1 {
             // In the values' order, as Cassandra answers them.
             combinations = try combinations.meteredSorted { (a, b) throws(CQLError) in
-                for (index, column) in table.partitionKey.enumerated() {
-                    let order = try column.type.order(a[index], b[index])
+                for index in a.indices {
+                    let order = try table.partitionKey[index].type.order(a[index], b[index])
                     if order != 0 { return order < 0 }
                 }
+                hasTies = true
                 return false
             }
         }
         var seen: Set<[UInt8]> = []
         var partitions: [[UInt8]] = []
+        partitions.reserveCapacity(combinations.count)
         var writer = ByteWriter(capacity: 64)
         for values in combinations {
             let key = try PartitionKeyEncoding.key(values, table)
             try charge(32 + key.count / 4)
-            guard seen.insert(key).inserted else { continue }
+            guard !hasTies || seen.insert(key).inserted else { continue }
             writer.removeAll()
             key.withView { Key.appendPartition($0, to: &writer) }
             partitions.append(writer.array)
@@ -363,8 +367,8 @@ enum PartitionKeyEncoding {
 
     /// The serialized partition key of one value for each column.
     static func key(_ values: [[UInt8]], _ table: TableSchema) throws(CQLError) -> [UInt8] {
-        for (value, column) in zip(values, table.partitionKey) where value.count > valueSizeMax {
-            throw tooLong(value.count, " (partition key column \(column.name))")
+        for index in values.indices where values[index].count > valueSizeMax {
+            throw tooLong(values[index].count, " (partition key column \(table.partitionKey[index].name))")
         }
         guard values.count > 1 else {
             guard let value = values.first, !value.isEmpty else {
