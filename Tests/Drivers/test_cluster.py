@@ -111,6 +111,8 @@ def test_explain_analyze_has_the_figures_of_every_replica(nodes, each):
     totals, _ = analyze("UPDATE k.explained SET v = 9 WHERE p = 0 AND c = 1 IF v = 1")
     assert totals[0] >= 1 and totals[4] >= 2
     assert analyze("SELECT * FROM k.explained WHERE p IN (0, 1) AND c IN (2, 3, 20)") == ([2, 0, 2, 1, 3], [2, 2, 2])
+    assert analyze("SELECT * FROM k.explained WHERE p IN (0, 1, 0)") == ([20, 0, 20, 1, 3], [20, 20, 20])
+    assert analyze("SELECT * FROM k.explained WHERE p IN (0, 1) AND v = 2 ALLOW FILTERING") == ([20, 15, 5, 1, 3], [20, 20, 20])
 
 
 def test_counters_count_once_whichever_node_is_asked(each):

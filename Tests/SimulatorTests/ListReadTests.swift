@@ -136,6 +136,20 @@ extension SmallCluster {
         #expect(counts.sorted() == [1, 2])
     }
 
+    @Test func otherNodesSendOnlyTheSelectedColumns() throws {
+        let cluster = try cluster()
+        defer { cluster.world.end() }
+        try cluster.ask("CREATE KEYSPACE single WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+        try cluster.ask("CREATE TABLE single.t (p int PRIMARY KEY, v text, long text)")
+        let keys = "WHERE p IN (\(Self.list(0..<10)))"
+        try cluster.ask("UPDATE single.t SET v = 'a', long = '\(String(repeating: "x", count: 2000))' \(keys)")
+        let seen = try cluster.reads { () throws in
+            #expect(try cluster.allPages("SELECT v FROM single.t \(keys)") == Array(repeating: [[0x61]], count: 10))
+        }
+        #expect(seen.flags == [ReadListRequest.flag, ReadListRequest.flag])
+        #expect(seen.answerSize < 2000)
+    }
+
     @Test func rowsThatDoNotFitAreReadAlone() throws {
         let cluster = try cluster(value: String(repeating: "x", count: 300_000))
         defer { cluster.world.end() }

@@ -262,7 +262,7 @@ package struct ReadAnswer: MessageBody, Hashable {
             self.low = low
         }
 
-        fileprivate func append(to writer: inout ByteWriter) {
+        func append(to writer: inout ByteWriter) {
             writer.appendBigEndian(high)
             writer.appendBigEndian(low)
         }

@@ -8,7 +8,7 @@ internal import Model
 ///     usage = rows-read rows-filtered tombstones blocks count file-number*        all varints
 extension ReadUsage {
     /// Keeps the sums over many answers far from overflow.
-    private static let figureMax: Int = 1 << 32
+    static let figureMax: Int = 1 << 32
 
     func append(to writer: inout ByteWriter) {
         let files: [UInt64] = files

@@ -10,7 +10,9 @@ package import Storage
 package struct ReplicaUsage: Sendable {
     package let replica: NodeID
     package let usage: ReadUsage
+}
 
+extension ReplicaUsage {
     /// Nil if the answer doesn't say.
     init?(_ answer: ReadAnswer, of replica: NodeID) {
         guard let usage = answer.usage else { return nil }

@@ -8,7 +8,7 @@ internal import Storage
 /// Removes the columns that a coordinator does not need from an answer.
 extension ReadAnswer {
     /// A smaller answer is sent whole, since it saves little and can then be merged with others.
-    private static var trimmedSizeMin: Int { 512 }
+    static var trimmedSizeMin: Int { 512 }
 
     /// The answer without some columns. It must never be written to a replica.
     ///
@@ -16,7 +16,17 @@ extension ReadAnswer {
     ///
     /// - Parameter keepsTimestamps: whether the latest cell of each column stays in that way too.
     func omitting(_ columns: ColumnSet, keepsTimestamps: Bool = false) -> ReadAnswer {
-        guard !columns.isEmpty, let mutation = data?.mutation, mutation.count >= Self.trimmedSizeMin else { return self }
+        guard !columns.isEmpty, let mutation = data?.mutation, mutation.count >= Self.trimmedSizeMin,
+            let rest = Self.trim(mutation, omitting: columns, keepsTimestamps: keepsTimestamps)
+        else { return self }
+        var trimmed = self
+        trimmed.data?.mutation = rest
+        trimmed.lacksColumns = true
+        return trimmed
+    }
+
+    /// Does the same to an answer's mutation; nil if that saves nothing.
+    static func trim(_ mutation: [UInt8], omitting columns: ColumnSet, keepsTimestamps: Bool = false) -> [UInt8]? {
         var writer = MutationWriter(capacity: 1024)
         var row = ByteWriter(capacity: 256)
         do throws(MalformedBytes) {
@@ -31,14 +41,10 @@ extension ReadAnswer {
             }
         } catch {
             // The coordinator reports a malformed answer.
-            return self
+            return nil
         }
         writer.dropEmptyGroup()
-        guard writer.bytes.count < mutation.count else { return self }
-        var trimmed = self
-        trimmed.data?.mutation = writer.bytes.array
-        trimmed.lacksColumns = true
-        return trimmed
+        return writer.bytes.count < mutation.count ? writer.bytes.array : nil
     }
 
     private static func append(

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
@@ -17,16 +18,64 @@ extension ReplicaService {
         guard list.read.storageID != PaxosStore.table.storageID, list.read.storageID != OpenWriteStore.table.storageID else {
             return done(.failure(.unknownTable(list.read.storageID)))
         }
-        let home = node.currentShard ?? node.shards[0]
-        let batch = ShardedBatch<ReadAnswer?>(count: list.items.count) { [self] answers in
-            // The fence is checked last, since rows may have moved while the shards were reading.
-            home.executor.execute { [self] in
-                done(staleness(of: terms).map { .failure($0) } ?? .success(ReadListAnswer(items: answers)))
-            }
+        let read = NodeListRead(list, terms, self, done)
+        var targets: [Shard] = []
+        targets.reserveCapacity(node.shards.count)
+        for index in node.shards.indices where read.owners.contains(index) { targets.append(node.shards[index]) }
+        if targets.isEmpty { return read.finish(count: 0, ReadUsage()) }
+        if list.items.count <= NodeContext.briefCountMax {
+            node.readBriefly(on: targets) { [targets] in ShardListRead(read, targets[$0]).advance() }
+        } else {
+            for shard in targets { shard.executor.execute { ShardListRead(read, shard).advance() } }
         }
-        let isBrief = list.items.count <= NodeContext.briefCountMax
-        batch.start(on: node, isBriefRead: isBrief, keyAt: { list.items[$0].bounds.lower }) { [self] indices, shard, batch in
-            ShardListRead(list, indices, terms, self, shard, batch).advance()
+    }
+}
+
+/// Collects the answer to a list from the shards.
+private final class NodeListRead: Sendable {
+    typealias Completion = @Sendable (Result<ReadListAnswer, RequestFailure>) -> Void
+
+    let list: ReadListRequest
+    let terms: RequestTerms
+    let service: ReplicaService
+    /// The shard of each item.
+    let owners: [Int]
+    private let home: Shard
+    private let done: Completion
+    private let byteCount: Atomic<Int> = Atomic(0)
+    private let state: Mutex<(answer: ReadListAnswer, finishedCount: Int)>
+
+    init(_ list: ReadListRequest, _ terms: RequestTerms, _ service: ReplicaService, _ done: @escaping Completion) {
+        let node = service.node
+        self.list = list
+        self.terms = terms
+        self.service = service
+        self.done = done
+        owners = list.items.map { node.shardMap.shard(of: list.ranges.token(at: $0.position)) }
+        home = node.currentShard ?? node.shards[0]
+        state = Mutex((ReadListAnswer(count: list.items.count, expectedSize: 320 * list.items.count { !$0.wantsDigest }), 0))
+    }
+
+    var isFull: Bool { byteCount.load(ordering: .relaxed) > list.bytesMax }
+
+    func record(_ item: ReadListAnswer.Item, at index: Int, horizon: ByteView = .empty, mutation: ByteView) {
+        guard byteCount.add(mutation.count, ordering: .relaxed).newValue <= list.bytesMax else { return }
+        if list.items[index].wantsDigest { return state.withLock { $0.answer.set(item, at: index, mutation: .empty) } }
+        state.withLock { $0.answer.set(item, at: index, horizon: horizon, mutation: mutation) }
+    }
+
+    /// Notes that a shard has read its `count` items, and answers after the last shard.
+    func finish(count: Int, _ usage: ReadUsage) {
+        let isLast = state.withLock { state in
+            state.answer.usage.add(usage)
+            state.finishedCount += count
+            return state.finishedCount == owners.count
+        }
+        guard isLast else { return }
+        home.executor.execute { [self] in
+            // The fence is checked last, since rows may have moved while the shards were reading.
+            if let failure = service.staleness(of: terms) { return done(.failure(failure)) }
+            done(.success(state.withLock { $0.answer }))
         }
     }
 }
@@ -36,79 +85,80 @@ private final class ShardListRead: @unchecked Sendable {  // Owner: the shard's 
     /// How many items may wait for the disk at once. Their sizes are unknown until then.
     private static let waitingMax: Int = 16
 
-    private let list: ReadListRequest
-    private let indices: [Int]
-    private let terms: RequestTerms
-    private let service: ReplicaService
+    private let read: NodeListRead
     private let shard: Shard
-    private let batch: ShardedBatch<ReadAnswer?>
-    /// One for each item that has been started.
-    @ShardOwned private var answers: [ReadAnswer?] = []
+    @ShardOwned private var usage: ReadUsage = ReadUsage()
+    @ShardOwned private var nextIndex: Int = 0
     @ShardOwned private var waitingCount: Int = 0
     @ShardOwned private var isAdvancing: Bool = false
 
-    init(
-        _ list: ReadListRequest,
-        _ indices: [Int],
-        _ terms: RequestTerms,
-        _ service: ReplicaService,
-        _ shard: Shard,
-        _ batch: ShardedBatch<ReadAnswer?>
-    ) {
-        self.list = list
-        self.indices = indices
-        self.terms = terms
-        self.service = service
+    init(_ read: NodeListRead, _ shard: Shard) {
+        self.read = read
         self.shard = shard
-        self.batch = batch
     }
 
     func advance() {
-        if service.isExpired(terms) { return }
-        answers.reserveCapacity(indices.count)
+        if read.service.isExpired(read.terms) { return }
         isAdvancing = true
-        var request = list.read
-        while answers.count < indices.count, waitingCount < Self.waitingMax {
-            let place = answers.count
-            answers.append(nil)
-            guard batch.byteCount.load(ordering: .relaxed) <= list.bytesMax else { continue }
-            request.bounds = list.items[indices[place]].bounds
-            if let answer = lookUp(&request) { record(answer, at: place) } else { start(request, at: place) }
+        // `lookUp` counts the usage itself.
+        var request = read.list.read
+        request.wantsUsage = false
+        while nextIndex < read.owners.count, waitingCount < Self.waitingMax, !read.isFull {
+            let index = nextIndex
+            nextIndex += 1
+            guard read.owners[index] == shard.index else { continue }
+            read.list.ranges.withBounds(at: read.list.items[index].position) { lower, upper in
+                if let row = RowRequest(request, lower, upper), lookUp(row, at: index) { return }
+                start(KeyBounds(lower: lower.array, upper: upper.array), Key.token(of: lower), at: index)
+            }
         }
         isAdvancing = false
-        if waitingCount == 0 { batch.finish(indices[...]) { answers[$0] } }
+        if waitingCount == 0 { read.finish(count: read.owners.count { $0 == shard.index }, usage) }
     }
 
-    /// Reads one row without a cursor, if that is possible.
-    private func lookUp(_ request: inout ReadRequest) -> ReadAnswer? {
-        guard request.rowsMax == 1 else { return nil }
-        var usage = ReadUsage()
-        request.wantsUsage = false
+    /// Reads one row without a cursor; false if that is not possible.
+    private func lookUp(_ request: RowRequest, at index: Int) -> Bool {
         shard.store.blocks.beginCount()
-        var answer = ReplicaService.readRow(request, on: shard)
+        let row = ReplicaService.find(request, on: shard)
         shard.store.blocks.endCount(into: &usage)
-        request.wantsUsage = list.read.wantsUsage
-        if request.wantsUsage, let data = answer?.data {
-            usage.rowsRead = data.rowCount
-            usage.tombstones = data.mutation.isEmpty ? 0 : 1 - data.rowCount
-            answer?.usage = usage
+        guard let row else { return false }
+        var item = ReadListAnswer.Item(digest: ReplicaService.digest(of: row, request))
+        item.rowCount = row.isLive ? 1 : 0
+        item.tombstones = row.mutation.isEmpty ? 0 : 1 - item.rowCount
+        usage.rowsRead += item.rowCount
+        if row.mutation.count >= ReadAnswer.trimmedSizeMin, !read.list.read.omittedColumns.isEmpty,
+            let trimmed = ReadAnswer.trim(row.mutation.array, omitting: read.list.read.omittedColumns)
+        {
+            trimmed.withView { read.record(item, at: index, mutation: $0) }
+        } else {
+            read.record(item, at: index, mutation: row.mutation)
         }
-        return answer?.omitting(request.omittedColumns)
+        return true
     }
 
-    private func start(_ request: ReadRequest, at place: Int) {
+    private func start(_ bounds: KeyBounds, _ token: Token, at index: Int) {
         waitingCount += 1
-        let token = request.bounds.lower.withView { Key.token(of: $0) }
-        service.read(request, token, terms, on: shard, looksUp: false) { [self] result in
-            if case .success(let answer) = result { record(answer, at: place) }
+        var request = read.list.read
+        request.bounds = bounds
+        read.service.read(request, token, read.terms, on: shard, looksUp: false) { [self] result in
+            if case .success(let answer) = result { record(answer, at: index) }
             waitingCount -= 1
             if waitingCount == 0, !isAdvancing { shard.executor.execute { self.advance() } }
         }
     }
 
-    private func record(_ answer: consuming ReadAnswer, at place: Int) {
-        guard batch.byteCount.add(answer.data?.mutation.count ?? 0, ordering: .relaxed).newValue <= list.bytesMax else { return }
-        if list.items[indices[place]].wantsDigest { answer.data = nil }
-        answers[place] = answer
+    private func record(_ answer: ReadAnswer, at index: Int) {
+        guard let data = answer.data else { return }
+        var item = ReadListAnswer.Item(digest: answer.digest)
+        item.rowCount = data.rowCount
+        item.work = data.work
+        if var used = answer.usage {
+            swap(&item.rowsFiltered, &used.rowsFiltered)
+            swap(&item.tombstones, &used.tombstones)
+            usage.add(used)
+        }
+        (data.horizon ?? []).withView { horizon in
+            data.mutation.withView { read.record(item, at: index, horizon: horizon, mutation: $0) }
+        }
     }
 }

@@ -54,7 +54,7 @@ extension ReplicaService {
         return true
     }
 
-    private static func find(_ request: RowRequest, on shard: Shard) -> ReplicaRow? {
+    static func find(_ request: RowRequest, on shard: Shard) -> ReplicaRow? {
         guard let table = shard.store.table(storageID: request.storageID) else { return nil }
         let measured = shard.store.beginRead(of: table)
         let row = table.replicaRow(
@@ -70,7 +70,7 @@ extension ReplicaService {
     }
 
     /// One live row is all that was asked for: the answer goes as far as its key.
-    private static func digest(of row: ReplicaRow, _ request: RowRequest) -> ReadAnswer.Digest {
+    static func digest(of row: ReplicaRow, _ request: RowRequest) -> ReadAnswer.Digest {
         row.isLive
             ? ReadAnswer.Digest(row.digest, upTo: request.key)
             : ReadAnswer.Digest(high: row.digest.0, low: row.digest.1)

@@ -47,12 +47,11 @@ final class ReadMeter: Sendable {
     /// Adds what replicas have used for one request.
     ///
     /// Pass `countsRows` if the coordinator does not count the rows of the answer itself.
-    func add(_ answers: MergedAnswers, countsRows: Bool = false) {
-        let usages = answers.usages
+    func add(_ usages: [ReplicaUsage], countsRows: Bool = false) {
         let filtered = usages.reduce(0) { max($0, $1.usage.rowsFiltered) }
         state.withLock { state in
             if usages.isEmpty { state.isComplete = false }
-            for answer in answers.usages { state.replicas[answer.replica, default: ReadUsage()].add(answer.usage) }
+            for answer in usages { state.replicas[answer.replica, default: ReadUsage()].add(answer.usage) }
             state.remote.rowsRead += countsRows ? usages.reduce(0) { max($0, $1.usage.rowsRead) } : filtered
             state.remote.rowsFiltered += filtered
             state.remote.tombstones += usages.reduce(0) { max($0, $1.usage.tombstones) }
@@ -63,7 +62,7 @@ final class ReadMeter: Sendable {
     func measure<Value>(_ lookup: RowLookup, _ evaluate: () throws(CQLError) -> Value) throws(CQLError) -> Value {
         switch lookup {
         case .answers(let answers, _):
-            for answer in answers { add(answer, countsRows: true) }
+            for answer in answers { add(answer.usages, countsRows: true) }
             return try evaluate()
         case .fragments: return try evaluate()
         case .overlay(let stored, _): return try measure(stored, evaluate)

@@ -11,29 +11,29 @@ internal import Storage
 extension KeyListRequest {
     init(_ list: ReadListRequest) {
         self.init(timeout: list.read.timeout, storageID: list.read.storageID, bytesMax: list.bytesMax)
-        for item in list.items { add(item.bounds.lower, wantsDigest: item.wantsDigest) }
+        for item in list.items { add(list.ranges[item.position].lower, wantsDigest: item.wantsDigest) }
     }
 }
 
 extension ReadListAnswer {
     init(_ answer: KeyListAnswer, to list: ReadListRequest) {
-        let items = zip(answer.rows, list.items).map { row, item -> ReadAnswer? in
-            var digest = ReadAnswer.Digest(high: 0, low: 0)
-            var writer = MutationWriter(capacity: 256)
-            switch row {
-            case .omitted: return nil
-            case .absent: break
+        self.init(count: answer.rows.count)
+        for (index, asked) in zip(answer.rows.indices, list.items) {
+            switch answer.rows[index] {
+            case .omitted: continue
+            case .absent: set(Item(digest: ReadAnswer.Digest(high: 0, low: 0)), at: index, mutation: .empty)
             case .found(let fragment):
-                guard let hash = fragment.withView(CellDigest.ofRow) else { return nil }
-                digest = ReadAnswer.Digest(high: 1, low: hash)
-                guard !item.wantsDigest else { break }
-                writer.begin(table: list.read.storageID)
-                item.bounds.lower.withView { key in fragment.withView { writer.add(key: key, value: $0) } }
+                guard let hash = fragment.withView(CellDigest.ofRow) else { continue }
+                var item = Item(digest: ReadAnswer.Digest(high: 1, low: hash))
+                item.rowCount = 1
+                var writer = MutationWriter(capacity: 256)
+                if !asked.wantsDigest {
+                    writer.begin(table: list.read.storageID)
+                    list.ranges.withBounds(at: asked.position) { key, _ in fragment.withView { writer.add(key: key, value: $0) } }
+                }
+                writer.bytes.array.withView { set(item, at: index, mutation: $0) }
             }
-            let data = ReadAnswer.Data(horizon: nil, rowCount: Int(digest.high), mutation: writer.bytes.array)
-            return ReadAnswer(digest: digest, data: item.wantsDigest ? nil : data)
         }
-        self.init(items: items)
     }
 }
 

@@ -73,8 +73,9 @@ final class KeyRead: Sendable {
         guard let source = ReplicaSource(of: table.keyspace, at: level, proxy.node, on: owner, preference: proxy.preference),
             !isCutOff(first, batch)
         else { return batch.start(Array(first..<keys.count), on: proxy.node, keyAt: { keys[$0] }, start) }
-        let ranges = keys[first...].prefix(ReadListRequest.countMax).map(KeyBounds.oneRow)
-        let end = first + ranges.count
+        let end = min(first + ReadListRequest.countMax, keys.count)
+        var ranges = KeyRangeList(capacity: end - first)
+        for key in keys[first..<end] { key.withView { ranges.append(row: $0) } }
         let timeout = proxy.limit(source.options.readTimeout)
         let request = ReadRequest(
             row: keys[first],
@@ -91,7 +92,7 @@ final class KeyRead: Sendable {
             if end < keys.count { owner.executor.execute { self.readList(from: end, batch, owner: owner) } }
         }
         let size = min(max(bytesMax, ranges.count * Self.countedSizeMin), Self.listBytesMax)
-        let positions = Array(ranges.indices)
+        let positions = Array(0..<ranges.count)
         ListRead.start(request, ranges, of: table, bytesMax: size, from: source, owner: owner) { position, result in
             list.finish(positions[position...position]) { _ in result }
         }

@@ -17,28 +17,29 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
     /// What one message asks.
     private struct Part {
         let id: NodeID
-        var request: ReadListRequest
-        /// For each item of the request, its position in `items`.
-        var positions: [Int] = []
+        var asked: [ReadListRequest.Item] = []
+        var answer: ReadListAnswer = ReadListAnswer(count: 0)
         var sentAt: UInt64 = 0
         var isAwaited: Bool = true
     }
 
     private struct Item {
-        let bounds: KeyBounds
         /// The replica to ask if one is slow.
         var spare: NodeID?
         var isOpen: Bool = true
         var answerCount: Int = 0
         var digest: ReadAnswer.Digest?
-        var data: [(id: NodeID, data: ReadAnswer.Data)] = []
-        var usages: [ReplicaUsage] = []
+        /// The first answer with entries: its place in `parts`, and the item's offset there.
+        var data: (place: Int, offset: Int)?
+        /// Whether a replica has passed tombstones or filtered rows.
+        var hasSkipped: Bool = false
     }
 
     /// The most bytes of the bounds in one list.
     static let boundsSizeMax: Int = 4 << 20
 
     private let read: ReadRequest
+    private let ranges: KeyRangeList
     private let table: TableSchema
     private let bytesMax: Int
     private let route: ReadRoute
@@ -46,6 +47,7 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
     private let statistics: ReadStatistics
     private let owner: Shard
     private let startedAt: UInt64
+    private let observe: ReplicaRanges.Observer?
     private let receive: Receiver
     @ShardOwned private var parts: [Part] = []
     @ShardOwned private var items: [Item] = []
@@ -58,39 +60,44 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
     /// - Parameter bytesMax: of all items together.
     static func start(
         _ read: ReadRequest,
-        _ ranges: [KeyBounds],
+        _ ranges: KeyRangeList,
         of table: TableSchema,
         bytesMax: Int,
         from source: ReplicaSource,
         owner: Shard,
+        observe: ReplicaRanges.Observer? = nil,
         receive: @escaping Receiver
     ) {
         guard source.coordinator.refusal(owner) == nil,
             let route = source.coordinator.routes(owner).route(readingFrom: table.keyspace, source.level), route.isPlain
         else {
-            for position in ranges.indices.reversed() { receive(position, nil) }
+            for position in (0..<ranges.count).reversed() { receive(position, nil) }
             return
         }
         var read = read
         if route.rule.required > 1, !read.conditions.isEmpty { read.conditions = read.conditions.judgedByEach(of: table) }
-        ListRead(read, table, bytesMax, route, source, owner, receive).start(ranges)
+        ListRead(read, ranges, table, bytesMax, route, source, owner, observe, receive).start()
     }
 
     private init(
         _ read: ReadRequest,
+        _ ranges: KeyRangeList,
         _ table: TableSchema,
         _ bytesMax: Int,
         _ route: ReadRoute,
         _ source: ReplicaSource,
         _ owner: Shard,
+        _ observe: ReplicaRanges.Observer?,
         _ receive: @escaping Receiver
     ) {
         self.read = read
+        self.ranges = ranges
         self.table = table
         self.bytesMax = bytesMax
         self.route = route
         self.source = source
         self.owner = owner
+        self.observe = observe
         self.receive = receive
         statistics = source.coordinator.statistics[owner.index]
         startedAt = statistics.now
@@ -103,18 +110,19 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
 
     // MARK: Requests
 
-    private func start(_ ranges: [KeyBounds]) {
-        items = ranges.map { Item(bounds: $0) }
+    private func start() {
+        items = Array(repeating: Item(), count: ranges.count)
+        parts.reserveCapacity(required)
         openCount = ranges.count
         var unassigned: [Int] = []
         var size = 0
         var replicas: [Replica] = []
-        for (position, bounds) in ranges.enumerated() {
-            let token = bounds.lower.withView { Key.token(of: $0) }
+        for position in items.indices {
+            let token = ranges.token(at: position)
             chooseReplicas(of: token, &replicas)
-            size += bounds.lower.count + bounds.upper.count
-            guard replicas.count >= required, size <= Self.boundsSizeMax, route.placement.map.cut(bounds, at: token) == nil,
-                !sendsKeyLists || bounds.isOneRow
+            size += ranges.withBounds(at: position) { $0.count + $1.count }
+            guard replicas.count >= required, size <= Self.boundsSizeMax,
+                ranges.isRow(at: position) || !sendsKeyLists && route.placement.map.cut(ranges[position], at: token) == nil
             else {
                 unassigned.append(position)
                 continue
@@ -135,9 +143,10 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
     /// - Parameter replicas: those of the previous item, which stay if they are the same nodes.
     private func chooseReplicas(of token: Token, _ replicas: inout [Replica]) {
         let known = route.candidates(of: token) { coordinator.replicas(of: token, route.placement, in: route.view) }
-        if replicas.count == known.replicas.count, known.replicas.allSatisfy({ new in replicas.contains { $0.id == new.id } }) {
-            return
+        let areKnown = known.replicas.indices.allSatisfy { new in
+            replicas.indices.contains { replicas[$0].id == known.replicas[new].id }
         }
+        if areKnown, replicas.count == known.replicas.count { return }
         replicas = known.replicas
         statistics.orderInBursts(&replicas, in: known.nearStart..<known.farStart, at: startedAt)
         statistics.order(&replicas, in: known.farStart..<replicas.count, at: startedAt)
@@ -155,13 +164,14 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
     private func assign(_ position: Int, to id: NodeID, wantsDigest: Bool, from first: Int = 0) {
         let place = (first..<parts.count).first { parts[$0].id == id } ?? parts.count
         if place == parts.count {
-            parts.append(Part(id: id, request: ReadListRequest(read)))
-            parts[place].request.items.reserveCapacity(min(items.count, 32))
-            parts[place].positions.reserveCapacity(min(items.count, 32))
+            parts.append(Part(id: id))
+            parts[place].asked.reserveCapacity(min(items.count, 32))
         }
-        parts[place].request.items.append((items[position].bounds, wantsDigest))
-        parts[place].request.bytesMax += bytesMax / items.count
-        parts[place].positions.append(position)
+        parts[place].asked.append((position, wantsDigest))
+    }
+
+    private func request(at place: Int) -> ReadListRequest {
+        ReadListRequest(read, parts[place].asked, of: ranges, bytesMax: bytesMax / items.count * parts[place].asked.count)
     }
 
     private func send(_ round: Range<Int>, slow: UInt64?, at now: UInt64) {
@@ -171,22 +181,23 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
         let view = route.view
         for place in round {
             parts[place].sentAt = now
-            parts[place].request.read.timeout = timeout
-            let part = parts[place]
-            if part.id == view.local, !sendsKeyLists {
+            let id = parts[place].id
+            var request = request(at: place)
+            request.read.timeout = timeout
+            if id == view.local, !sendsKeyLists {
                 let terms = RequestTerms(epoch: view.epoch, deadline: now + timeout * 1000, isLocal: true)
-                coordinator.replica.read(part.request, terms) { [self] in record(try? $0.get(), at: place) }
+                coordinator.replica.read(request, terms) { [self] in record(try? $0.get(), at: place) }
                 continue
             }
-            let body = sendsKeyLists ? KeyListRequest(part.request).bytes : part.request.bytes
+            let body = sendsKeyLists ? KeyListRequest(request).bytes : request.bytes
             let message = InternodeMessage(.read, request: number, epoch: view.epoch, body: body)
-            if part.id == view.local {
+            if id == view.local {
                 coordinator.replica.handle(message) { [self] kind, body in
                     owner.executor.execute { [self] in record(decode(kind, body, at: place), at: place) }
                 }
             } else {
-                statistics.scores.asked(part.id)
-                coordinator.messenger.send(message, to: part.id, view)
+                statistics.scores.asked(id)
+                coordinator.messenger.send(message, to: id, view)
             }
         }
     }
@@ -205,7 +216,9 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
         send(first..<parts.count, slow: nil, at: now)
     }
 
-    private var awaitedPeers: [Part] { parts.filter { $0.isAwaited && $0.id != route.view.local } }
+    private var awaitedPeers: [Part] {
+        parts.indices.filter { parts[$0].isAwaited && parts[$0].id != route.view.local }.map { parts[$0] }
+    }
 
     // MARK: Answers
 
@@ -223,7 +236,7 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
             }
             for place in parts.indices { parts[place].isAwaited = false }
             for (position, item) in items.enumerated().reversed() where item.isOpen {
-                let outcome = ReplicaOutcome.timeout(received: item.answerCount, required: required, hasData: !item.data.isEmpty)
+                let outcome = ReplicaOutcome.timeout(received: item.answerCount, required: required, hasData: item.data != nil)
                 close(position, .failure(.replicaRead(.outcome(outcome))))
             }
         }
@@ -231,19 +244,11 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
 
     /// Nil for a failure or a malformed answer.
     private func decode(_ kind: MessageKind, _ body: [UInt8], at place: Int) -> ReadListAnswer? {
-        let asked = parts[place].request
         guard kind == .readAnswer,
             let list = try? sendsKeyLists
-                ? ReadListAnswer(KeyListAnswer(decoding: body), to: asked) : ReadListAnswer(decoding: body),
-            list.items.count == asked.items.count
+                ? ReadListAnswer(KeyListAnswer(decoding: body), to: request(at: place)) : ReadListAnswer(decoding: body),
+            list.items.count == parts[place].asked.count
         else { return nil }
-        var request = read
-        for case (let answer?, let item) in zip(list.items, asked.items) {
-            guard (answer.data == nil) == item.wantsDigest else { return nil }
-            guard let data = answer.data else { continue }
-            request.bounds = item.bounds
-            guard (try? request.check(answer)) != nil, (try? MutationReader.check(data.mutation)) != nil else { return nil }
-        }
         return list
     }
 
@@ -252,52 +257,92 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
         guard openCount > 0, parts[place].isAwaited else { return }
         parts[place].isAwaited = false
         let id = parts[place].id
-        let positions = parts[place].positions
         let now = statistics.now
         if id != route.view.local {
             list == nil
                 ? statistics.scores.failed(id, at: now) : statistics.scores.answered(id, after: now - parts[place].sentAt, at: now)
         }
-        // The first item comes last, so that a caller that waits for it finds the others ready.
-        for offset in positions.indices.reversed() where items[positions[offset]].isOpen {
-            add(list?.items[offset], of: id, to: positions[offset])
+        if let list {
+            parts[place].answer = list
+            observe?(read.wantsUsage ? [ReplicaUsage(replica: id, usage: list.usage)] : [])
         }
+        let answers = list?.items
+        // The first item comes last, so that a caller that waits for it finds the others ready.
+        for offset in parts[place].asked.indices.reversed() { add(answers?[offset], at: place, offset) }
         if openCount == 0, list != nil { statistics.end(table, after: now - startedAt) }
     }
 
-    private func add(_ answer: ReadAnswer?, of id: NodeID, to position: Int) {
-        guard let answer, !read.conditions.isEmpty || answer.digest == items[position].digest ?? answer.digest else {
+    private func add(_ answer: ReadListAnswer.Item?, at place: Int, _ offset: Int) {
+        let (position, isDigest) = parts[place].asked[offset]
+        var item = items[position]
+        guard item.isOpen else { return }
+        guard let answer, !read.conditions.isEmpty || answer.digest == item.digest ?? answer.digest else {
             return close(position, nil)
         }
-        items[position].digest = answer.digest
-        items[position].answerCount += 1
-        if let data = answer.data { items[position].data.append((id, data)) }
-        if let usage = ReplicaUsage(answer, of: id) {
-            items[position].usages.reserveCapacity(required)
-            items[position].usages.append(usage)
-        }
-        if items[position].answerCount == required { close(position, merge(items[position]).map { .success($0) }) }
+        item.digest = answer.digest
+        item.answerCount += 1
+        if item.data == nil, !isDigest { item.data = (place, offset) }
+        if answer.rowsFiltered > 0 || answer.tombstones > 0 { item.hasSkipped = true }
+        items[position] = item
+        guard item.answerCount == required else { return }
+        guard let merged = merge(position) else { return close(position, nil) }
+        if item.hasSkipped { observe?(answers(to: position).map(skippedRows)) }
+        close(position, .success(merged))
     }
 
-    private func merge(_ item: Item) -> MergedAnswers? {
-        guard let data = item.data.first?.data else { return nil }
+    /// Where the answers to an item are.
+    private func answers(to position: Int) -> [(place: Int, offset: Int)] {
+        parts.indices.filter { !parts[$0].answer.items.isEmpty }.compactMap { place in
+            parts[place].asked.firstIndex { $0.position == position }.map { (place, $0) }
+        }
+    }
+
+    private func skippedRows(at place: Int, _ offset: Int) -> ReplicaUsage {
+        var usage = ReadUsage()
+        usage.rowsFiltered = parts[place].answer.items[offset]?.rowsFiltered ?? 0
+        usage.tombstones = parts[place].answer.items[offset]?.tombstones ?? 0
+        return ReplicaUsage(replica: parts[place].id, usage: usage)
+    }
+
+    private func singleRead(_ position: Int) -> ReadRequest {
+        var request = read
+        request.bounds = ranges[position]
+        return request
+    }
+
+    /// Nil if the entries are malformed.
+    private func data(at place: Int, _ offset: Int) -> ReadAnswer.Data? {
+        guard let item = parts[place].answer.items[offset] else { return nil }
+        let data = parts[place].answer.data(of: item)
+        if parts[place].id == coordinator.local { return data }
+        do throws(MalformedBytes) {
+            try MutationReader.check(data.mutation)
+            guard data.horizon != nil else { return data }
+            try singleRead(parts[place].asked[offset].position).check(ReadAnswer(digest: item.digest, data: data))
+            return data
+        } catch {
+            return nil
+        }
+    }
+
+    private func merge(_ position: Int) -> MergedAnswers? {
+        guard read.conditions.isEmpty else {
+            let all = answers(to: position).compactMap { place, offset in data(at: place, offset).map { (parts[place].id, $0) } }
+            guard all.count == required, let common = try? CandidateMerge.merge(all, singleRead(position), table),
+                common.unsettled.isEmpty
+            else { return nil }
+            return common
+        }
+        guard let first = items[position].data, let data = data(at: first.place, first.offset) else { return nil }
         // Nothing follows a single row, although a replica stops at it.
-        let isRow = read.rowsMax == 1 && item.bounds.isOneRow
+        let isRow = read.rowsMax == 1 && ranges.isRow(at: position)
         var merged = MergedAnswers(entries: .answer(data.mutation), horizon: isRow ? nil : data.horizon)
         merged.work = data.work
-        if !read.conditions.isEmpty {
-            var request = read
-            request.bounds = item.bounds
-            guard let common = try? CandidateMerge.merge(item.data, request, table), common.unsettled.isEmpty else { return nil }
-            merged = common
-        }
-        merged.usages = item.usages
         return merged
     }
 
     private func close(_ position: Int, _ result: Result<MergedAnswers, ProxyError>?) {
         items[position].isOpen = false
-        items[position].data = []
         openCount -= 1
         if openCount == 0 {
             for number in numbers { requests.remove(number) }

@@ -5,14 +5,17 @@ internal import Environment
 package import Model
 
 /// Reads the numbered key ranges of one query from replicas, in order, and prefetches those that will likely be needed.
-package struct ReplicaRanges: Sendable {
+package final class ReplicaRanges: Sendable {
+    /// Gets what replicas have used for the same rows; an empty array if they were not asked for it.
+    package typealias Observer = @Sendable ([ReplicaUsage]) -> Void
+
     private let source: ReplicaSource
     private let table: TableSchema
-    private let observe: @Sendable (MergedAnswers) -> Void
+    private let observe: Observer
     private let prefetched: StretchesAhead = StretchesAhead()
 
-    /// - Parameter observe: gets each answer when it arrives, also one that is never used.
-    package init(_ source: ReplicaSource, of table: TableSchema, observe: @escaping @Sendable (MergedAnswers) -> Void) {
+    /// - Parameter observe: is called when an answer arrives, also one that is never used.
+    package init(_ source: ReplicaSource, of table: TableSchema, observe: @escaping Observer) {
         self.source = source
         self.table = table
         self.observe = observe
@@ -37,14 +40,14 @@ package struct ReplicaRanges: Sendable {
     ) {
         if !source.level.isSerial, !ahead.isEmpty {
             prefetched.forget(before: number)
-            for next in ahead where prefetched.begin(next) { read(request(next)) { prefetched.answer(next, $0) } }
+            for next in ahead where prefetched.begin(next) { read(request(next)) { self.prefetched.answer(next, $0) } }
         }
         if isAtStart, prefetched.take(number, completion) { return }
         guard source.level.isSerial else { return read(request(number), completion: completion) }
         let others: [Int] = ahead.filter { prefetched.begin($0) }
-        source.readSerially(([number] + others).map(request), of: table, timeout: source.options.casTimeout) { result in
+        source.readSerially(([number] + others).map(request), of: table, timeout: source.options.casTimeout) { [self] result in
             if case .success(let answers) = result {
-                for rows in answers { observe(rows) }
+                for rows in answers { observe(rows.usages) }
                 for (next, rows) in zip(others, answers.dropFirst()) { prefetched.answer(next, .success(rows)) }
                 // Those that got no answer are asked for again in their turn.
                 for next in others.dropFirst(answers.count - 1) { prefetched.answer(next, nil) }
@@ -59,13 +62,12 @@ package struct ReplicaRanges: Sendable {
     }
 
     /// Applies `request` to the ranges from `first` on, with one message for each node and at most `bytesMax` of rows.
-    package func prefetch(_ request: ReadRequest, _ ranges: [KeyBounds], from first: Int, bytesMax: Int) {
+    package func prefetch(_ request: ReadRequest, _ ranges: KeyRangeList, from first: Int, bytesMax: Int) {
         prefetched.begin(first..<first + ranges.count)
         let shards = source.coordinator.node.shards
-        (shards.first { $0.executor.isCurrent } ?? shards[0]).run { owner in
-            ListRead.start(request, ranges, of: table, bytesMax: bytesMax, from: source, owner: owner) { position, result in
-                if case .success(let answers) = result { observe(answers) }
-                prefetched.answer(first + position, result)
+        (shards.first { $0.executor.isCurrent } ?? shards[0]).run { [self] owner in
+            ListRead.start(request, ranges, of: table, bytesMax: bytesMax, from: source, owner: owner, observe: observe) {
+                self.prefetched.answer(first + $0, $1)
             }
         }
     }
@@ -76,7 +78,7 @@ package struct ReplicaRanges: Sendable {
     /// Sends one request, whatever was prefetched. The level must not be serial.
     package func read(_ request: ReadRequest, completion: @escaping ReplicaSource.Completion) {
         source.read(request, of: table) { [observe] result in
-            if case .success(let answers) = result { observe(answers) }
+            if case .success(let answers) = result { observe(answers.usages) }
             completion(result)
         }
     }

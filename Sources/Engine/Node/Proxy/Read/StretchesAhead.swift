@@ -7,44 +7,41 @@ import Synchronization
 final class StretchesAhead: Sendable {
     typealias Answer = Result<MergedAnswers, ProxyError>
 
-    private enum Stretch {
-        case asked
-        case answered(Answer)
-        case awaited(@Sendable (Answer?) -> Void)
+    /// Pieces are few, and a list answers them from its end, so searches from the arrays' ends beat hashing.
+    private struct State {
+        var asked: [Int] = []
+        var answered: [(piece: Int, answer: Answer)] = []
+        var waiter: (piece: Int, body: @Sendable (Answer?) -> Void)?
+
+        func place(of piece: Int) -> Int? { answered.indices.last { answered[$0].piece == piece } }
     }
 
-    /// By the number of the piece.
-    private let stretches = Mutex<[Int: Stretch]>([:])
+    private let state: Mutex<State> = Mutex(State())
 
     /// Notes that a piece's stretch is being asked for; false if it was before.
     func begin(_ piece: Int) -> Bool {
-        stretches.withLock { stretches in
-            guard stretches[piece] == nil else { return false }
-            stretches[piece] = .asked
+        state.withLock { state in
+            guard !state.asked.contains(piece), state.place(of: piece) == nil else { return false }
+            state.asked.append(piece)
             return true
         }
     }
 
     /// Notes that these pieces are being asked for, and forgets all others.
-    func begin(_ pieces: Range<Int>) {
-        stretches.withLock { stretches in
-            stretches = Dictionary(minimumCapacity: pieces.count)
-            for piece in pieces { stretches[piece] = .asked }
-        }
-    }
+    func begin(_ pieces: Range<Int>) { state.withLock { $0 = State(asked: Array(pieces)) } }
 
-    func hasAny(from piece: Int) -> Bool { stretches.withLock { $0.keys.contains { $0 >= piece } } }
+    func hasAny(from piece: Int) -> Bool {
+        state.withLock { state in state.asked.contains { $0 >= piece } || state.answered.contains { $0.piece >= piece } }
+    }
 
     /// - Parameter answer: nil if none will come, so that the piece must be asked for again.
     func answer(_ piece: Int, _ answer: Answer?) {
-        let waiter = stretches.withLock { stretches -> (@Sendable (Answer?) -> Void)? in
-            switch stretches[piece] {
-            case .awaited(let waiter):
-                stretches[piece] = nil
-                return waiter
-            case .asked: stretches[piece] = answer.map { .answered($0) }
-            case .answered, nil: break
-            }
+        let waiter = state.withLock { state -> (@Sendable (Answer?) -> Void)? in
+            guard let place = state.asked.lastIndex(of: piece) else { return nil }
+            state.asked.remove(at: place)
+            if state.waiter?.piece == piece { return state.waiter.take()?.body }
+            if state.answered.isEmpty { state.answered.reserveCapacity(state.asked.count) }
+            if let answer { state.answered.append((piece, answer)) }
             return nil
         }
         waiter?(answer)
@@ -52,34 +49,33 @@ final class StretchesAhead: Sendable {
 
     /// Takes a piece's rows if they are there.
     func takeReady(_ piece: Int) -> MergedAnswers? {
-        stretches.withLock { stretches in
-            guard let index = stretches.index(forKey: piece), case .answered(.success(let rows)) = stretches.values[index] else {
-                return nil
+        state.withLock { state in
+            guard let place = state.place(of: piece) else { return nil }
+            switch state.answered.remove(at: place).answer {
+            case .success(let rows): return rows
+            case .failure(let error): state.answered.append((piece, .failure(error)))
             }
-            stretches.remove(at: index)
-            return rows
+            return nil
         }
     }
 
     /// Lets go of what was asked for earlier pieces: a read passes over those of a partition that has given all that it may.
     func forget(before piece: Int) {
-        stretches.withLock { stretches in for key in stretches.keys.filter({ $0 < piece }) { stretches[key] = nil } }
+        state.withLock { state in
+            state.asked.removeAll { $0 < piece }
+            if !state.answered.isEmpty { state.answered.removeAll { $0.piece < piece } }
+        }
     }
 
-    /// Calls `body` with the answer for a piece, now or when it is there.
+    /// Calls `body` with the answer for a piece, now or when it is there. Only one piece may be awaited at a time.
     ///
     /// - Returns: false if it wasn't asked for.
     func take(_ piece: Int, _ body: @escaping @Sendable (Answer?) -> Void) -> Bool {
-        let (isAsked, answer) = stretches.withLock { stretches -> (Bool, Answer?) in
-            switch stretches[piece] {
-            case nil: return (false, nil)
-            case .answered(let answer):
-                stretches[piece] = nil
-                return (true, answer)
-            case .asked, .awaited:
-                stretches[piece] = .awaited(body)
-                return (true, nil)
-            }
+        let (isAsked, answer) = state.withLock { state -> (Bool, Answer?) in
+            if let place = state.place(of: piece) { return (true, state.answered.remove(at: place).answer) }
+            guard state.asked.contains(piece) else { return (false, nil) }
+            state.waiter = (piece, body)
+            return (true, nil)
         }
         if let answer { body(answer) }
         return isAsked

@@ -24,10 +24,9 @@ extension SelectExecution {
             try malformed { () throws(MalformedBytes) in try decoder.enterPartition(view) }
         }
         staticIsPending = false
-        let passesStatic =
-            resumeKey == nil && piece.bounds.lower == current + [Key.staticRow]
-            && !plan.isReversed
-        guard !plan.table.statics.isEmpty, !passesStatic else { return }
+        guard !plan.table.statics.isEmpty else { return }
+        let passesStatic = resumeKey == nil && piece.suffixes.lower == [Key.staticRow] && !plan.isReversed
+        guard !passesStatic else { return }
         try enterStatic(current + [Key.staticRow], shard)
         staticIsPending =
             decoder.hasLiveStatic && inPartition == 0 && !partitionHasRow

@@ -38,8 +38,16 @@ extension SelectExecution {
             read.workMax = max(read.workMax / listed.count, 1)
             if pieceIndex == firstPiece, let rowsLacking { read.rowsMax = min(read.rowsMax, rowsLacking / listed.count + 2) }
         }
-        let bounds = listed.map { areRows ? KeyBounds.oneRow(rowKey(of: $0)) : $0.bounds }
-        ranges(of: source).prefetch(read, bounds, from: pieceIndex, bytesMax: bytesMax)
+        var list = KeyRangeList(capacity: listed.count)
+        for piece in listed {
+            if areRows {
+                list.append(row: makeStretchKey(of: piece))
+            } else {
+                let bounds = piece.bounds
+                bounds.lower.withView { lower in bounds.upper.withView { list.append(lower: lower, upper: $0) } }
+            }
+        }
+        ranges(of: source).prefetch(read, list, from: pieceIndex, bytesMax: bytesMax)
     }
 
     private func listCount(areRows: Bool) -> Int {
@@ -66,9 +74,17 @@ extension SelectExecution {
             && (plan.table.clustering.isEmpty || piece.isRow)
     }
 
-    private func rowKey(of piece: Piece) -> [UInt8] {
-        guard plan.table.clustering.isEmpty, let partition = piece.partition else { return piece.bounds.lower }
-        return partition + [Key.clustered, Key.endRow]
+    /// Puts the key of a piece's one row into `stretchKey`.
+    private func makeStretchKey(of piece: Piece) -> ByteView {
+        stretchKey.removeAll()
+        if let partition = piece.partition { stretchKey.append(partition) }
+        if plan.table.clustering.isEmpty {
+            stretchKey.append(Key.clustered)
+            stretchKey.append(Key.endRow)
+        } else {
+            stretchKey.append(piece.suffixes.lower)
+        }
+        return stretchKey.view
     }
 
     /// Goes on with the next piece in the same step, if its answer has come with a list.
@@ -84,30 +100,28 @@ extension SelectExecution {
     }
 
     /// The answer's mutation, if it has nothing but the row of the current piece. That needs no memtable and no cursor.
-    func onlyRow(of answers: MergedAnswers) -> (key: [UInt8], mutation: [UInt8])? {
+    func onlyRow(of answers: MergedAnswers) -> [UInt8]? {
         guard answers.horizon == nil, stretchPiecesEnd == pieceIndex + 1, resumeKey == nil, isOneRow(pieces[pieceIndex]),
             case .answer(let mutation) = answers.entries
         else { return nil }
-        let key = rowKey(of: pieces[pieceIndex])
-        return key.withView { key in mutation.withView { MergedAnswers.value(ofOnlyRow: key, in: $0) != nil } }
-            ? (key, mutation) : nil
+        let key = makeStretchKey(of: pieces[pieceIndex])
+        return mutation.withView { MergedAnswers.value(ofOnlyRow: key, in: $0) != nil } ? mutation : nil
     }
 
-    func read(_ row: (key: [UInt8], mutation: [UInt8]), of piece: Piece) throws(CQLError) -> Outcome {
+    func read(_ row: [UInt8], of piece: Piece) throws(CQLError) -> Outcome {
         guard resumeKey == nil else { return .pieceDone }
         try Work.unmetered { () throws(CQLError) in try reenter(piece, nil) }
-        return try row.key.withView { (key) throws(CQLError) in
-            try row.mutation.withView { (mutation) throws(CQLError) in
-                guard let value = MergedAnswers.value(ofOnlyRow: key, in: mutation), !value.isEmpty else { return .pieceDone }
-                let entry = RowCursor.Entry(key: key, value: value, partitionLength: partition.count, work: 0)
-                cost.fragments += 1
-                unchargedSize += value.count + rowOverhead
-                do throws(CQLError) {
-                    if unchargedSize >= Self.chargeSize { try chargeRows(before: entry) }
-                    return try take(entry) ?? .pieceDone
-                } catch {
-                    return try postpone(entry, after: error)
-                }
+        return try row.withView { (mutation) throws(CQLError) in
+            let key = stretchKey.view
+            guard let value = MergedAnswers.value(ofOnlyRow: key, in: mutation), !value.isEmpty else { return .pieceDone }
+            let entry = RowCursor.Entry(key: key, value: value, partitionLength: partition.count, work: 0)
+            cost.fragments += 1
+            unchargedSize += value.count + rowOverhead
+            do throws(CQLError) {
+                if unchargedSize >= Self.chargeSize { try chargeRows(before: entry) }
+                return try take(entry) ?? .pieceDone
+            } catch {
+                return try postpone(entry, after: error)
             }
         }
     }

@@ -10,9 +10,12 @@ extension SelectExecution {
     /// A run of keys of one shard.
     struct Piece {
         let shard: Int
-        let bounds: KeyBounds
+        /// The bounds without `partition`, so that all partitions of a request share them.
+        let suffixes: KeyBounds
         /// The partition part if all of the piece is of one partition that was named.
         let partition: [UInt8]?
+
+        var bounds: KeyBounds { partition.map { KeyBounds(lower: $0 + suffixes.lower, upper: $0 + suffixes.upper) } ?? suffixes }
     }
 }
 
@@ -63,14 +66,16 @@ extension ReadCost {
 extension SelectExecution.Piece {
     /// Whether it is one row that is named by its whole key.
     var isRow: Bool {
-        bounds.lower.last == Key.endRow && bounds.upper.last == Key.endRow + 1 && bounds.lower.count == bounds.upper.count
+        suffixes.lower.last == Key.endRow && suffixes.upper.last == Key.endRow + 1 && suffixes.lower.count == suffixes.upper.count
     }
 
     /// Whether a key is in the piece.
     func holds(_ key: [UInt8]) -> Bool {
         key.withView { key in
-            bounds.lower.withView { key.compare($0) >= 0 }
-                && (bounds.upper.isEmpty || bounds.upper.withView { key.compare($0) < 0 })
+            guard partition?.withView({ key.hasPrefix($0) }) ?? true else { return false }
+            let rest = key.dropFirst(partition?.count ?? 0)
+            return suffixes.lower.withView { rest.compare($0) >= 0 }
+                && (suffixes.upper.isEmpty || suffixes.upper.withView { rest.compare($0) < 0 })
         }
     }
 

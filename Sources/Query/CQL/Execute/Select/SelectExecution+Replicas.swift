@@ -123,7 +123,7 @@ extension SelectExecution {
         let next = pieces[pieceIndex...].prefix(min(rowsWanted, Self.rowsNamedMax))
         var byteCount = 0
         let end = next.firstIndex { piece in
-            byteCount += piece.bounds.lower.count + piece.bounds.upper.count
+            byteCount += 2 * (piece.partition?.count ?? 0) + piece.suffixes.lower.count + piece.suffixes.upper.count
             return byteCount > Self.namesBytesMax
         }
         return max(end ?? next.endIndex, pieceIndex + 1)

@@ -93,8 +93,9 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     var ranges: ReplicaRanges?
     /// Behind the last piece that was asked for in a list.
     var listEnd: Int = 0
-    /// Takes the place of `virtual` if the current piece is one row.
-    var stretchRow: (key: [UInt8], mutation: [UInt8])?
+    /// The mutation that takes the place of `virtual` if the current piece is one row, and that row's key.
+    var stretchRow: [UInt8]?
+    var stretchKey: ByteWriter = ByteWriter(capacity: 0)
     /// Set while replicas aggregate the rows.
     var folds: Folds?
     /// The piece with which the page begins.
@@ -164,8 +165,8 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     /// The places in `merged`, in the order of the answer.
     var mergedOrder: [Int] = []
     /// The partition and the values of GROUP BY's columns of the group that is open.
-    var groupKey = ByteWriter(capacity: 64)
-    var nextGroupKey = ByteWriter(capacity: 64)
+    var groupKey = ByteWriter(capacity: 0)
+    var nextGroupKey = ByteWriter(capacity: 0)
     var groupIsOpen = false
     /// Where ORDER BY puts the open group, when partitions are merged: by its first row.
     var groupOrder: [UInt8] = []
@@ -476,8 +477,9 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
 
     /// The cursor over what is left of a piece; nil when indexes need another step before.
     private func makeCursor(_ piece: Piece, _ shard: Shard?) throws(StorageError) -> RowCursor? {
-        var lower = piece.bounds.lower
-        var upper = piece.bounds.upper
+        let bounds = piece.bounds
+        var lower = bounds.lower
+        var upper = bounds.upper
         if let resumeKey {
             if plan.isReversed { upper = resumeKey } else { lower = resumeKey + [0] }
         }

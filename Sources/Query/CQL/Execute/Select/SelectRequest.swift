@@ -128,7 +128,7 @@ struct SelectRequest {
             epoch: statement.epoch,
             skipMetadata: skipMetadata,
             now: now,
-            keys: pieces.flatMap { [$0.bounds.lower, $0.bounds.upper] },
+            keys: pieces.flatMap { [$0.partition ?? [], $0.suffixes.lower, $0.suffixes.upper] },
             limit: limit,
             perPartitionLimit: perPartitionLimit,
             pageSize: pageSize,
@@ -165,9 +165,8 @@ struct SelectRequest {
         let endings = try plan.restrictions.endings(plan.table, bindings, isRead: true)
         let tokens = try plan.restrictions.token.isEmpty
             ? TokenRange.all : plan.restrictions.tokenRange(bindings)
-        let partitions = try plan.restrictions.partitions(plan.table, bindings).filter { partition in
-            tokens?.contains(partition.withView { Key.token(of: $0) }) ?? false
-        }
+        var partitions = try plan.restrictions.partitions(plan.table, bindings)
+        partitions.removeAll { partition in tokens?.contains(partition.withView { Key.token(of: $0) }) != true }
         let partitionBytes = partitions.reduce(0) { $0 + $1.count }
         let endingBytes = endings.reduce(0) { $0 + $1.lower.count + $1.upper.count }
         var size = CombinationSize(bindings)
@@ -176,24 +175,18 @@ struct SelectRequest {
         try charge(size.work)
         let reservation = try memory.reserve(partitions.count * endings.count * Footprint.keyRange + size.bytes, for: .plans)
         pieces.reserveCapacity(partitions.count * endings.count)
+        let suffixes: [KeyBounds]
+        if plan.restrictions.restrictsClustering {
+            suffixes = (plan.isReversed ? endings.reversed() : endings).map {
+                KeyBounds(lower: [Key.clustered] + $0.lower, upper: [Key.clustered] + $0.upper)
+            }
+        } else {
+            suffixes = [KeyBounds(lower: [plan.isReversed ? Key.clustered : Key.staticRow], upper: [4])]
+        }
         for partition in partitions {
             try charge(32 + 16 * endings.count)
             let shard = partition.withView { shardMap.shard(of: Key.token(of: $0)) }
-            let bounds: [KeyBounds]
-            if plan.restrictions.restrictsClustering {
-                let start = partition + [Key.clustered]
-                bounds = (plan.isReversed ? endings.reversed() : endings).map {
-                    KeyBounds(lower: start + $0.lower, upper: start + $0.upper)
-                }
-            } else {
-                let first = plan.isReversed ? Key.clustered : Key.staticRow
-                bounds = [KeyBounds(lower: partition + [first], upper: partition + [4])]
-            }
-            for bounds in bounds {
-                pieces.append(
-                    SelectExecution.Piece(shard: shard, bounds: bounds, partition: partition)
-                )
-            }
+            for each in suffixes { pieces.append(SelectExecution.Piece(shard: shard, suffixes: each, partition: partition)) }
         }
         return (pieces, reservation)
     }
@@ -213,7 +206,7 @@ struct SelectRequest {
                 for part in replicaMap?.readRanges(in: range) ?? [range] {
                     let piece = SelectExecution.Piece(
                         shard: shard,
-                        bounds: KeyBounds(part),
+                        suffixes: KeyBounds(part),
                         partition: nil
                     )
                     pieces.append((part.first, piece))
