@@ -26,6 +26,21 @@ import TholosEmbedded
         }
     }
 
+    @Test func aFolderRefusesARowThatItsViewWouldLack() async throws {
+        try await withFolder { folder in
+            let session = try await TholosSession.open(folder: "\(folder)/data")
+            try await session.execute(createKeyspace)
+            try await session.execute("CREATE TABLE shop.t (p text PRIMARY KEY, v text)")
+            try await session.execute(
+                "CREATE MATERIALIZED VIEW shop.w AS SELECT * FROM shop.t WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)"
+            )
+            let row = ["p": "a", "v": String(repeating: "a", count: 65_536)]
+            let error = await failure { try await session.insert(row, into: "shop.t") }
+            #expect(error?.description.contains("in the view shop.w") == true)
+            await session.close()
+        }
+    }
+
     @Test func aFolderHasOneOwnerAndAServerOpensItLater() async throws {
         try await withFolder { folder in
             let session = try await TholosSession.open(folder: "\(folder)/data")
