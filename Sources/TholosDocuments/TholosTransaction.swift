@@ -191,7 +191,8 @@ public final class TholosTransaction: Sendable {
                 }
                 failureCount += 1
                 if error.isTransient, mayRetry() { continue }
-                if failureCount == 1, !error.isTransient, case .server = error.kind { throw error }
+                let isOpen = error.isTransient || error.hasCode(.maxTimeMSExpired, .interrupted, .internalError)
+                if failureCount == 1, !isOpen, case .server = error.kind { throw error }
                 throw TholosError(error.kind, "the transaction may or may not have committed: \(error)", reason: .unknownCommit)
             }
         }

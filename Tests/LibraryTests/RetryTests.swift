@@ -100,6 +100,12 @@ extension FolderTests {
         }
         try await fail("commitTransaction", "writeConcernError", ["code": 11600, "errmsg": "stopping"])
         #expect(try await session.transaction { try await items.in($0).deleteMany([:]) } == 12)
+        for code in [50, 11601] {
+            try await fail("commitTransaction", "writeConcernError", ["code": .value(code), "errmsg": "stopped"])
+            let error = await failure { try await session.transaction { try await items.in($0).insert(Item(id: "a", stock: 1)) } }
+            #expect(error?.reason == .unknownCommit)
+            #expect(try await items.deleteMany([:]) == 1)
+        }
 
         // The write is applied without an acknowledgement, and then its retries are refused.
         try await fail("insert", times: 1000, "writeConcernError", ["code": 91, "errmsg": "stopping"])

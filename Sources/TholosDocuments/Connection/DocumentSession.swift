@@ -83,7 +83,9 @@ final class DocumentSession: SessionExtension {
                 return (reply, node)
             } catch {
                 failureCount += 1
-                if command.scope != nil, error.isOutcomeUnknown { unknownOutcome = error }
+                // Programs know an open outcome best by these two reasons, so no other replaces them.
+                let takesOver = unknownOutcome == nil || [.unavailable, .timeout].contains(error.reason)
+                if command.scope != nil, error.isOutcomeUnknown, takesOver { unknownOutcome = error }
                 let awaitsNode = error.reason == .unavailable && start.duration(to: .now) < transport.reconnectWait
                 guard error.isTransient, command.retry != .ifUnsent || error.isUnsent, failureCount < 4 || awaitsNode else {
                     // The refusal of a retry must not hide that an earlier attempt may have been applied.

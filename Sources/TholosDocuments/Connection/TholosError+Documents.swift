@@ -50,5 +50,13 @@ extension TholosError {
     }
 
     /// Whether a write that failed with it may have been applied.
-    var isOutcomeUnknown: Bool { [.unavailable, .timeout].contains(reason) && !isUnsent && !labels.contains("NoWritesPerformed") }
+    var isOutcomeUnknown: Bool {
+        guard !isUnsent, !labels.contains("NoWritesPerformed") else { return false }
+        // A rate limit refuses a command before it runs.
+        if reason == .overloaded { return !hasCode(.ingressRequestRateLimitExceeded) }
+        return [.unavailable, .timeout, .cancelled, .closed].contains(reason)
+            || hasCode(.interrupted, .internalError, .operationFailed, .outOfDiskSpace, .queryPlanKilled)
+    }
+
+    func hasCode(_ codes: ErrorCode...) -> Bool { codes.contains { kind == .server(code: $0.number) } }
 }
