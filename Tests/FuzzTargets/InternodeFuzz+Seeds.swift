@@ -99,8 +99,6 @@ extension InternodeFuzz {
             message(.intent, IntentMessage.announce(sender: NodeID(table.id), time: 9, [(IntentOwner(session: 1, number: 2), [3, 4])])),
             message(.intent, IntentMessage.wait(IntentOwner(session: 1, number: 2), milliseconds: 100)),
             message(.intent, IntentMessage.writers(collection: 1)),
-            message(.intent, IntentMessage.lock(UpsertLocks.Owner(node: NodeID(table.id), ticket: 1), lease: 2, keys: [3, 4])),
-            message(.intent, IntentMessage.unlock(.init(node: NodeID(table.id), ticket: 1), isInDoubt: true, keys: [3])),
             message(.repair, repair), message(.transfer, TransferMessage.fetch(movement: 7)),
             message(.orderedRead, OrderedReadRequest(storageID: table.storageID, index: 1, ranges: read.parts, tokens: [range])),
             message(.nearest, NearestRequest(storageID: table.storageID, index: 1, vector: [63, 128, 0, 0], limit: 3, now: 0)),

@@ -78,6 +78,7 @@ package final class DocumentService: Sendable {
     /// One bit for each `Difference` that is in the log.
     let loggedDifferences: Atomic<UInt64> = Atomic(0)
     let serverTime: ServerTime
+    let upsertLocks: UpsertLocks = UpsertLocks()
 
     package init(node: Node, settings: DocumentSettings = DocumentSettings(), admission: AdmissionControl? = nil) {
         self.node = node

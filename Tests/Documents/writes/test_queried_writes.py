@@ -11,6 +11,7 @@ import pytest
 from bson import Binary, Int64
 from nodes import wait_for
 from pymongo import UpdateOne
+from pymongo.errors import DuplicateKeyError
 from seeds import seeds
 from test_late_attempts import Connection, Deployment, error_codes, update
 
@@ -166,6 +167,19 @@ def test_a_batch_that_a_kill_interrupts_is_applied_once(new_node):
     assert (reply["n"], len(reply["upserted"]), error_codes(reply)) == (count, count // 2, [])
     with node.connect() as client:
         assert sorted((each["code"], each["n"]) for each in client.killed.c.find()) == [(n, 2) for n in range(count // 2)]
+
+
+def test_upserts_insert_again_after_a_deletion_or_a_failure(nodes, db):
+    with nodes[0].connect() as client:
+        jobs = client[db.name].jobs
+        jobs.insert_one({"_id": "taken"})
+        with pytest.raises(DuplicateKeyError):
+            jobs.update_one({"name": 5}, {"$setOnInsert": {"_id": "taken"}}, upsert=True)
+        for _ in range(2):
+            upserts = [UpdateOne({"name": name}, {"$setOnInsert": {"_id": name}}, upsert=True) for name in range(12)]
+            assert jobs.bulk_write(upserts).upserted_count == 12
+            assert jobs.delete_many({"name": {"$gte": 0}}).deleted_count == 12
+        client.drop_database(db.name)
 
 
 def test_racing_upserts_insert_one_document(nodes, db):

@@ -13,13 +13,9 @@ final class RemovalTimes: Sendable {
 
     /// On the monotonic clock.
     private let slots: Mutex<[UInt64]>
-    /// The node's start, before which it knows of nothing.
-    let start: UInt64
 
-    init(start: UInt64) {
-        slots = Mutex(Array(repeating: start, count: Self.slotCount))
-        self.start = start
-    }
+    /// - Parameter start: the node's start, before which it knows of nothing.
+    init(start: UInt64) { slots = Mutex(Array(repeating: start, count: Self.slotCount)) }
 
     private static func slot(of keyspace: String) -> Int {
         Int(Array(keyspace.utf8).withView { Checksum.xxh3($0) } % UInt64(slotCount))

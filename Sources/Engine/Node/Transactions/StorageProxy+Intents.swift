@@ -32,8 +32,8 @@ extension StorageProxy {
     package func openTransactions(writing collection: String, timeout: UInt64) async -> Set<UInt64> {
         let key = WriteIntents.hash(ofCollection: collection)
         let peers = isEnabled(.transactionalDefinitions) ? responsivePeers : []
-        let others: [IntentNumbers] = await ask(peers, .writers(collection: key), timeout: timeout)
-        return Set(node.intents.writers(of: key) + others.flatMap(\.values))
+        let others = await ask(peers, .writers(collection: key), timeout: timeout)
+        return Set(node.intents.writers(of: key) + others.joined())
     }
 
     /// The other nodes that own tokens, and are neither down nor hanging.
@@ -43,13 +43,13 @@ extension StorageProxy {
         return otherOwners.filter { coordinator.peers.isReachable($0) && !silent.contains($0) }
     }
 
-    /// The replies of the peers that answer within `timeout` nanoseconds.
-    func ask<Reply: MessageBody>(_ peers: [NodeID], _ question: IntentMessage, timeout: UInt64) async -> [Reply] {
+    /// The `IntentNumbers` of the peers that answer within `timeout` nanoseconds.
+    func ask(_ peers: [NodeID], _ question: IntentMessage, timeout: UInt64) async -> [[UInt64]] {
         guard let coordinator = node.coordinator, !peers.isEmpty else { return [] }
-        return await withUnsafeContinuation { (continuation: UnsafeContinuation<[Reply], Never>) in
+        return await withUnsafeContinuation { (continuation: UnsafeContinuation<[[UInt64]], Never>) in
             let round = Round(of: peers, coordinator.view, coordinator.messenger, owner: node.shards[0]) { answers in
                 let messages = answers.values.map(\.message).filter { $0.kind == .intentAnswer }
-                continuation.resume(returning: messages.compactMap { try? Reply(decoding: $0.body) })
+                continuation.resume(returning: messages.compactMap { try? IntentNumbers(decoding: $0.body).values })
             }
             round.ask(.intent, question.bytes, timeout: timeout, epoch: 0)
         }
@@ -109,8 +109,6 @@ extension ReplicaService {
         switch message {
         case .announce(let sender, let time, let entries): node.intents.note(entries, of: sender, time: time)
         case .writers(let collection): answer(.intentAnswer, IntentNumbers(node.intents.writers(of: collection)).bytes)
-        case .lock(let owner, let lease, let keys): answer(.intentAnswer, node.lockUpserts(keys, for: owner, lease: lease).bytes)
-        case .unlock(let owner, let isInDoubt, let keys): node.unlockUpserts(keys, of: owner, isInDoubt: isInDoubt)
         case .wait(let owner, let milliseconds):
             let done = Once<Bool> { answer(.intentAnswer, IntentAnswer(hasEnded: $0).bytes) }
             node.intents.whenEnded(owner, timeout: UInt64(milliseconds) * 1_000_000, on: node.shards[0].executor, done)

@@ -75,11 +75,6 @@ package final class WriteIntents: Sendable {
 
     private let state: Mutex<State> = Mutex(State())
     private let hasIntents: Atomic<Bool> = Atomic(false)
-    /// The intents of upserts, whose documents have no key yet.
-    let upsertLocks: Mutex<UpsertLocks> = Mutex(UpsertLocks())
-    let upsertTickets: Atomic<UInt64> = Atomic(0)
-    /// When this node has settled each of the `UpsertLocks.doubts`, on the monotonic clock.
-    let settledUpserts: Mutex<[UInt64: UInt64]> = Mutex([:])
 
     /// It takes no lock, so every plain write can ask.
     package var isEmpty: Bool { !hasIntents.load(ordering: .relaxed) }

@@ -240,6 +240,9 @@ struct ChangeUpdate: Sendable {
                 if attempt.generation <= receipt.stoppedGeneration { return .stopped }
             }
         }
+        if let expiry = target.change.expiry, target.operation.service.node.wallTime >= expiry {
+            throw DocumentError(.exceededTimeLimit, "the upsert's query began over two hours ago; send it again")
+        }
         if let plan, plan.version == row.version || target.planted.contains(.skipDocumentCondition) {
             if let duplicate { throw duplicate }
             return needsClaims ? .needsClaims(plan) : .decided(plan)

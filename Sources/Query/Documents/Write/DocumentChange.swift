@@ -42,6 +42,8 @@ struct DocumentChange: Sendable {
     var isTentative: Bool = false
     /// The statement that it belongs to, which tells the history what an update has set.
     var statement: WriteStatement?
+    /// The wall time from which it must not be applied, because its `FilterClaim` may be forgotten.
+    var expiry: Int64?
     /// Gets the current document.
     ///
     /// It may be called more than once, on any shard.

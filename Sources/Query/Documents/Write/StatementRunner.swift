@@ -269,7 +269,7 @@ extension DocumentWriter.Outcome {
         case .done(let result): return .success(result)
         case .failed(let error): return .failure(error)
         case .repeated(let result): return result
-        // Only pinned attempts are ever stopped.
+        // Only tentative changes are ever stopped.
         case .stopped: throw DocumentError(.transactionTooOld, "this txnNumber was used for another statement")
         }
     }

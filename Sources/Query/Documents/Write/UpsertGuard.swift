@@ -2,8 +2,8 @@
 
 internal import BSON
 internal import Bytes
+internal import Cluster
 internal import DocumentQuery
-internal import Environment
 internal import Model
 internal import Node
 
@@ -13,14 +13,18 @@ internal import Node
 struct UpsertGuard {
     private let collection: Collection
     private let operation: Operation
-    private let start: UInt64
-    private var lease: UpsertLease?
+    /// When the lookups began, on the clock of `UpsertLocks` and on the wall clock.
+    private let start: (logical: Int, wall: Int64)
+    /// The locks that it holds, with their statements' positions in the round.
+    private var held: [(position: Int, key: UInt64)] = []
 
     init(_ collection: Collection, _ operation: Operation) {
         self.collection = collection
         self.operation = operation
-        start = operation.service.clock.monotonicNanoseconds()
+        start = (operation.service.upsertLocks.now, operation.service.node.wallTime)
     }
+
+    private var usesClaims: Bool { operation.service.needsReceipts && operation.proxy.isEnabled(.upsertLocks) }
 
     /// Locks the filters of a round's inserts, and returns the statements before the first one that another upsert has overtaken.
     mutating func admit(_ round: [PendingStatement]) async throws(DocumentError) -> [PendingStatement] {
@@ -29,16 +33,17 @@ struct UpsertGuard {
             [self] (position) throws(DocumentError) in try key(of: round[position]).map { (position: position, key: $0) }
         }
         guard !locks.isEmpty else { return round }
-        lease = await UpsertLease(locks.map(\.key), in: collection.table, lookedUpAt: start, operation.proxy)
-        if let doubtful = lease, doubtful.needsSettling {
-            // Settling may outlast the lease, whose end would raise a new doubt.
-            release()
-            try await DocumentError.translating { () throws(ProxyError) in
-                try await doubtful.settle(collection.table, operation.proxy)
-            }
+        let local = operation.service.upsertLocks
+        let table = collection.table
+        let (isStale, doubtTime) = local.lock(locks.map(\.key), in: table.id, lookedUpAt: start.logical)
+        var granted = isStale[...]
+        held = Array(locks.prefix(granted.count))
+        // Without surveys, settling would fail whenever a node is down.
+        if let time = doubtTime, operation.proxy.isEnabled(.paxosSurveys) {
+            try await operation.settleWrites(to: table)
+            local.noteSettled(table.id, upTo: time)
             return []
         }
-        var granted = (lease?.isStale ?? [])[...]
         for (position, _) in locks {
             let pending = round[position]
             guard let isStale = granted.popFirst() else {
@@ -56,7 +61,48 @@ struct UpsertGuard {
         return round
     }
 
-    mutating func release(isInDoubt: Bool = false) { lease.take()?.release(isInDoubt: isInDoubt) }
+    /// Claims the filters of admitted and pinned inserts, and returns the statements before the first that must query again.
+    func claim(_ round: [PendingStatement]) async throws(DocumentError) -> [PendingStatement] {
+        guard !held.isEmpty, usesClaims, let retry = operation.newInternalRetry() else { return round }
+        var claims: [(position: Int, claim: FilterClaim)] = []
+        var steps: [RowUpdate<FilterClaim?>] = []
+        // An insert with a longer `_id` fails.
+        for (position, key) in held where position < round.count && round[position].changes[0].id.count <= DocumentRow.idSizeMax {
+            let pending = round[position]
+            let attempt = pending.changes[0].attempt ?? Attempt(retry, statement: position)
+            pending.changes[0].attempt = attempt
+            pending.changes[0].expiry = start.wall + FilterClaim.validity
+            let claim = FilterClaim(attempt, inserting: pending.changes[0].id)
+            claims.append((position, claim))
+            steps.append(claim.taking(key, after: pending.lastClaim, in: collection))
+        }
+        let rivals = try await operation.perform(steps, needsSync: true)
+        let count = rivals.prefix { $0 == nil }.count
+        // Rivals need not wait for the inserts that this round leaves out.
+        let unused = zip(claims, rivals).dropFirst(count).compactMap { $1 == nil ? $0.claim : nil }
+        try await settle(unused, waitCount: 0)
+        // The patience grows, so that slow rivals do not stop each other forever.
+        try await settle(rivals.compactMap { $0 }, waitCount: 3 + (round.first?.roundCount ?? 0))
+        for (own, rival) in zip(claims, rivals) { round[own.position].lastClaim = rival ?? own.claim }
+        return count == claims.count ? round : Array(round[..<claims[count].position])
+    }
+
+    /// Waits for the attempts of some claims to end, and then stops the rest.
+    private func settle(_ claims: [FilterClaim], waitCount: Int) async throws(DocumentError) {
+        var open = claims
+        for step in 0...waitCount where !open.isEmpty {
+            if step > 0 { try await operation.backOff(attempt: step + 2) }
+            let updates = open.map { $0.settling(stops: step == waitCount, in: collection) }
+            open = zip(open, try await operation.perform(updates, needsSync: true)).compactMap { $1 ? nil : $0 }
+        }
+    }
+
+    /// - Parameter isInDoubt: whether an insert may appear that queries do not see yet.
+    mutating func release(isInDoubt: Bool = false) {
+        guard !held.isEmpty else { return }
+        operation.service.upsertLocks.unlock(held.map(\.key), doubting: isInDoubt && !usesClaims ? collection.table.id : nil)
+        held = []
+    }
 
     /// The hash of a statement's filter; nil unless it inserts a match that no unique key protects.
     private func key(of pending: PendingStatement) throws(DocumentError) -> UInt64? {

@@ -75,8 +75,6 @@ final class WorkloadContext {
     /// Whether the workload must show now that it can reach its goals, even if it has used up its schema changes.
     var isCheckingProgress: Bool = false
     private var lastTimestamp: Int64 = 0
-    /// Whether the same nodes reach each other in time during the whole run.
-    let hasSteadyMembers: Bool
     /// Whether a workload may add write errors of its own to those of the schedule.
     let mayFailDisks: Bool
 
@@ -96,8 +94,6 @@ final class WorkloadContext {
         mayDecideLocally = operations.dataCenterCount == 1 || !mayLoseNode
         isAlwaysReadable = !schedule.faults.contains { $0.kind == .readErrors || $0.kind == .bitFlips }
         hasPartitions = schedule.faults.contains { $0.kind == .partition }
-        let harmless: [FaultKind] = [.duplication, .repair, .cleanup]
-        hasSteadyMembers = !operations.expectsLastingFault && schedule.faults.allSatisfy { harmless.contains($0.kind) }
         self.operations = operations
         self.nodeCount = nodeCount
         self.world = world

@@ -5,7 +5,7 @@ internal import Environment
 
 /// Upserts by the same fields race through any nodes, alone and in bulk, without a unique index.
 ///
-/// Each acknowledged one takes effect. If all were answered, and no node of a cluster fails, they insert one document.
+/// Each acknowledged one takes effect. They insert one document, whatever fails.
 final class UpsertWorkload: Workload {
     static let name: String = "upsert"
 
@@ -58,7 +58,7 @@ final class UpsertWorkload: Workload {
                 if !(count...Self.rivalCount).contains(total) {
                     violations.append(violation("job \(job) has \(total) increments after \(count) acknowledged upserts"))
                 }
-                if documents.count > 1, count == Self.rivalCount, !context.isCluster || context.hasSteadyMembers {
+                if documents.count > 1 {
                     violations.append(violation("job \(job) was inserted \(documents.count) times"))
                 }
             }

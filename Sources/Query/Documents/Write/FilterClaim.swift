@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Model
+internal import Node
+
+/// Names the only attempt that may insert a document for an upsert's filter in a cluster (docs/internals/documents.md).
+struct FilterClaim: Sendable {
+    /// The microseconds from its query within which an attempt may insert. The receipt that stops it lasts longer.
+    static let validity: Int64 = Int64(Attempt.lifetime) * 1_000_000 * 2 / 3
+    /// It outlasts the attempt, and the Paxos state of an insert in doubt.
+    private static let lifetime: UInt32 = 2 * Attempt.lifetime
+
+    private let attempt: Attempt
+    /// The partition key of the new document.
+    private let id: [UInt8]
+
+    init(_ attempt: Attempt, inserting id: [UInt8]) {
+        self.attempt = attempt
+        self.id = id
+    }
+
+    private init?(_ stored: Document) {
+        guard case .binary(_, let origin)? = stored["attempt"], case .binary(_, let id)? = stored["id"],
+            var attempt = Attempt(origin: origin)
+        else { return nil }
+        attempt.generation = Int(stored["generation"]?.asExactInt64 ?? 0)
+        self.init(attempt, inserting: id)
+    }
+
+    private var document: Document {
+        ["attempt": .binary(subtype: 0, attempt.origin), "generation": .integer(attempt.generation), "id": .binary(subtype: 0, id)]
+    }
+
+    /// Its value is a rival's claim, or nil if the filter is now claimed.
+    ///
+    /// - Parameter ended: a claim whose attempt had ended before the query that found no match.
+    func taking(_ filter: UInt64, after ended: FilterClaim?, in collection: Collection) -> RowUpdate<FilterClaim?> {
+        // No encoded `_id` starts with 0xFF, and the keys of sessions are longer.
+        let partition = DocumentRow.key([0xFF] + withUnsafeBytes(of: filter.bigEndian) { Array($0) })
+        let key = Attempt(RetryID(session: collection.table.id, number: 0), statement: 0).receiptKey(besides: partition)
+        return RowUpdate(row: RowKey(collection.receipts, key), lifetime: Self.lifetime) { [own = document] row, _ in
+            guard let stored = row.document, stored != own, stored != ended?.document, let rival = FilterClaim(stored) else {
+                return (.put(own), nil)
+            }
+            return (.keep, rival)
+        }
+    }
+
+    /// Its value is whether the attempt has ended: queries see its insert, or never will.
+    ///
+    /// - Parameter stops: whether to end an attempt that is still under way.
+    func settling(stops: Bool, in collection: Collection) -> RowUpdate<Bool> {
+        let key = DocumentRow.key(id)
+        return RowUpdate(
+            row: RowKey(collection.receipts, attempt.receiptKey(besides: key)),
+            orderedBy: RowKey(collection.table, key),
+            lifetime: Attempt.lifetime
+        ) { [attempt] row, _ in
+            if let receipt = row.document.map({ Receipt($0) }), receipt.number >= attempt.id.number,
+                receipt.number > attempt.id.number || receipt.result != nil || receipt.stoppedGeneration >= attempt.generation
+            {
+                return (.keep, true)
+            }
+            let stop = Receipt(number: attempt.id.number, result: nil, stoppedGeneration: attempt.generation)
+            return (stops ? .put(stop.document) : .keep, stops)
+        }
+    }
+}
