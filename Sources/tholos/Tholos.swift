@@ -47,3 +47,7 @@ struct Tholos: AsyncParsableCommand {
         }
     }
 }
+
+/// Replaces ArgumentParser's validation of declarations in the quick build; see `withoutValidation` in Package.swift.
+@_cdecl("tholos_skip_validation")
+func skipValidation() {}
