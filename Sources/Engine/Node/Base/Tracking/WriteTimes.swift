@@ -52,12 +52,16 @@ final class WriteTimes: @unchecked Sendable {  // The slots are atomic.
     private static let sharedCount: Int = 1 << 13
     private static let documentCount: Int = 1 << 15
 
-    private let slots: UnsafeMutablePointer<Atomic<Int64>> = .allocate(capacity: sharedCount + documentCount)
+    private let slots: UnsafeMutablePointer<Atomic<Int64>>
     /// Writes up to this time may be unknown, because they came before a start or went to other replicas.
     private let floor: Mutex<(epoch: UInt64?, time: Int64)> = Mutex((nil, 0))
 
     init() {
-        for index in 0..<Self.sharedCount + Self.documentCount { (slots + index).initialize(to: Atomic(0)) }
+        // An atomic zero has the bytes of a plain one. Slot by slot, this would be a third of a debug build's time to open a node.
+        let count = Self.sharedCount + Self.documentCount
+        let zeros = UnsafeMutablePointer<SIMD64<Int64>>.allocate(capacity: count / 64)
+        zeros.initialize(repeating: .zero, count: count / 64)
+        slots = UnsafeMutableRawPointer(zeros).bindMemory(to: Atomic<Int64>.self, capacity: count)
     }
 
     deinit { slots.deallocate() }

@@ -154,7 +154,8 @@ extension OrderedIndexCursor {
         let precedes = { [scan] (a: [UInt8], b: [UInt8]) in a.withView { a in b.withView { scan.precedes(a, $0) } } }
         var hasMore = true
         while hasMore, shared.withView({ postings.overlongPart?.equals($0) == true }) {
-            if isAsked(postings.place), let term = try wholeTerm(postings.place, source), term.starts(with: postings.term.buffer),
+            if isAsked(postings.place), let term = try wholeTerm(postings.place, source),
+                term.withView({ $0.hasPrefix(postings.term) }),
                 withPosition({ $0.map { position in term.withView { scan.precedes(position, $0) } } ?? true }),
                 limit.map({ precedes(term, $0) }) ?? true, source.windowEnd.map({ !precedes($0, term) }) ?? true
             {
