@@ -258,7 +258,8 @@ struct MessageTests {
             encoder.add(.result(.rows(rows)), stream: 0)
             let whole = try #require(try frame(encoder.bytes(), role: .client).first)
             // Before it the kind, the flags, the number of columns, and the table; behind it the number of rows.
-            #expect(Array(whole.body.dropFirst(18)) == [0, 1, 99] + option + [0, 0, 0, 0])
+            let parts: [[UInt8]] = [[0, 1, 99], option, [0, 0, 0, 0]]
+            #expect(Array(whole.body.dropFirst(18)) == Array(parts.joined()))
             guard case .result(.rows(let back)) = try ResponseMessage(whole).response else {
                 Issue.record("rows became another response")
                 return
@@ -284,7 +285,8 @@ struct MessageTests {
             let whole = try #require(try frame(encoder.bytes(), role: .client).first)
             let text = Array("\(classes)VectorType(\(name) , 3)".utf8)
             // Before it the kind, the flags, the number of columns, and the table; behind it the number of rows.
-            #expect(Array(whole.body.dropFirst(18)) == [0, 1, 99, 0, 0, 0, UInt8(text.count)] + text + [0, 0, 0, 0])
+            let parts: [[UInt8]] = [[0, 1, 99, 0, 0, 0, UInt8(text.count)], text, [0, 0, 0, 0]]
+            #expect(Array(whole.body.dropFirst(18)) == Array(parts.joined()))
             guard case .result(.rows(let back)) = try ResponseMessage(whole).response else {
                 Issue.record("rows became another response")
                 return
