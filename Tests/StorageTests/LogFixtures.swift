@@ -59,9 +59,9 @@ final class LogBench {
     /// The payload of the n-th record: n, then bytes that follow from it.
     static func payload(_ number: Int, size: Int) -> [UInt8] {
         var generator = SplitMix64(seed: UInt64(number))
-        var bytes = (0..<8).map { UInt8(truncatingIfNeeded: number >> (8 * $0)) }
-        for _ in 0..<size { bytes.append(UInt8(truncatingIfNeeded: generator.next())) }
-        return bytes
+        var words = [UInt64(number).littleEndian]
+        while words.count * 8 < 8 + size { words.append(generator.next()) }
+        return words.withUnsafeBytes { [UInt8](UnsafeRawBufferPointer(rebasing: $0[..<(8 + size)])) }
     }
 
     /// The n of a payload that is whole; nil for any other bytes.
