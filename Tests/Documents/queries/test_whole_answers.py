@@ -8,6 +8,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from nodes import SHARDS
 from pymongo.errors import OperationFailure
 
 QUERY_PLAN_KILLED = 175
@@ -151,7 +152,8 @@ def test_a_range_of_short_arrays_reads_few_documents_twice(db):
     db.c.create_index("tags")
     db.c.insert_many({"tags": chance.sample(range(1000), 6)} for _ in range(4000))
     figures = db.c.find({"tags": {"$gte": 0}}, hint="tags_1").explain()["executionStats"]
-    assert figures["nReturned"] == 4000 and figures["totalDocsExamined"] < 6000
+    # Each shard reads a little beyond the end of a page. A read for each element would make 24,000.
+    assert figures["nReturned"] == 4000 and figures["totalDocsExamined"] < 5700 + 150 * SHARDS
 
 
 def test_ranges_of_arrays_are_exact_among_current_and_stale_postings(any_node):

@@ -212,7 +212,8 @@ def test_a_small_update_that_makes_many_large_documents_takes_bounded_memory(new
     def peak_megabytes():
         return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())[1]) >> 10
 
-    node = new_node(memtable_space="32MiB").start()
+    # The peak grows with the shards, and the bound must stay below the 450 MiB of the documents.
+    node = new_node(memtable_space="32MiB", num_shards=2).start()
     with node.connect() as client:
         client.big.c.insert_many({} for _ in range(150))
         before = peak_megabytes()
