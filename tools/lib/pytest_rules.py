@@ -2,6 +2,7 @@
 """The pytest plugin of all suites. With THOLOS_NO_SKIPS=1, a test that lacks a tool or a privilege fails instead of skipping."""
 
 import functools
+import gc
 import os
 from collections.abc import Generator
 
@@ -10,6 +11,8 @@ from cassandra.cluster import Cluster
 
 
 def pytest_configure() -> None:
+    # By default the collector takes a quarter of the time in which each process reads the tests.
+    gc.set_threshold(50_000)
     # By default the driver gives up after 2 and 5 s, which a debug build on a busy machine can exceed.
     Cluster.__init__ = functools.partialmethod(Cluster.__init__, control_connection_timeout=20, connect_timeout=20)
 
