@@ -12,7 +12,8 @@ package enum FilePath {
 
     /// The last part of `path`.
     package static func name(of path: String) -> String {
-        path.split(separator: "/").last.map { String($0) } ?? path
+        let name = path.utf8.reversed().drop { $0 == UInt8(ascii: "/") }.prefix { $0 != UInt8(ascii: "/") }
+        return name.isEmpty ? path : String(decoding: Array(name).reversed(), as: UTF8.self)
     }
 
     /// The path of `name` in `folder`.

@@ -73,6 +73,8 @@ final class DescriptorCache: @unchecked Sendable {  // State: `lock`.
     private var hand: Int = 0
     /// The open files that cannot be reopened.
     private var pinnedCount: Int = 0
+    /// How many entries have each file name. Other names need no canonical path, which costs a system call for each folder.
+    private var nameCounts: [String: Int] = [:]
 
     /// - Parameter closing: where removed files are closed, which may wait for the disk; nil for the caller's thread.
     init(capacity: Int, closing: (any Executor)?) {
@@ -89,7 +91,7 @@ final class DescriptorCache: @unchecked Sendable {  // State: `lock`.
         lock.withLock {
             makeRoom()
             guard let path = entry.path else { return pinnedCount += 1 }
-            entriesByPath[path, default: []].append(entry)
+            setPath(path, of: entry)
             addEvictable(entry)
         }
         return entry
@@ -133,6 +135,7 @@ final class DescriptorCache: @unchecked Sendable {  // State: `lock`.
     ///
     /// Call it before that name is removed or replaced.
     func preserve(_ path: String) throws(FileError) {
+        guard mayHaveReaders(path) else { return }
         let name: String = Self.resolvedName(path)
         try lock.withLock { () throws(FileError) in
             for entry in entriesByPath[name] ?? [] {
@@ -152,9 +155,10 @@ final class DescriptorCache: @unchecked Sendable {  // State: `lock`.
             guard Glibc.rename(from, to) == 0 else { throw FileError(.rename, from, errno: errno) }
         }
         try preserve(to)
-        let (old, new): (String, String) = (Self.resolvedName(from), Self.resolvedName(to))
         var status: stat = stat()
         let isFolder: Bool = lstat(from, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+        guard isFolder || mayHaveReaders(from) else { return try perform() }
+        let (old, new): (String, String) = (Self.resolvedName(from), Self.resolvedName(to))
         // A rename may wait for the disk, so it holds the lock only if it has readers.
         let isDone: Bool = try lock.withLock { () throws(FileError) in
             let paths: [String] = isFolder ? entriesByPath.keys.filter { $0.utf8.starts(with: "\(old)/".utf8) } : [old]
@@ -162,14 +166,19 @@ final class DescriptorCache: @unchecked Sendable {  // State: `lock`.
             try perform()
             for path in paths {
                 let moved: String = new + String(decoding: path.utf8.dropFirst(old.utf8.count), as: UTF8.self)
-                for entry in entriesByPath.removeValue(forKey: path) ?? [] {
-                    entry.path = moved
-                    entriesByPath[moved, default: []].append(entry)
+                for entry in entriesByPath[path] ?? [] {
+                    forgetPath(of: entry)
+                    setPath(moved, of: entry)
                 }
             }
             return true
         }
         if !isDone { try perform() }
+    }
+
+    private func mayHaveReaders(_ path: String) -> Bool {
+        let name: String = FilePath.name(of: path)
+        return lock.withLock { nameCounts[name] != nil }
     }
 
     // MARK: With the lock held
@@ -252,10 +261,18 @@ final class DescriptorCache: @unchecked Sendable {  // State: `lock`.
         evictable.removeLast().slot = nil
     }
 
+    private func setPath(_ path: String, of entry: Entry) {
+        entry.path = path
+        entriesByPath[path, default: []].append(entry)
+        nameCounts[FilePath.name(of: path), default: 0] += 1
+    }
+
     private func forgetPath(of entry: Entry) {
         guard let path = entry.path.take() else { return }
         let others: [Entry] = entriesByPath[path, default: []].filter { $0 !== entry }
         entriesByPath[path] = others.isEmpty ? nil : others
+        let name: String = FilePath.name(of: path)
+        nameCounts[name] = nameCounts[name].flatMap { $0 > 1 ? $0 - 1 : nil }
     }
 
     // MARK: Canonical paths
