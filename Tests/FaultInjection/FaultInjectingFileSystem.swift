@@ -144,3 +144,12 @@ private final class FaultInjectingReadableFile: ReadableFile {
         return try wrapped.readIfCached(at: offset, into: buffer)
     }
 }
+
+extension FaultInjectingFileSystem: VolumeSyncing {
+    package var volumeSyncFilesMin: Int { 8 }
+
+    package func openVolume(of folder: String) -> (any Volume)? {
+        guard let files = wrapped as? MemoryFileSystem, (try? check(.open, folder)) != nil else { return nil }
+        return MemoryVolume(files, behind: self, folder: folder)
+    }
+}

@@ -300,6 +300,23 @@ extension MemoryFileSystem {
         lock.withLock { node.synced = node.bytes.count }
     }
 
+    func syncAll() {
+        func syncFiles(in folder: MemoryDirectoryNode) {
+            for entry in folder.entries.values {
+                switch entry {
+                case .file(let node): node.synced = node.bytes.count
+                case .directory(let inner): syncFiles(in: inner)
+                }
+            }
+        }
+        onSync?(self)
+        lock.withLock {
+            syncFiles(in: root)
+            for change in pending { change.applyToDurable() }
+            pending.removeAll()
+        }
+    }
+
     private func change(_ steps: [(folder: MemoryDirectoryNode, name: String, node: MemoryNode?)]) {
         for step in steps { step.folder.entries[step.name] = step.node }
         pending.append(MemoryPendingChange(steps: steps))

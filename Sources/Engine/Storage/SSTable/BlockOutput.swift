@@ -82,7 +82,7 @@ struct BlockOutput: ~Copyable {
     }
 
     /// Hands everything to the file and closes it, without making it durable: for files that don't
-    /// outlive their writer.
+    /// outlive their writer, or whose volume is synced.
     mutating func finish() throws(StorageError) {
         try flush()
         close()

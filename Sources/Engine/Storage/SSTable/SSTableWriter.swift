@@ -319,6 +319,16 @@ package final class SSTableWriter {
         }
     }
 
+    /// Completes the file under its temporary name. The caller syncs and renames it.
+    ///
+    /// After an error only `abandon` may follow.
+    func finishUnsynced() throws(StorageError) {
+        _ = try writePostings(budget: .max)
+        _ = try writeSections()
+        try output.finish()
+        isDone = true
+    }
+
     /// Ends the rows, and writes about `budget` bytes of their postings; false if more are left.
     ///
     /// A large file's postings take seconds, which `finish` alone would spend in one step. After an error only `abandon` may follow.

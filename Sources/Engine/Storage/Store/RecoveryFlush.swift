@@ -12,36 +12,39 @@ final class RecoveryFlush: @unchecked Sendable {  // State: `lock`.
     private let files: TableFiles
     private let lock: Lock = Lock()
     /// The next one is last.
-    private var waiting: [(offset: Int, element: FlushJob)]
+    private var waiting: [(offset: Int, element: [FlushJob])]
     private var runningCount: Int = 0
-    private var results: [Result<LiveSSTable?, StorageError>?]
+    private var results: [[FlushGroup.Outcome?]]
 
-    init(_ jobs: [FlushJob], _ files: TableFiles) {
+    /// - Parameter batches: each is a single job, or those of a `FlushGroup`.
+    init(_ batches: [[FlushJob]], _ files: TableFiles) {
         self.files = files
-        waiting = Array(jobs.enumerated()).reversed()
-        results = jobs.map { _ in nil }
+        waiting = Array(batches.enumerated()).reversed()
+        results = batches.map { $0.map { _ in nil } }
     }
 
-    /// The results, in the order of the jobs; nil for those that did not begin because another had failed.
-    func run() -> [Result<LiveSSTable?, StorageError>?] {
-        for _ in 0..<min(results.count / Self.jobsPerHelper, Self.helpersMax) { files.environment.reading.execute { self.work() } }
+    /// The results, in the order of the jobs; nil for those that their group left out, or that did not begin after a failure.
+    func run() -> [FlushGroup.Outcome?] {
+        let helperCount = min(results.joined().count / Self.jobsPerHelper, Self.helpersMax)
+        for _ in 0..<helperCount { files.environment.reading.execute { self.work() } }
         work()
         return lock.withLock {
             while runningCount > 0 { lock.wait() }
-            return results
+            return Array(results.joined())
         }
     }
 
     private func work() {
         lock.lock()
-        while let (index, job) = waiting.popLast() {
+        while let (index, jobs) = waiting.popLast() {
             runningCount += 1
             lock.unlock()
-            let result = Result { () throws(StorageError) in try job.run(files) }
+            let outcomes: [FlushGroup.Outcome?] =
+                jobs.count > 1 ? FlushGroup.run(jobs, files) : [Result { () throws(StorageError) in try jobs[0].run(files) }]
             lock.lock()
             runningCount -= 1
-            results[index] = result
-            if case .failure = result { waiting = [] }
+            results[index] = outcomes
+            for case .failure? in outcomes { waiting = [] }
         }
         lock.broadcast()
         lock.unlock()

@@ -3,12 +3,21 @@
 internal import Bytes
 internal import Environment
 internal import Model
+internal import Synchronization
 
 extension ShardStore {
     /// Flushes all tables' memtables as they are now; `done` is called on the executor afterwards.
     package func flushAll(done: @escaping @Sendable (StorageError?) -> Void) {
         let gate = Countdown(allTables.count + 1, done: done)
-        for table in allTables { flush(table) { gate.finish($0) } }
+        let tables = allTables
+        for table in tables {
+            rotate(table)
+            if table.flushing.isEmpty { gate.finish(nil) } else { table.flushWaiters.append((table.flushing.count, { gate.finish($0) })) }
+        }
+        let groups = FlushGroup.plan(tables, files)
+        let grouped = Set(groups.joined().map(\.schema.storageID))
+        for group in groups { startFlush(group: group) }
+        for table in tables where !grouped.contains(table.schema.storageID) { startFlush(table) }
         gate.finish(nil)
     }
 
@@ -85,28 +94,76 @@ extension ShardStore {
     /// All that it holds is durable in the commit log first: else a power loss could leave a mutation's
     /// part in this table and take the one in another.
     func startFlush(_ table: TableStore) {
-        guard !table.isFlushRunning, let memtable = table.flushing.first else { return }
+        prepareFlush(table) { [self] flush in
+            if let flush { runAlone(flush) }
+        }
+    }
+
+    /// The same for tables that share their syncs.
+    private func startFlush(group tables: [TableStore]) {
+        let prepared = Mutex<[PreparedFlush]>([])
+        let gate = Countdown(tables.count) { [self] (_: StorageError?) in runTogether(prepared.withLock { $0 }) }
+        for table in tables {
+            prepareFlush(table) { flush in
+                if let flush { prepared.withLock { $0.append(flush) } }
+                gate.finish(nil)
+            }
+        }
+    }
+
+    /// A flush whose rows are durable in the commit log.
+    private struct PreparedFlush: Sendable {
+        let job: FlushJob
+        let task: BackgroundTask
+        /// Ends it, from any thread.
+        let finish: @Sendable (FlushGroup.Outcome) -> Void
+    }
+
+    /// Calls `body` on the executor; with nil if there is nothing to start, or the commit log has failed.
+    private func prepareFlush(_ table: TableStore, _ body: @escaping @Sendable (PreparedFlush?) -> Void) {
+        guard !table.isFlushRunning, let memtable = table.flushing.first else { return body(nil) }
         table.isFlushRunning = true
         backgroundJobs += 1
         let job = FlushJob(memtable, of: table, ranges: tokenRanges)
         let task = makeTask(.flush, on: table, total: memtable.byteCount, predictedSize: memtable.byteCount)
         whenLogged(memtable) { [self] error in
-            if let error { return finishFlush(table, memtable, .failure(.commitLog(error))) }
-            files.tasks.begin(task)
-            runInSteps(.flush) { [self] in
-                do throws(StorageError) {
-                    guard let sstable = try job.step(files, budget: ShardStore.stepSize) else {
-                        files.tasks.advance(task.id, to: Int(job.progress * Double(task.total)), written: job.writtenSize)
-                        return ShardStore.stepSize
-                    }
-                    executor.execute { [self] in finishFlush(table, memtable, .success(sstable)) }
-                } catch {
-                    job.abandon()
-                    executor.execute { [self] in finishFlush(table, memtable, .failure(error)) }
-                }
-                files.tasks.end(task.id)
-                return nil
+            if let error {
+                finishFlush(table, memtable, .failure(.commitLog(error)))
+                return body(nil)
             }
+            files.tasks.begin(task)
+            let flush = PreparedFlush(job: job, task: task) { [self] outcome in
+                executor.execute { [self] in finishFlush(table, memtable, outcome) }
+                files.tasks.end(task.id)
+            }
+            body(flush)
+        }
+    }
+
+    private func runAlone(_ flush: PreparedFlush) {
+        runInSteps(.flush) { [files] in
+            let job = flush.job
+            do throws(StorageError) {
+                guard let sstable = try job.step(files, budget: ShardStore.stepSize) else {
+                    files.tasks.advance(flush.task.id, to: Int(job.progress * Double(flush.task.total)), written: job.writtenSize)
+                    return ShardStore.stepSize
+                }
+                flush.finish(.success(sstable))
+            } catch {
+                job.abandon()
+                flush.finish(.failure(error))
+            }
+            return nil
+        }
+    }
+
+    private func runTogether(_ flushes: [PreparedFlush]) {
+        guard !flushes.isEmpty else { return }
+        runInSteps(.flush) { [self] in
+            for (flush, outcome) in zip(flushes, FlushGroup.run(flushes.map(\.job), files)) {
+                if let outcome { flush.finish(outcome) } else { runAlone(flush) }
+            }
+            return nil
         }
     }
 
@@ -178,16 +235,20 @@ extension ShardStore {
     /// Flushes everything before it returns: for recovery, before the executor runs.
     package func flushNow() throws(StorageError) {
         for table in allTables { rotate(table) }
-        while case let dirty = allTables.filter({ !$0.flushing.isEmpty }), !dirty.isEmpty {
-            let results = RecoveryFlush(dirty.map { FlushJob($0.flushing[0], of: $0, ranges: tokenRanges) }, files).run()
-            // All new files are recorded before a failure is thrown, so that `takeBackFlushes` finds them.
-            for case (let table, .success(let sstable)?) in zip(dirty, results) {
-                let bytes = table.flushing[0].byteCount
-                table.finishFlush(sstable)
-                release(bytes: bytes)
-            }
-            for case .failure(let error)? in results { throw error }
+        try flushNow(batches: FlushGroup.plan(allTables, files))
+        while case let dirty = allTables.filter({ !$0.flushing.isEmpty }), !dirty.isEmpty { try flushNow(batches: dirty.map { [$0] }) }
+    }
+
+    private func flushNow(batches: [[TableStore]]) throws(StorageError) {
+        let jobs = batches.map { $0.map { FlushJob($0.flushing[0], of: $0, ranges: tokenRanges) } }
+        let results = RecoveryFlush(jobs, files).run()
+        // All new files are recorded before a failure is thrown, so that `takeBackFlushes` finds them.
+        for case (let table, .success(let sstable)?) in zip(batches.joined(), results) {
+            let bytes = table.flushing[0].byteCount
+            table.finishFlush(sstable)
+            release(bytes: bytes)
         }
+        for case .failure(let error)? in results { throw error }
     }
 
     /// The same of one table.
@@ -218,9 +279,9 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
     private let memtable: Memtable
     private let cursor: MemtableCursor
     private let exactPostings: MemtablePostings?
-    private let schema: TableSchema
+    let schema: TableSchema
     private let replacedShare: Double?
-    private let ranges: [TokenRange]
+    let ranges: [TokenRange]
     private var output: TableFiles.Output?
     /// The bytes of keys and values that were written, and how many entries.
     private var done = 0
@@ -249,30 +310,50 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
     /// - Returns: nil when there is more; else the new SSTable, which is nil when the memtable holds
     ///   nothing.
     func step(_ files: TableFiles, budget: Int) throws(StorageError) -> LiveSSTable?? {
-        if output == nil {
-            let settings = CompressionSettings(schema.options.compression, level: 0)
-            let dictionary = DictionaryTrainer.train(from: memtable, settings)
-            output = try files.makeWriter(
-                schema,
-                origin: .flush,
-                level: 0,
-                dictionary: dictionary,
-                replacedShare: replacedShare
-            )
-            if let exactPostings { output?.writer.adopt(exactPostings) }
-        }
-        guard let output else { return nil }
+        let output = try begin(files, syncsFolder: true)
+        guard try write(to: output, budget: budget) else { return nil }
+        self.output = nil
+        return .some(try files.publish(output, schema: schema, ranges: ranges, removing: []))
+    }
+
+    /// Writes the whole file for a `FlushGroup`. After an error only `abandon` may follow.
+    func writeUnsynced(_ files: TableFiles) throws(StorageError) -> TableFiles.Output {
+        let output = try begin(files, syncsFolder: false)
+        _ = try write(to: output, budget: .max / 2)
+        try output.writer.finishUnsynced()
+        self.output = nil
+        return output
+    }
+
+    /// The output, which the first call creates.
+    private func begin(_ files: TableFiles, syncsFolder: Bool) throws(StorageError) -> TableFiles.Output {
+        if let output { return output }
+        let settings = CompressionSettings(schema.options.compression, level: 0)
+        let output = try files.makeWriter(
+            schema,
+            origin: .flush,
+            level: 0,
+            dictionary: DictionaryTrainer.train(from: memtable, settings),
+            replacedShare: replacedShare,
+            syncsFolder: syncsFolder
+        )
+        if let exactPostings { output.writer.adopt(exactPostings) }
+        self.output = output
+        return output
+    }
+
+    /// - Returns: whether all entries are written.
+    private func write(to output: TableFiles.Output, budget: Int) throws(StorageError) -> Bool {
         let end = done + budget
         while cursor.isValid {
-            guard done < end else { return nil }
+            guard done < end else { return false }
             let (key, value) = (cursor.key, cursor.value)
             try output.writer.add(key: key, value: value)
             done += key.count + value.count
             entryCount += 1
             cursor.next(fetchesValues: true)
         }
-        self.output = nil
-        return .some(try files.publish(output, schema: schema, ranges: ranges, removing: []))
+        return true
     }
 
     /// Removes the output that isn't complete.

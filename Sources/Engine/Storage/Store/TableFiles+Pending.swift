@@ -13,10 +13,16 @@ extension TableFiles {
     /// Call it before the file gets its name. The sync of that name covers the marker.
     func markPending(_ path: String) { try? environment.fileSystem.create(path + Self.pendingSuffix).close() }
 
-    /// Call it when the manifest has the files of one table, and before any other copy of their rows is deleted.
-    func clearPending(_ paths: [String]) {
+    /// Call it when the manifest has the files, and before any other copy of their rows is deleted.
+    ///
+    /// Without a volume, they must be of one table.
+    func clearPending(_ paths: [String], on volume: (any Volume)?) {
         for path in paths { try? environment.fileSystem.remove(path + Self.pendingSuffix) }
-        if let first = paths.first { try? environment.fileSystem.syncDirectory(FilePath.parent(of: first) ?? ".") }
+        if let volume {
+            try? volume.sync()
+        } else if let first = paths.first {
+            try? environment.fileSystem.syncDirectory(FilePath.parent(of: first) ?? ".")
+        }
     }
 
     /// Completes an SSTable, which is pending until `append` names it.

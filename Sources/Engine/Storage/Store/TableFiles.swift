@@ -85,14 +85,16 @@ package final class TableFiles: Sendable {
     ///   - level: that of the file; nil for the lowest.
     ///   - dictionary: was trained from its content, or part of it.
     ///   - replacedShare: `TableStore.replacedShare`, for a restart.
+    ///   - syncsFolder: false if the caller makes the folder durable.
     func makeWriter(
         _ schema: TableSchema,
         origin: SSTableOrigin,
         level: Int?,
         dictionary: TrainedDictionary? = nil,
-        replacedShare: Double? = nil
+        replacedShare: Double? = nil,
+        syncsFolder: Bool = true
     ) throws(StorageError) -> Output {
-        let (number, path) = try makeRoom(schema)
+        let (number, path) = try makeRoom(schema, syncsFolder: syncsFolder)
         var encoded = ByteWriter()
         schema.encode(to: &encoded)
         var options = SSTableWriterOptions(schema.options, level: level)
@@ -117,7 +119,7 @@ package final class TableFiles: Sendable {
     }
 
     /// The number and the path of a new SSTable, with the folder.
-    func makeRoom(_ schema: TableSchema) throws(StorageError) -> (number: UInt64, path: String) {
+    func makeRoom(_ schema: TableSchema, syncsFolder: Bool = true) throws(StorageError) -> (number: UInt64, path: String) {
         // Without a manifest nothing becomes live: each retry would leave a file behind.
         try settle()
         let number = manifest.takeFileNumber()
@@ -130,11 +132,11 @@ package final class TableFiles: Sendable {
         if !isDurable {
             do throws(FileError) {
                 // The commit log is let go of when the file is live: so its folders must be durable too.
-                try environment.fileSystem.createDirectoryDurably(folder)
+                try syncsFolder ? environment.fileSystem.createDirectoryDurably(folder) : environment.fileSystem.createDirectory(folder)
             } catch {
                 throw .file(error)
             }
-            madeFolders.withLock { $0[folder]? = true }
+            if syncsFolder { madeFolders.withLock { $0[folder]? = true } }
         }
         return (number, TableFiles.path(number, in: folder))
     }
@@ -159,10 +161,10 @@ package final class TableFiles: Sendable {
     }
 
     /// Appends edits to the manifest that make SSTables live, among others.
-    func append(_ edits: [ManifestEdit], for paths: [String]) throws(StorageError) -> Set<UInt64> {
+    func append(_ edits: [ManifestEdit], for paths: [String], on volume: (any Volume)? = nil) throws(StorageError) -> Set<UInt64> {
         do throws(StorageError) {
             let dead = try manifest.append(edits)
-            clearPending(paths)
+            clearPending(paths, on: volume)
             return dead
         } catch {
             doubtful.withLock { $0 += paths }

@@ -118,6 +118,8 @@ extension ShardStore {
         while unflushedBytes > options.memtableSpace,
             let table = allTables.max(by: { $0.memtableBytes < $1.memtableBytes })
         {
+            // Among hundreds of tiny memtables, nearly every record would cost a search and a flush.
+            if table.memtableBytes < unflushedBytes / 256 { return try flushNow() }
             let before = unflushedBytes
             try flushNow(table)
             if unflushedBytes == before { return }

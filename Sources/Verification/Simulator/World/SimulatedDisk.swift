@@ -254,3 +254,13 @@ private final class SimulatedReadableFile: ReadableFile {
         buffer[wrong.byte] ^= 1 << UInt8(wrong.bit)
     }
 }
+
+extension SimulatedDisk: VolumeSyncing {
+    /// Simulations have few tables.
+    package var volumeSyncFilesMin: Int { 2 }
+
+    /// Every other machine syncs its files singly.
+    package func openVolume(of folder: String) -> (any Volume)? {
+        machine % 2 == 0 ? MemoryVolume(files, behind: self, folder: folder) : nil
+    }
+}
