@@ -270,11 +270,14 @@ package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCo
 
     /// Whether all that the cluster has decided beyond this node's schema is that tables are gone, and types and keyspaces.
     package func onlyLosesTables(to wanted: Schema) -> Bool {
-        let schema = clusterCopy(of: schema)
-        let isAnyGone = wanted.changes(since: schema).old.contains { table in
+        !tablesLost(to: wanted).isEmpty && clusterCopy(of: schema).edits(toBecome: wanted, keeping: systemKeyspaces).allSatisfy(\.isRemoval)
+    }
+
+    /// This node's tables that the cluster has dropped or truncated.
+    package func tablesLost(to wanted: Schema) -> [TableSchema] {
+        wanted.changes(since: clusterCopy(of: schema)).old.filter { table in
             wanted.table(storageID: table.storageID) == nil && !systemKeyspaces.contains(table.keyspace)
         }
-        return isAnyGone && schema.edits(toBecome: wanted, keeping: systemKeyspaces).allSatisfy(\.isRemoval)
     }
 
     /// - Parameter isDecided: whether the cluster has decided it, so that it has to happen.

@@ -19,6 +19,8 @@ final class TestNetwork: @unchecked Sendable {  // Owner: the test's thread.
     private(set) var counts: [MessageKind: Int] = [:]
     /// Those that nothing gets to, and that get nothing anywhere.
     var lost: Set<NodeAddress> = []
+    /// These reach only each other.
+    var cutOff: Set<NodeAddress> = []
     /// Whether a message of a kind doesn't arrive, by how many of them there were.
     var isLost: (MessageKind, Int) -> Bool = { _, _ in false }
     /// How long each message is under way, in nanoseconds.
@@ -59,6 +61,7 @@ final class TestNetwork: @unchecked Sendable {  // Owner: the test's thread.
         let messages = waiting.filter { hasArrived($0.bytes, $0.arrival, now) }
         waiting.removeAll { hasArrived($0.bytes, $0.arrival, now) }
         for (from, to, bytes, _) in messages where !lost.contains(from) && !lost.contains(to) {
+            guard cutOff.contains(from) == cutOff.contains(to) else { continue }
             if let message = try? bytes.withView({ try InternodeMessage(decoding: $0) }) {
                 counts[message.kind, default: 0] += 1
                 if isLost(message.kind, counts[message.kind, default: 0]) { continue }

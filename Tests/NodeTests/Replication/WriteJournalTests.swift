@@ -11,7 +11,7 @@ import Testing
 @testable import ModelTest
 @testable import Node
 
-/// A full journal refuses increments rather than lose one.
+/// Below feature level 6, a full journal refuses increments rather than lose one.
 @Suite struct WriteJournalTests {
     private static let table: TableSchema = TestTables.table("counts", number: 2).changing(
         columns: TestTables.table("counts", number: 2).columns.filter(\.isInKey)
@@ -41,6 +41,7 @@ import Testing
 
     @Test func aDataCenterKeepsItsIncrementsAfterAMissedTruncation() throws {
         let cluster = try TestCluster(count: 0, options: { $0.commitLog.segmentSize = 1 << 20 })
+        cluster.featureLevelLimit = 5
         for name in ["east", "west"] {
             try cluster.join {
                 $0.location = NodeLocation(dataCenter: name, rack: "r1")

@@ -67,6 +67,14 @@ extension Doctor {
     }
 
     mutating func checkWriteJournal(_ node: Node) {
+        for warning in node.member?.inexactTruncations ?? [] {
+            add(
+                "inexact_truncation",
+                .warning,
+                "\(warning).",
+                "Check the table. See 'The write journal' in docs/troubleshooting.md."
+            )
+        }
         guard let journal = node.member?.journalStatus else { return }
         add(
             "write_journal",

@@ -12,11 +12,11 @@ extension ClusterMember {
     /// How often, in nanoseconds, and how many times `awaitTracking` looks.
     private static let trackingChecks: (interval: UInt64, count: Int) = (50_000_000, 60)
 
-    private var peers: [NodeID] { group.metadata.members.filter { $0.id != id && !$0.isLost && $0.state != .registered }.map(\.id) }
+    var activePeers: [NodeID] { group.metadata.members.filter { $0.id != id && !$0.isLost && $0.state != .registered }.map(\.id) }
 
     /// Finds the nodes that will miss a change. `done` is called on the control executor.
     func findAbsentNodes(before edits: [SchemaEdit], of schema: Schema, done: @escaping @Sendable ([NodeID]) -> Void) {
-        let peers = peers
+        let peers = activePeers
         guard !peers.isEmpty, !schema.tablesRemoved(by: edits).isEmpty || !schema.tablesTracked(by: edits).isEmpty else {
             // A new table may follow a dropped one, which a node can still have only if it lacks an epoch.
             return done(peers.filter { adoption.ofOthers[$0] ?? 0 < adoption.epoch })
@@ -33,7 +33,7 @@ extension ClusterMember {
         @Sendable func check(remaining: Int) {
             let known = adoption.trackingEpochs[table.id]
             let epoch = known ?? adoption.firstEpoch ?? 0
-            let lagging = peers.filter { adoption.ofOthers[$0] ?? 0 < epoch }
+            let lagging = activePeers.filter { adoption.ofOthers[$0] ?? 0 < epoch }
             guard !lagging.isEmpty else { return done(nil, true) }
             guard remaining > 0, known != nil else { return done(addresses(of: lagging), known != nil) }
             control.schedule(after: Self.trackingChecks.interval) { check(remaining: remaining - 1) }
@@ -119,7 +119,7 @@ extension ClusterMember {
         of old: Schema,
         done: @escaping @Sendable () -> Void
     ) {
-        let lagging = peers.filter { adoption.ofOthers[$0] ?? 0 < epoch }
+        let lagging = activePeers.filter { adoption.ofOthers[$0] ?? 0 < epoch }
         guard !lagging.isEmpty, node.proxy.isEnabled(.tableLineage),
             old.tablesRemoved(by: edits).contains(where: \.table.takesLateWrites)
         else { return done() }

@@ -98,11 +98,7 @@ struct JournalCompaction: Sendable {
         var counters = Output(digit: nil)
         guard let firstArrival = records.first(where: { $0.since != WriteJournal.definitionTime })?.since else { return nil }
         for record in records {
-            guard record.since != WriteJournal.definitionTime else {
-                let schema = try record.mutation.withView { view in
-                    var reader = ByteReader(view)
-                    return try TableSchema.decode(from: &reader)
-                }
+            if let schema = try record.definition() {
                 let index = tables.firstIndex { $0.definition == record.mutation }
                 indices[schema.storageID] = index ?? tables.count
                 if index == nil { tables.append(Table(definition: record.mutation, schema: schema)) }

@@ -11,12 +11,38 @@ internal import Storage
 ///
 /// A file always gives the same cells, so it can be replayed again after a failure.
 struct LateWrites: Sendable {
-    typealias Completion = @Sendable (_ failure: String?) -> Void
-    private typealias Write = (keyspace: String, token: Token, mutation: [UInt8])
+    typealias Write = (keyspace: String, token: Token, mutation: [UInt8])
+
+    enum Outcome: Sendable {
+        case finished
+        /// Some writes wait until other nodes have told their gaps.
+        case deferred
+        case failed(String)
+    }
+
+    struct MissedChange: Sendable {
+        let translation: RowTranslation
+        let time: Int64
+        /// If journals have gaps after `time`: the timestamp from which `ReplacedRows` hands rows on, and the end of the last gap.
+        var gap: (oldest: Int64, end: Int64)?
+
+        func names(anyOf hosts: Set<UUID>) -> Bool { !hosts.isDisjoint(with: translation.target.options.lineage.absentNodes.keys) }
+
+        /// Whether the replicas' rows stand in for a journaled write.
+        ///
+        /// Their totals include every increment. And a row may have been deleted in a gap, by a tombstone that is purged.
+        func isCovered(_ mutation: [UInt8], arrival: Int64) throws -> Bool {
+            guard let gap else { return false }
+            return try translation.source.isCounter
+                || arrival <= gap.end && MutationReader.oldestTimestamp(in: mutation) >= gap.oldest
+        }
+    }
 
     private static let concurrentWrites: Int = 128
 
     let coordinator: Coordinator
+    let schema: Schema
+    let survey: JournalGaps.Survey
 
     private var node: NodeContext { coordinator.node }
 
@@ -40,49 +66,83 @@ struct LateWrites: Sendable {
         return try? RowTranslation(from: source.changing(columns: columns), to: target)
     }
 
-    func replay(_ path: String, number: UInt64, done: @escaping Completion) {
-        guard !node.environment.planted.contains(.dropLateWrites) else { return done(nil) }
+    func replay(_ path: String, number: UInt64, done: @escaping @Sendable (Outcome) -> Void) {
+        guard !node.environment.planted.contains(.dropLateWrites) else { return done(.finished) }
         // Mostly the node has missed no change, and the file need not be read.
-        guard node.schema.tables.contains(where: { $0.options.lineage.absentNodes[node.hostID] != nil }) else { return done(nil) }
+        guard schema.tables.contains(where: { $0.options.lineage.absentNodes[node.hostID] != nil }) else { return done(.finished) }
         node.environment.reading.execute {
-            let (records, damage) = KeptHint.read(node.environment.fileSystem, path, number)
-            if let damage {
-                if case .file = damage { return done("\(damage)") }
-                node.tasks.tell("Writes that followed a missed TRUNCATE or DROP may be lost: \(damage)")
+            do {
+                let (writes, outcome) = try writes(in: Self.read(path, number: number, on: node))
+                send(writes[...]) { done($0.map { .failed("\($0)") } ?? outcome) }
+            } catch {
+                done(.failed("\(error)"))
             }
-            do { send(try writes(in: records)[...], done: done) } catch { done("\(error)") }
         }
     }
 
-    private func writes(in records: [KeptHint]) throws -> [Write] {
-        let schema = node.schema
+    /// The intact records of a journal file.
+    static func read(_ path: String, number: UInt64, on node: NodeContext) throws -> [KeptHint] {
+        let (records, damage) = KeptHint.read(node.environment.fileSystem, path, number)
+        if let damage {
+            if case .file = damage { throw damage }
+            node.tasks.tell("Writes that followed a missed TRUNCATE or DROP may be lost: \(damage)")
+        }
+        return records
+    }
+
+    private func writes(in records: [KeptHint]) throws -> ([Write], Outcome) {
         let firstArrival = records.first { $0.since != WriteJournal.definitionTime }?.since ?? 0
         var increments = LateIncrements(host: node.hostID, era: UInt64(bitPattern: firstArrival))
-        var changes: [(translation: RowTranslation, time: Int64)] = []
+        var changes: [MissedChange] = []
         var writes: [Write] = []
+        var outcome = Outcome.finished
         for record in records {
-            guard record.since != WriteJournal.definitionTime else {
-                let table = try record.mutation.withView { view in
-                    var reader = ByteReader(view)
-                    return try TableSchema.decode(from: &reader)
-                }
+            if let table = try record.definition() {
                 changes.removeAll { $0.translation.source.storageID == table.storageID }
-                if let change = missedChange(of: table, in: schema) { changes.append(change) }
+                guard let change = missedChange(of: table) else { continue }
+                // Only increments wait for a node that is down, because they would count twice if it has a gap.
+                let waits = change.names(anyOf: table.isCounter ? survey.unanswered : survey.expected)
+                if waits { outcome = .deferred } else { changes.append(change) }
                 continue
             }
-            for (translation, time) in changes where record.since > time {
+            for change in changes where record.since > change.time {
+                let translation = change.translation
                 var part = try MutationReader.entries(of: record.mutation, for: translation.source.storageID)
+                if try change.isCovered(part, arrival: record.since) { continue }
                 if translation.source.isCounter { part = try increments.counted(part, arrival: record.since) }
-                for (token, mutation) in try translation.writes(of: part, sizeMax: node.options.writeSizeMax) {
-                    writes.append((translation.target.keyspace, token, mutation))
-                }
+                writes += try self.writes(of: part, translation)
             }
         }
-        return writes
+        return (writes, outcome)
+    }
+
+    /// The values and tombstones in a page of the old table that have at least a timestamp.
+    func writes(ofRows page: [UInt8], since oldest: Int64, _ translation: RowTranslation) throws -> [Write] {
+        let shadow = oldest == .min ? nil : Deletion(timestamp: oldest - 1, localTime: .max)
+        var late = MutationWriter()
+        late.begin(table: translation.source.storageID)
+        var row = ByteWriter()
+        try MutationReader.forEachEntry(of: page) { (_, key, value) throws(MalformedBytes) in
+            if let range = try JournalWrite(arrival: 0, key: key, value: value).range {
+                if range.deletion.timestamp >= oldest { late.add(key: key, value: value) }
+                return
+            }
+            row.removeAll()
+            try RowMerge.mergeRows(RowMerge.empty, value, shadow: shadow, into: &row)
+            if !RowMerge.isEmpty(row.view) { late.add(key: key, value: row.view) }
+        }
+        late.dropEmptyGroup()
+        return late.isEmpty ? [] : try writes(of: late.bytes.array, translation, separatesCounters: true)
+    }
+
+    private func writes(of mutation: [UInt8], _ translation: RowTranslation, separatesCounters: Bool = false) throws -> [Write] {
+        try translation.writes(of: mutation, sizeMax: node.options.writeSizeMax, separatesCounters: separatesCounters).map {
+            (translation.target.keyspace, $0.token, $0.mutation)
+        }
     }
 
     /// Nil unless a table was replaced in this node's absence.
-    private func missedChange(of table: TableSchema, in schema: Schema) -> (translation: RowTranslation, time: Int64)? {
+    func missedChange(of table: TableSchema) -> MissedChange? {
         guard schema.table(storageID: table.storageID) == nil, let target = schema.table(table.keyspace, table.name),
             let time = target.options.lineage.absentNodes[node.hostID]
         else { return nil }
@@ -90,14 +150,19 @@ struct LateWrites: Sendable {
             node.tasks.tell("\(table.qualifiedName) was recreated in another form; writes to the old table are not copied")
             return nil
         }
-        return (translation, time)
+        var change = MissedChange(translation: translation, time: time)
+        for gap in survey.gaps where gap.storageID == table.storageID {
+            guard let oldest = gap.oldestLateTimestamp(in: schema) else { continue }
+            change.gap = (min(oldest, change.gap?.oldest ?? .max), max(gap.end, change.gap?.end ?? .min))
+        }
+        return change
     }
 
-    private func send(_ writes: ArraySlice<Write>, done: @escaping Completion) {
+    func send(_ writes: ArraySlice<Write>, done: @escaping @Sendable (ProxyError?) -> Void) {
         let batch = writes.prefix(Self.concurrentWrites)
         guard !batch.isEmpty else { return done(nil) }
         let gate = Countdown<ProxyError>(batch.count) { error in
-            if let error { return done("\(error)") }
+            if let error { return done(error) }
             send(writes.dropFirst(batch.count), done: done)
         }
         for (keyspace, token, mutation) in batch {

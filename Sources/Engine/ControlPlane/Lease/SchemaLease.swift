@@ -59,7 +59,11 @@ extension ClusterMember {
             guard message.time <= coordinator.uptime, adoption.epoch == group.metadata.epoch else { return }
             lease.noteGrant(by: sender, requestedAt: message.time)
             coordinator.leaseEnd.store(lease.end(voters: group.metadata.voters), ordering: .relaxed)
-            if !coordinator.lacksLease { journal.replay(self) }
+            journal.replay(self)
+        case .askGaps: post(LeaseMessage(.gaps, time: 0, mutation: JournalGap.encode(journal.gaps.all)), to: sender)
+        case .gaps:
+            journal.gaps.note(answer: message.mutation, epoch: epoch, from: sender, self)
+            journal.replay(self)
         case .confirm: break
         case .write:
             guard journalStatus?.refusal == nil else { return }

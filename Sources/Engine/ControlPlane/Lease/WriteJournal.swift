@@ -12,21 +12,22 @@ import Synchronization
 package struct WriteJournalStatus: Sendable {
     /// In bytes.
     package let size: Int
-    /// Why it takes no more writes; nil if it does.
+    /// Why it takes no more writes; nil if it does, as always from feature level 6.
     package let refusal: String?
 }
 
 /// Stores the writes that a node acknowledges without a `SchemaLease`, each with its time of arrival.
 ///
 /// They may follow a `TRUNCATE` that the node has missed. Once it has a lease again, `LateWrites` hands those on, and the files are
-/// deleted. Until then, `JournalCompaction` keeps them small. The format is in docs/internals/formats/replica-notes.md.
+/// deleted. Until then, `JournalCompaction` keeps them small. If they still do not fit, the oldest give way to `JournalGap`s.
+/// The format is in docs/internals/formats/replica-notes.md.
 final class WriteJournal: @unchecked Sendable {  // Owner: the member's control executor.
 
     /// A record with this time holds a table's definition.
     static let definitionTime: Int64 = 0
     private static let prefix: String = "writes-"
     private static let segmentSize: Int = 4 << 20
-    private static let retryDelay: UInt64 = 5_000_000_000
+    static let retryDelay: UInt64 = 5_000_000_000
     /// A start or a short pause leaves a journal for fewer seconds than these, which is not reported.
     private static let quietSeconds: Int = 10
     /// A full journal does not grow, but rows expire. So it is compacted after a pause of these seconds.
@@ -34,6 +35,8 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
 
     /// Nil while there is nothing to report. On any thread.
     let status: Mutex<WriteJournalStatus?> = Mutex(nil)
+    let gaps: JournalGaps
+    let replacedRows: ReplacedRows = ReplacedRows()
 
     private let environment: Environment
     private let folder: String
@@ -54,11 +57,15 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     /// `closedSize` after the last compaction.
     @MemberOwned private var compactedSize: Int = 0
     @MemberOwned private var idleSeconds: Int = 0
+    /// Files with late writes, which are left alone until the survey differs from `lastSurvey`.
+    @MemberOwned private var deferred: Set<UInt64> = []
+    @MemberOwned private var lastSurvey: JournalGaps.Survey?
 
     init(_ node: Node, folder: String) throws(FileError) {
         environment = node.environment
         diskReserve = node.options.store.diskReserve
         self.folder = folder
+        gaps = JournalGaps(node, folder: folder)
         let names = try node.environment.fileSystem.list(folder).filter { $0.hasPrefix(Self.prefix) }
         for name in names where name.hasSuffix(".tmp") { try? node.environment.fileSystem.remove("\(folder)/\(name)") }
         let numbers = names.compactMap { UInt64($0.dropFirst(Self.prefix.count)) }.sorted()
@@ -67,7 +74,16 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         for number in numbers { closedSize += size(of: number) }
     }
 
-    var isEmpty: Bool { files.isEmpty && queue.isEmpty }
+    var isEmpty: Bool { files.isEmpty && queue.isEmpty && replacedRows.isEmpty }
+
+    private var size: Int { closedSize + (writer?.size ?? 0) }
+
+    /// The other half of the free space is for the node's rows. One segment lets a full disk take deletions.
+    private var isFull: Bool { size > Self.segmentSize && size > room }
+
+    private var closedFiles: [UInt64] { files.dropLast(writer == nil ? 0 : 1).filter { !deferred.contains($0) } }
+
+    private func mustDiscard(_ member: ClusterMember) -> Bool { member.coordinator.view.featureLevel >= .exactAnswers && isFull }
 
     private var room: Int { ((try? environment.fileSystem.freeSpace(folder)) ?? .max) - diskReserve }
 
@@ -82,6 +98,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     func tick(_ member: ClusterMember) {
         secondsWithoutLease = member.coordinator.lacksLease ? secondsWithoutLease + 1 : 0
         idleSeconds = isBusy ? 0 : idleSeconds + 1
+        if !isEmpty, !member.coordinator.lacksLease { gaps.ask(member) }
         updateStatus(member)
     }
 
@@ -91,18 +108,16 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
             if old != nil { LogLevel.info.write("The journal of writes is no longer needed, and was deleted", to: member.notice) }
             return status.withLock { $0 = nil }
         }
-        compactIfDue(member)
-        let size = closedSize + (writer?.size ?? 0)
-        // The other half of the free space is for the node's rows. One segment lets a full disk take deletions.
-        let isFull = size > Self.segmentSize && size > room
-        guard old != nil || isFull || secondsWithoutLease >= Self.quietSeconds else { return }
+        if mustDiscard(member) { discardOldestFile(member) } else { compactIfDue(member) }
+        let refuses = member.coordinator.view.featureLevel < .exactAnswers && isFull
+        guard old != nil || refuses || secondsWithoutLease >= Self.quietSeconds else { return }
         let refusal =
             "the journal of writes that this node keeps while it is cut off from the cluster's voters is full: its \(size >> 20) MiB"
             + " exceed the free space above disk_reserve; use another node, reconnect this one, or free disk space"
             + "; see 'The write journal' in docs/troubleshooting.md"
         if old == nil { member.notice("Writes are kept in a journal in \(folder) until this node reaches the cluster's voters") }
-        if isFull, old?.refusal == nil { member.notice("Writes are refused, because \(refusal)") }
-        status.withLock { $0 = WriteJournalStatus(size: size, refusal: isFull ? refusal : nil) }
+        if refuses, old?.refusal == nil { member.notice("Writes are refused, because \(refusal)") }
+        status.withLock { $0 = WriteJournalStatus(size: size, refusal: refuses ? refusal : nil) }
     }
 
     /// `done` is told whether the entry is durable. Entries that come together share a sync.
@@ -160,25 +175,62 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         definitions = [:]
     }
 
-    /// Hands on the late writes, and deletes the files. Call it only while the node has a lease.
+    /// Hands on the late writes and deletes the files, if the node has a lease.
     func replay(_ member: ClusterMember) {
-        guard !isBusy, let number = files.first else { return }
+        guard !member.coordinator.lacksLease, member.adoption.epoch == member.group.metadata.epoch else { return }
+        gaps.review(member)
+        guard !isEmpty else { return }
+        let late = LateWrites(coordinator: member.coordinator, schema: member.node.schema, survey: gaps.survey(member))
+        replacedRows.handOn(by: late, member)
+        guard !isBusy else { return }
+        if lastSurvey != late.survey { deferred = [] }
+        lastSurvey = late.survey
+        if closedFiles.isEmpty { closeFile() }
+        guard let number = closedFiles.first else { return }
         isBusy = true
-        if files.count == 1 { closeFile() }
-        LateWrites(coordinator: member.coordinator).replay(path(number), number: number) { [self] failure in
+        late.replay(path(number), number: number) { [self] outcome in
             member.control.execute { [self] in
                 guard !member.isStopped else { return }
-                if let failure {
+                switch outcome {
+                case .failed(let failure):
                     member.notice("Cannot hand on the writes in \(path(number)); will retry: \(failure)")
-                    return member.control.schedule(after: Self.retryDelay) { [self] in isBusy = false }
-                }
-                closedSize -= size(of: number)
+                    return pause(member)
+                case .deferred: deferred.insert(number)
                 // A file that stays is replayed after the next start, with the same timestamps.
-                try? environment.fileSystem.remove(path(files.removeFirst()))
+                case .finished: replace([number], with: [])
+                }
                 compactedSize = 0
                 updateStatus(member)
                 isBusy = false
-                if !member.coordinator.lacksLease { replay(member) }
+                replay(member)
+            }
+        }
+    }
+
+    private func pause(_ member: ClusterMember) { member.control.schedule(after: Self.retryDelay) { [self] in isBusy = false } }
+
+    private func discardOldestFile(_ member: ClusterMember) {
+        guard !isBusy, member.coordinator.lacksLease, let number = closedFiles.first else { return }
+        isBusy = true
+        environment.reading.execute { [self] in
+            let node = member.coordinator.node
+            let result = Result {
+                try JournalGap.all(in: LateWrites.read(path(number), number: number, on: node), host: node.hostID)
+            }
+            member.control.execute { [self] in
+                // `ReplacedRows` has gone by the present gaps.
+                guard !member.isStopped, !member.adoption.isRunning else { return isBusy = false }
+                if case .failure(let error) = result { member.notice("Cannot read \(path(number)), so it is kept: \(error)") }
+                // Other nodes rely on it that no gap follows a change that this node knows.
+                if case .success(let new) = result, new.allSatisfy({ $0.oldestLateTimestamp(in: node.schema) == nil }) {
+                    guard gaps.add(new, member) else { return pause(member) }
+                    replace([number], with: [])
+                } else {
+                    deferred.insert(number)
+                    lastSurvey = nil
+                }
+                isBusy = false
+                updateStatus(member)
             }
         }
     }
@@ -195,12 +247,12 @@ extension WriteJournal {
         isBusy = true
         idleSeconds = 0
         compactedSize = closedSize
-        compact([JournalCompaction.Group(files: writer == nil ? files : files.dropLast())], member)
+        compact([JournalCompaction.Group(files: closedFiles)], member)
     }
 
     /// Rewrites the next batch of the last group. A crash may leave writes twice, which changes no replay.
     private func compact(_ groups: [JournalCompaction.Group], _ member: ClusterMember) {
-        guard let group = groups.last, member.coordinator.lacksLease else {
+        guard let group = groups.last, member.coordinator.lacksLease, !mustDiscard(member) else {
             isBusy = false
             return updateStatus(member)
         }
@@ -236,7 +288,7 @@ extension WriteJournal {
     private func replace(_ old: [UInt64], with new: [UInt64]) {
         let change = new.map(size(of:)).reduce(0, +) - old.map(size(of:)).reduce(0, +)
         closedSize += change
-        compactedSize += change
+        compactedSize = max(compactedSize + change, 0)
         files = new + files.filter { !old.contains($0) }
         for number in old { try? environment.fileSystem.remove(path(number)) }
     }

@@ -265,6 +265,10 @@ extension ClusterMember {
             tell(ofWaiting: "this node is delivering its hints before it leaves, for up to a minute")
             return false
         }
+        guard journal.replacedRows.isEmpty else {
+            tell(ofWaiting: "this node is handing on writes that followed a missed TRUNCATE; start or remove the nodes that are down")
+            return false
+        }
         if !hints.acceptsAnyOwner {
             notice("Hints that this node couldn't deliver within a minute go to other replicas, from which a repair brings them")
             hints.deliverToAnyOwner()

@@ -83,6 +83,20 @@ extension ClusterMember {
         let hasMoved = view.placementEpoch > adoption.epoch
         // To make snapshots of many tables that are gone takes long, and what others ask for meanwhile is of none of them.
         if !hasMoved, node.onlyLosesTables(to: metadata.schema) { serve(upTo: metadata.epoch) }
+        journal.replacedRows.keep(before: metadata, self) { [self] failure in
+            guard let failure else { return follow(metadata, after: old, in: view, hasMoved: hasMoved) }
+            control.execute { [self] in retryAdoption(of: metadata.epoch, after: failure) }
+        }
+    }
+
+    private func retryAdoption(of epoch: UInt64, after failure: String) {
+        adoption.isRunning = false
+        LogLevel.error.write("Cannot store the schema of epoch \(epoch): \(failure); will retry", to: notice)
+        control.schedule(after: 1_000_000_000) { [self] in adoptSchema() }
+    }
+
+    /// On any thread.
+    private func follow(_ metadata: ClusterMetadata, after old: Schema, in view: ClusterView, hasMoved: Bool) {
         node.follow(metadata.schema) { [self] result in
             // Each shard has had a turn since requests go by the new view. What it had given to another before that, as a node
             // on its own does without asking for an epoch, is in the other's queue: it is done now, or refused.
@@ -122,9 +136,7 @@ extension ClusterMember {
             adoption.waiting.removeAll { $0.epoch <= metadata.epoch }
             for (_, body) in ready { body() }
             adoptSchema()
-        case .failure(let error):
-            LogLevel.error.write("Cannot store the schema of epoch \(metadata.epoch): \(error); will retry", to: notice)
-            control.schedule(after: 1_000_000_000) { [self] in adoptSchema() }
+        case .failure(let error): retryAdoption(of: metadata.epoch, after: "\(error)")
         }
     }
 

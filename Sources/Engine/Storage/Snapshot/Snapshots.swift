@@ -328,7 +328,7 @@ package final class Snapshots: Sendable {
     /// Takes snapshots away.
     ///
     /// - Parameters:
-    ///   - name: nil for those of any name.
+    ///   - name: nil for all but those that hold late writes.
     ///   - keyspaces: nil for all.
     /// - Returns: those that are gone.
     package func clear(
@@ -336,7 +336,7 @@ package final class Snapshots: Sendable {
         keyspaces: Set<String>?
     ) throws(SnapshotError) -> [SnapshotFacts] {
         try clear { facts in
-            (name == nil || facts.name == name) && keyspaces?.contains(facts.keyspace) ?? true
+            (name == nil && !facts.holdsLateWrites || facts.name == name) && keyspaces?.contains(facts.keyspace) ?? true
         }
     }
 
@@ -442,6 +442,15 @@ package struct SnapshotFacts: Sendable, Equatable {
     package var ownSize = 0
     /// When the log first said that it will expire, in microseconds since 1970.
     package var warnedAt: Int64?
+
+    package static let lateWritesPrefix: String = "late-writes-"
+
+    /// Whether it may have the only copy of writes that followed a missed `TRUNCATE`. The node deletes it by itself.
+    package var holdsLateWrites: Bool {
+        // The microseconds tell it from a name that an operator has chosen.
+        let time = name.dropFirst(Self.lateWritesPrefix.count)
+        return name.hasPrefix(Self.lateWritesPrefix) && time.count >= 16 && time.allSatisfy(\.isNumber)
+    }
 
     /// Whether it was made by itself, before its table was dropped or truncated.
     package var isAutomatic: Bool {

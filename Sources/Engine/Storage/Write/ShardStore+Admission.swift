@@ -338,6 +338,9 @@ extension ShardStore {
         }
     }
 
+    /// Refuses writes to a table that is about to be removed.
+    package func refuseWrites(to storageID: UUID) { table(storageID: storageID)?.isUnsettled = true }
+
     /// Refuses writes to some tables, by storage id, and takes those to all others again (`TableStore.isUnsettled`).
     package func note(unsettled: Set<UUID>) {
         for table in allTables { table.isUnsettled = unsettled.contains(table.schema.storageID) }
