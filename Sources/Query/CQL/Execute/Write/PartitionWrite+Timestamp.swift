@@ -24,7 +24,7 @@ extension PartitionWrite {
         /// The latest timestamp of the partition stands in for theirs.
         case wholePartition
         /// The largest timestamp masks the others, so each attempt reads some of the remainder beside the write's own `keys`.
-        case steps(keys: [RowKey], rows: ArraySlice<[UInt8]>, ranges: ArraySlice<KeyBounds>)
+        indirect case steps(keys: [RowKey], rows: ArraySlice<[UInt8]>, ranges: ArraySlice<KeyBounds>)
     }
 
     private static let rereadsMax: Int = 256
