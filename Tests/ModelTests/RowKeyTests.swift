@@ -53,7 +53,8 @@ struct RowKeyTests {
         #expect(Self.isKey(joining: partition, [Key.clustered], number, [Key.componentEmpty, Key.endRow]))
 
         #expect(!Self.isKey(partition))
-        #expect(!Self.isKey(Self.partition(1) + [Key.clustered] + number + text + [Key.endRow]))
+        let parts: [[UInt8]] = [Self.partition(1), [Key.clustered], number, text, [Key.endRow]]
+        #expect(!Self.isKey(Array(parts.joined())))
         #expect(!Self.isKey(joining: partition, [Key.clustered], number, [Key.endRow]))
         #expect(!Self.isKey(joining: partition, [Key.clustered], text, number, [Key.endRow]))
         #expect(!Self.isKey(joining: partition, [Key.clustered], number, text, text, [Key.endRow]))
