@@ -590,9 +590,12 @@ extension Setting {
     /// The name that somebody who wrote `name` most likely meant.
     package static func nameMeant(by name: String) -> String? {
         let lowered = Array(name.lowercased().utf8.prefix(128))
-        let nearest = all.map { (name: $0.name, distance: Spelling.distance(Array($0.name.utf8), lowered, swaps: false)) }
+        let limit = max(2, name.count / 4)
+        // Each start asks this for the variables that are no settings. Their lengths rule out most names.
+        let nearest = all.filter { abs($0.name.utf8.count - lowered.count) <= limit }
+            .map { (name: $0.name, distance: Spelling.distance(Array($0.name.utf8), lowered, swaps: false)) }
             .min { $0.distance < $1.distance }
-        guard let nearest, nearest.distance <= max(2, name.count / 4) else { return nil }
+        guard let nearest, nearest.distance <= limit else { return nil }
         return nearest.name
     }
 }
