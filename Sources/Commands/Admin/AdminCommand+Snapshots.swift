@@ -5,6 +5,23 @@ internal import ArgumentParser
 
 /// Snapshots: made, listed, put back, taken away.
 extension AdminCommand {
+    struct SnapshotScope: ParsableArguments {
+        @Argument(help: ArgumentHelp("Keyspaces. (default: all)", valueName: "keyspace"))
+        var keyspaces: [String] = []
+
+        @Flag(help: "Do it on every node of the cluster.")
+        var cluster: Bool = false
+
+        /// Leaves out what is not set, since an older node may not know it.
+        func request(_ command: String, name: String?, flags: [String: Bool] = [:]) -> AdminRequest {
+            var request = AdminRequest(command: command, arguments: flags.filter(\.value).mapValues { .flag($0) })
+            if let name { request.arguments["name"] = .text(name) }
+            if !keyspaces.isEmpty { request.arguments["keyspaces"] = .texts(keyspaces) }
+            if cluster { request.arguments["cluster"] = .flag(true) }
+            return request
+        }
+    }
+
     struct Snapshot: AdminSubcommand {
         static let configuration = CommandConfiguration(
             commandName: "snapshot",
@@ -32,21 +49,13 @@ extension AdminCommand {
         )
         var tables: [String] = []
 
-        @Argument(help: ArgumentHelp("Keyspaces. (default: all)", valueName: "keyspace"))
-        var keyspaces: [String] = []
-
-        @Flag(help: "Do it on every node of the cluster.")
-        var cluster: Bool = false
-
+        @OptionGroup var scope: SnapshotScope
         @OptionGroup var connection: Connection
         @ParentCommand var parent: AdminCommand
 
         var request: AdminRequest {
-            var request = AdminRequest(command: "snapshot")
-            if let tag { request.arguments["name"] = .text(tag) }
-            if !keyspaces.isEmpty { request.arguments["keyspaces"] = .texts(keyspaces) }
+            var request = scope.request("snapshot", name: tag)
             if !tables.isEmpty { request.arguments["tables"] = .texts(tables) }
-            if cluster { request.arguments["cluster"] = .flag(true) }
             return request
         }
 
@@ -96,24 +105,13 @@ extension AdminCommand {
         @Flag(help: "Go on although rows may be missing, or deleted ones may return.")
         var allowInexact: Bool = false
 
-        @Argument(help: ArgumentHelp("Keyspaces. (default: all)", valueName: "keyspace"))
-        var keyspaces: [String] = []
-
-        @Flag(help: "Do it on every node of the cluster.")
-        var cluster: Bool = false
-
+        @OptionGroup var scope: SnapshotScope
         @OptionGroup var connection: Connection
         @ParentCommand var parent: AdminCommand
 
         var request: AdminRequest {
-            var request = AdminRequest(command: "restoresnapshot", arguments: ["name": .text(tag)])
-            if allowInexact { request.arguments["allow_inexact"] = .flag(true) }
-            if replace { request.arguments["replace"] = .flag(true) }
-            if merge { request.arguments["merge"] = .flag(true) }
-            if dryRun { request.arguments["dry_run"] = .flag(true) }
-            if !keyspaces.isEmpty { request.arguments["keyspaces"] = .texts(keyspaces) }
-            if cluster { request.arguments["cluster"] = .flag(true) }
-            return request
+            let flags = ["allow_inexact": allowInexact, "replace": replace, "merge": merge, "dry_run": dryRun]
+            return scope.request("restoresnapshot", name: tag, flags: flags)
         }
 
         func text(_ answer: SnapshotRestored) -> String { dryRun ? AnswerText.plan(of: answer) : AnswerText.restoresnapshot(answer) }
@@ -148,23 +146,11 @@ extension AdminCommand {
         @Flag(help: "Delete all snapshots.")
         var all = false
 
-        @Argument(help: ArgumentHelp("Keyspaces. (default: all)", valueName: "keyspace"))
-        var keyspaces: [String] = []
-
-        @Flag(help: "Do it on every node of the cluster.")
-        var cluster: Bool = false
-
+        @OptionGroup var scope: SnapshotScope
         @OptionGroup var connection: Connection
         @ParentCommand var parent: AdminCommand
 
-        var request: AdminRequest {
-            var request = AdminRequest(command: "clearsnapshot")
-            if let tag { request.arguments["name"] = .text(tag) }
-            if all { request.arguments["all"] = .flag(true) }
-            if !keyspaces.isEmpty { request.arguments["keyspaces"] = .texts(keyspaces) }
-            if cluster { request.arguments["cluster"] = .flag(true) }
-            return request
-        }
+        var request: AdminRequest { scope.request("clearsnapshot", name: tag, flags: ["all": all]) }
 
         func text(_ answer: SnapshotList) -> String { AnswerText.clearsnapshot(answer) }
 

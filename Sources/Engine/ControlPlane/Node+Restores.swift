@@ -40,27 +40,31 @@ extension Node {
 
     /// Puts a snapshot back into its table; `done` is called with how many SSTables came. In a cluster each node does so for
     /// itself, with what it has and still owns.
-    package func restore(
-        _ snapshot: SnapshotFacts,
-        done: @escaping @Sendable (Result<Int, RestoreError>) -> Void
-    ) {
+    ///
+    /// A missing table is made with the same ids of columns and indexes: the files go by them.
+    package func restore(_ snapshot: SnapshotFacts, done: @escaping @Sendable (Result<Int, RestoreError>) -> Void) {
         environment.reading.execute { [self] in
             let contents: SnapshotContents
-            do throws(SnapshotError) {
-                contents = try snapshots.contents(of: snapshot)
-            } catch {
-                return done(.failure(.snapshot(error)))
+            do throws(SnapshotError) { contents = try snapshots.contents(of: snapshot) } catch {
+                return done(.failure(RestoreError(error)))
             }
-            makeTable(of: contents) { [self] result in
-                switch result {
-                case .success(let table):
-                    let goOn = { @Sendable [self] in putBack(contents, into: table, done: done) }
-                    guard let member, table.purging.isByRepair else { return goOn() }
-                    member.forgetProofs(of: table) { error in
-                        if let error { return done(.failure(.storage(.file(error)))) }
-                        goOn()
+            let old = contents.table
+            guard old.view == nil else { return done(.failure(.ofView(old.qualifiedName))) }
+            changeSchema { [random = environment.random] (schema) throws(RestoreError) -> [SchemaEdit] in
+                var plan = RestorePlan(into: schema) { UUID(random: random.next(), random.next()) }
+                plan.add(snapshot: old)
+                if plan.translations.allSatisfy(plan.canLink) { return try plan.checkedEdits() }
+                throw RestoreError("\(old.qualifiedName) has changed, so it cannot take the snapshot's files")
+            } done: { [self] result in
+                switch result.map({ $0.table(id: old.id) }) {
+                case .failure(let error): done(.failure(.cause(of: error)))
+                case .success(nil): done(.failure(RestoreError("\(old.qualifiedName) was dropped meanwhile")))
+                case .success(let table?):
+                    guard let member, table.purging.isByRepair else { return putBack(contents, into: table, done: done) }
+                    member.forgetProofs(of: table) { [self] error in
+                        if let error { return done(.failure(RestoreError(StorageError.file(error)))) }
+                        putBack(contents, into: table, done: done)
                     }
-                case .failure(let error): done(.failure(error))
                 }
             }
         }
@@ -70,37 +74,9 @@ extension Node {
     package func keepRestoredTombstones(of table: TableSchema) async throws(RestoreError) {
         guard let member, table.purging.isByRepair else { return }
         let error: FileError? = await completion { member.forgetProofs(of: table, pause: 7 * 86_400_000_000, done: $0) }
-        if let error { throw .storage(.file(error)) }
+        if let error { throw RestoreError(StorageError.file(error)) }
     }
 
-    /// Makes the table of a snapshot if there is none of its name, with the same ids of columns and indexes: the files go by
-    /// them.
-    private func makeTable(
-        of contents: SnapshotContents,
-        done: @escaping @Sendable (Result<TableSchema, RestoreError>) -> Void
-    ) {
-        let old = contents.table
-        let random = environment.random
-        guard old.view == nil else { return done(.failure(.ofView(old.qualifiedName))) }
-        changeSchema(
-            { (schema) throws(RestoreError) -> [SchemaEdit] in
-                var plan = RestorePlan(into: schema) { UUID(random: random.next(), random.next()) }
-                plan.add(snapshot: old)
-                guard plan.translations.allSatisfy(plan.canLink) else {
-                    throw .refused("\(old.qualifiedName) has changed, so it cannot take the snapshot's files")
-                }
-                return try plan.checkedEdits()
-            },
-            done: { result in
-                done(
-                    result.mapError(RestoreError.init).flatMap { schema in
-                        schema.table(id: old.id).map { .success($0) }
-                            ?? .failure(.refused("\(old.qualifiedName) was dropped meanwhile"))
-                    }
-                )
-            }
-        )
-    }
 }
 
 /// Repeats the idempotent requests of backups and restores. A timeout or an overload must not end a job of hours.

@@ -6,33 +6,24 @@ package import Model
 package import Storage
 
 /// Why a snapshot wasn't put back.
-package enum RestoreError: Error, Sendable, CustomStringConvertible {
-    /// Something stands against it; what, and what to do.
-    case refused(String)
-    /// It is of a materialized view: its name.
-    case ofView(String)
-    case snapshot(SnapshotError)
-    case storage(StorageError)
+package struct RestoreError: Error, Sendable, CustomStringConvertible {
+    /// What stands against it, and what to do.
+    package let description: String
+
+    package init(_ cause: some CustomStringConvertible) { description = cause.description }
+
+    package static func ofView(_ name: String) -> Self { Self("\(name) is a materialized view; restore its base table instead") }
 
     /// A refusal that lists all problems found before anything was changed.
     package static func conflicts(_ texts: [String]) -> RestoreError {
-        .refused("nothing was restored:" + Set(texts).sorted().map { "\n  \(TerminalText.escaped($0))" }.joined())
+        RestoreError("nothing was restored:" + Set(texts).sorted().map { "\n  \(TerminalText.escaped($0))" }.joined())
     }
 
-    package init(_ error: SchemaChangeError<RestoreError>) {
+    package static func cause(of error: SchemaChangeError<some Error>) -> RestoreError {
         switch error {
-        case .refused(let error): self = error
-        case .storage(let error): self = .storage(error)
-        case .untimely(let text), .cluster(let text): self = .refused(text)
-        }
-    }
-
-    package var description: String {
-        switch self {
-        case .refused(let text): text
-        case .ofView(let name): "\(name) is a materialized view; restore its base table instead"
-        case .snapshot(let error): error.description
-        case .storage(let error): error.description
+        case .refused(let error): RestoreError("\(error)")
+        case .storage(let error): RestoreError(error)
+        case .untimely(let text), .cluster(let text): RestoreError(text)
         }
     }
 }
@@ -78,7 +69,7 @@ extension Node {
                     shard.store.take(received, of: table, beginning: eras)
                     finish(nil)
                 }, done: { [received, failure] _ in
-                    if let failure { return done(.failure(.storage(failure))) }
+                    if let failure { return done(.failure(RestoreError(failure))) }
                     done(.success(received.count))
                 })
             }

@@ -47,9 +47,7 @@ package struct BackupSchema: Codable, Sendable, Equatable {
     package var statements: String
     /// The roles as encoded schema edits, in base64; nil if the backup may not hold them.
     package var roles: String?
-    /// What the backup leaves out.
-    ///
-    /// Nodes of release 0.1.0 send none.
+    /// What the backup leaves out; nil from a node of release 0.1.0.
     package var warnings: [String]?
     /// The databases that have a history; nil from a node that does not know `backuptime`.
     package var histories: [String]?
@@ -133,8 +131,8 @@ package struct BackupTime: Codable, Sendable, Equatable {
     package init(time: Int64, databases: [String]) { (self.time, self.databases) = (time, databases) }
 }
 
-/// The answer to `backupchanges`.
-package struct BackupChanges: Codable, Sendable, Equatable {
+/// The answer to `backupchanges` (tables, rows, gaps), `backuprecords` (records, definitions, times) and `countchanges` (seconds).
+package struct HistoryPage: Codable, Sendable, Equatable {
     package struct Table: Codable, Sendable, Equatable {
         package var id: String
         /// Mutations, in base64.
@@ -143,38 +141,6 @@ package struct BackupChanges: Codable, Sendable, Equatable {
         package init(id: String, blocks: [String]) { (self.id, self.blocks) = (id, blocks) }
     }
 
-    /// The writes of collections.
-    package var tables: [Table] = []
-    /// Those of CQL tables: whole rows, and an empty value for one that is gone. Nil from a node of release 0.2.0.
-    package var rows: [Table]?
-    /// The ids of the tables whose rows have changed without records.
-    package var gaps: [String]?
-    /// The argument `from` of the next request; nil at the end.
-    package var next: String?
-    /// Whether the history no longer reaches back to `after`.
-    package var isLost: Bool = false
-
-    package init() {}
-}
-
-/// The answer to `backuprecords`.
-package struct BackupRecords: Codable, Sendable, Equatable {
-    /// `BackupRecord`s in the order of their times, in base64.
-    package var records: String = ""
-    /// The same for those that are `isDefinition`, which tools of release 0.3.0 cannot read.
-    package var definitions: String?
-    /// Of the changes of all tables in this page: the first, the postdated ones, and each that follows a postdated one.
-    package var times: [ChangeTime]?
-    /// The argument `from` of the next request; nil at the end.
-    package var next: String?
-    /// Whether the history no longer reaches back to `after`.
-    package var isLost: Bool = false
-
-    package init() {}
-}
-
-/// The answer to `countchanges`.
-package struct ChangeCounts: Codable, Sendable, Equatable {
     package struct Interval: Codable, Sendable, Equatable {
         /// Its start, in seconds since 1970.
         package var time: Int64
@@ -187,12 +153,27 @@ package struct ChangeCounts: Codable, Sendable, Equatable {
         package init(time: Int64) { self.time = time }
     }
 
+    /// The writes of collections.
+    package var tables: [Table]?
+    /// Those of CQL tables: whole rows, and an empty value for one that is gone. Nil from a node of release 0.2.0.
+    package var rows: [Table]?
+    /// The ids of the tables whose rows have changed without records.
+    package var gaps: [String]?
+    /// `BackupRecord`s in the order of their times, in base64.
+    package var records: String?
+    /// The same for those that are `isDefinition`, which tools of release 0.3.0 cannot read.
+    package var definitions: String?
+    /// Of the changes of all tables in this page: the first, the postdated ones, and each that follows a postdated one.
+    package var times: [ChangeTime]?
     /// The seconds that have a change.
-    package var seconds: [Interval] = []
+    package var seconds: [Interval]?
     /// The argument `from` of the next request; nil at the end.
     package var next: String?
     /// Whether the history no longer reaches back to `after`.
-    package var isLost: Bool = false
+    package let isLost: Bool
 
-    package init() {}
+    package init(isLost: Bool, next: String?) {
+        self.isLost = isLost
+        self.next = next
+    }
 }

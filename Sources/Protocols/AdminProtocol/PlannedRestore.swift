@@ -4,6 +4,8 @@ package import Model
 
 /// A line of a restore's plan: what happens to one table, view or role, and where its data and its definition come from.
 package struct PlannedRestore: Codable, Sendable, Equatable {
+    typealias Counts = (lost: Int?, revived: Int?)
+
     package enum Action: String, Codable, Sendable {
         case create, replace, merge
     }
@@ -26,14 +28,14 @@ package struct PlannedRestore: Codable, Sendable, Equatable {
     /// Set if these are the counts of one node among several.
     package var isLowerBound: Bool?
 
-    package init(table: String, action: Action, data: String?, definition: String, details: [String]?, lost: Int?, revived: Int?) {
+    /// Only a replacement keeps its counts.
+    init(_ table: String, _ action: Action, data: String?, from source: String, _ details: [String]?, _ counts: Counts) {
         self.table = table
         self.action = action
         self.data = data
-        self.definition = action == .merge ? "the existing one" : definition
+        definition = action == .merge ? "the existing one" : source
         self.details = details
-        self.lost = action == .replace ? lost : nil
-        self.revived = action == .replace ? revived : nil
+        if action == .replace { (lost, revived) = counts }
     }
 
     /// One detail for each label that has items.
@@ -42,6 +44,7 @@ package struct PlannedRestore: Codable, Sendable, Equatable {
     }
 
     package var losesChanges: Bool { lossText != nil || (details ?? []).contains { $0.hasPrefix(Self.loses) } }
+    package var losesGrants: Bool { (details ?? []).contains { $0.hasPrefix(Self.losesGrant) } }
 
     package var text: String {
         let sources =
@@ -82,14 +85,23 @@ extension RestoreStep {
         tables.map { table in
             let name = "\(table.keyspace).\(table.name)"
             let hasRows = table.view == nil && !table.isDocumentView
+            let action: PlannedRestore.Action = existing?.contains(name) != true ? .create : replaces ? .replace : .merge
+            let counts: PlannedRestore.Counts = hasRows ? (rows.map { $0.updates + $0.deletes }, rows?.inserts) : (nil, nil)
+            return PlannedRestore(name, action, data: hasRows ? data : nil, from: definition ?? data, details?[name], counts)
+        }
+    }
+
+    /// The same from the answer to `restoreroles`.
+    package func roleLines(in keyspace: String, from source: String) -> [PlannedRestore] {
+        (roles ?? []).map { name in
+            let action: PlannedRestore.Action = existing?.contains(name) == true ? .merge : lost?[name] == nil ? .create : .replace
             return PlannedRestore(
-                table: name,
-                action: existing?.contains(name) != true ? .create : replaces ? .replace : .merge,
-                data: hasRows ? data : nil,
-                definition: definition ?? data,
-                details: details?[name],
-                lost: hasRows ? rows.map { $0.updates + $0.deletes } : nil,
-                revived: hasRows ? rows?.inserts : nil
+                "\(keyspace).\(name)",
+                action,
+                data: nil,
+                from: source,
+                details?[name],
+                (lost?[name], revived?[name])
             )
         }
     }

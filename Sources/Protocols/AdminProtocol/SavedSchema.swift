@@ -11,6 +11,8 @@ extension Schema {
 
     package init(_ edits: [SchemaEdit]) { self.init(edits: edits, epoch: 0, version: UUID(high: 0, low: 0)) }
 
+    package mutating func apply(_ edits: [SchemaEdit]) { for edit in edits { apply(edit, version: version) } }
+
     package var encoded: [UInt8] { .encoded { for edit in edits { edit.encode(to: &$0) } } }
 
     /// The tables and collections, without views, which a restore derives from them.

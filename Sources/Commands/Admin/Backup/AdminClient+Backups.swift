@@ -6,6 +6,10 @@ import Model
 
 /// The reads that backups and restores have in common.
 extension AdminClient {
+    typealias Arguments = [String: AdminRequest.Value]
+    /// The changes of a database after one time and up to another.
+    typealias Span = (database: String, after: Int64, until: Int64)
+
     /// The schema of some keyspaces, or of all with the roles.
     ///
     /// - Parameter hidden: includes temporary collections, and dropped ones that are kept for the history.
@@ -40,36 +44,46 @@ extension AdminClient {
         return try await call("backuptime", arguments)
     }
 
-    /// Passes the pages of a database's history after one time and up to another, and returns false if it does not have them all.
-    ///
-    /// - Parameter tables: the ids of those whose writes are wanted; nil for all.
-    func readRecords(
-        of database: String,
-        _ times: (after: Int64, until: Int64),
-        image: String = "after",
-        tables: [Model.UUID]?,
-        noteTime: (ChangeTime) -> Void = { _ in },
-        _ body: ([BackupRecord]) throws -> Void
+    /// Passes the pages of a command that reads a history, and returns false if that does not have them all.
+    func readPages(
+        _ command: String,
+        _ span: Span,
+        _ others: Arguments = [:],
+        _ body: (HistoryPage) throws -> Void
     ) async throws -> Bool {
-        var arguments: [String: AdminRequest.Value] = [
-            "keyspace": .text(database), "after": .text(String(times.after)), "until": .text(String(times.until)),
-            "image": .text(image), "all": .flag(tables == nil), "ids": .texts(tables?.map(\.description) ?? []),
-        ]
+        var arguments = others
+        arguments["keyspace"] = .text(span.database)
+        arguments["after"] = .text(String(span.after))
+        arguments["until"] = .text(String(span.until))
         repeat {
-            let page: BackupRecords = try await call("backuprecords", arguments)
+            let page: HistoryPage = try await call(command, arguments)
             if page.isLost { return false }
-            for time in page.times ?? [] { noteTime(time) }
-            try body(BackupRecord.decoded(Self.bytes(page.records) + Self.bytes(page.definitions ?? "")))
+            try body(page)
             arguments["from"] = page.next.map { .text($0) }
         } while arguments["from"] != nil
         return true
     }
 
-    /// The present rows of a table, from a majority of the replicas. `afterPage` runs before a page's blocks are returned.
-    func rows(of table: TableSchema, afterPage: @escaping () async throws -> Void = {}) -> Blocks {
+    /// The same for records and their times. `tables` are the ids of those whose writes are wanted; nil for all.
+    @discardableResult
+    func readRecords(
+        _ span: Span,
+        image: String = "after",
+        tables: [Model.UUID]? = [],
+        _ body: ([BackupRecord], [ChangeTime]) throws -> Void
+    ) async throws -> Bool {
+        let ids = tables?.map(\.description) ?? []
+        return try await readPages("backuprecords", span, ["image": .text(image), "all": .flag(tables == nil), "ids": .texts(ids)])
+        {
+            try body(BackupRecord.decoded(Self.bytes($0.records ?? "") + Self.bytes($0.definitions ?? "")), $0.times ?? [])
+        }
+    }
+
+    /// The present rows of a table, from a majority of the replicas. `afterPage` runs before a page's rows are returned.
+    func rows(of table: TableSchema, afterPage: @escaping () async throws -> Void = {}) -> EntryReader {
         var arguments: [String: AdminRequest.Value]? = ["table": .base64(.encoded(table.encode)), "consistency": .text("quorum")]
         var blocks: ArraySlice<String> = []
-        return {
+        return EntryReader(blocks: {
             while blocks.isEmpty, let next = arguments {
                 let page: BackupRows = try await call("backuprows", next)
                 try await afterPage()
@@ -77,7 +91,7 @@ extension AdminClient {
                 arguments = page.next.map { next.merging(["from": .text($0)]) { $1 } }
             }
             return try blocks.popFirst().map(Self.bytes)
-        }
+        })
     }
 
     static func bytes(_ base64: String) throws(AdminFailure) -> [UInt8] {

@@ -23,9 +23,8 @@ final class Backup: RestoreSource {
         (manifest, schema) = try folder.open()
         base = try manifest.base.map { link in
             let store = folder.store.parent.child(link.name)
-            let names = try store.list() ?? []
-            guard !names.isEmpty, depth < Self.chainLengthMax else {
-                throw AdminFailure(.failed, "the backup in \(folder.store.path) is based on \(store.path), which is missing")
+            guard try store.list()?.isEmpty == false, depth < Self.chainLengthMax else {
+                throw folder.refusal("is based on \(store.path), which is missing")
             }
             let base = try Backup(BackupFolder(store: store), depth: depth + 1)
             guard base.manifest.id == link.id else {
@@ -55,9 +54,9 @@ final class Backup: RestoreSource {
     func prepare(_ tables: [TableSchema]) throws { try addChanges(of: tables, to: changes) }
 
     func rows(of table: TableSchema) throws -> Blocks {
-        let name = BackupFolder.fileName(of: table)
+        let name = table.fileName
         guard changes.hasRows(of: table) || manifest.tables[name]?.base != nil else { return try blocks(in: name) }
-        return Entry.blocks(of: changes.applied(to: try entries(in: name), of: table), table: table)
+        return changes.applied(to: try entries(in: name), of: table).blocks(of: table)
     }
 
     /// Adds the writes that some of its tables got during the backup.
@@ -80,8 +79,8 @@ final class Backup: RestoreSource {
     }
 
     /// The entries of a table's file as its scan gave them, without the writes during the backup.
-    func entries(in name: String) throws -> Entries {
-        guard let baseName = manifest.tables[name]?.base, let base else { return Entry.entries(of: try blocks(in: name)) }
+    func entries(in name: String) throws -> EntryReader {
+        guard let baseName = manifest.tables[name]?.base, let base else { return EntryReader(blocks: try blocks(in: name)) }
         return Delta.applying(try blocks(in: name), to: try base.entries(in: baseName), path: folder.store.path(of: name))
     }
 

@@ -97,7 +97,6 @@ struct BackupCommand: ConnectedCommand {
 
     /// Sets `state` to what a failure would leave. Returns nil if there is a backup to follow already.
     private func write(_ client: AdminClient, _ progress: ProgressText, state: inout String?) async throws -> BackupReport? {
-        let (clock, random): (SystemClock, SystemRandom) = (SystemClock(), SystemRandom())
         let output: BackupFolder = BackupFolder(store: try BackupLocation.open(folder))
         let selection = Set(keyspaces).sorted()
         if follow, try await prepareToFollow(output, selection, client) { return nil }
@@ -114,7 +113,7 @@ struct BackupCommand: ConnectedCommand {
         state = "The backup in \(folder) is incomplete. Run the command again."
         try await scan.resume(from: checkpoint)
         try await scan.saveTables(progress)
-        let (manifest, schema): (BackupManifest, Schema) = try scan.commit(id: Model.UUID(random: random.next(), random.next()))
+        let (manifest, schema) = try scan.commit(id: Model.UUID(random: SystemRandom().next(), SystemRandom().next()))
         var report: BackupReport = BackupReport(manifest, schema, folder: folder)
         report.warnings += notes + scan.notes
         if scan.resumedBytes > 0 {
@@ -124,7 +123,7 @@ struct BackupCommand: ConnectedCommand {
         }
         var served: [String]?
         do {
-            let age = max(clock.secondsSinceEpoch() - scan.started, 0)
+            let age = max(SystemClock().secondsSinceEpoch() - scan.run.started, 0)
             var arguments: [String: AdminRequest.Value] = ["keyspaces": .texts(keyspaces), "age": .text(String(age))]
             // A node that does not name itself is too old to take the id.
             if manifest.cluster?.hostNames != nil { arguments["id"] = .text(manifest.id) }
@@ -135,16 +134,15 @@ struct BackupCommand: ConnectedCommand {
             report.warnings.append("the backup is complete, but the node's metrics do not show it: \(error)")
         }
         if let keep {
-            var deleted: [String] = []
+            report.deleted = []
             do {
                 let origin = BackupOrigin(manifest.cluster, schema)
                 let complete = try await BackupSeries(beside: output.store, of: selection, in: origin, client)
                 if !incremental { report.warnings += complete.warnings }
-                try complete.prune(keeping: keep, from: manifest, served: served, deleted: &deleted, warnings: &report.warnings)
+                try complete.prune(keeping: keep, from: manifest, served: served, &report)
             } catch {
-                report.warnings.append("the backup is complete, but older ones cannot be deleted: \(AdminError(error, state: nil))")
+                report.warnings.append("the backup is complete, but older ones cannot be deleted: \(error)")
             }
-            report.deleted = deleted
         }
         report.milliseconds = progress.milliseconds
         return report
@@ -152,8 +150,7 @@ struct BackupCommand: ConnectedCommand {
 
     /// Returns whether the folder has a complete backup already, and otherwise starts the histories.
     private func prepareToFollow(_ output: BackupFolder, _ selection: [String], _ client: AdminClient) async throws -> Bool {
-        let names = try output.list() ?? []
-        let isComplete = BackupFolder.isBackup(names) && !names.contains(BackupFolder.incomplete)
+        let isComplete = try output.isComplete()
         if isComplete, let saved = try output.open().manifest.keyspaces, saved != selection {
             let text = saved.isEmpty ? "all keyspaces" : AnswerText.list(saved)
             throw BackupError.wrongFolder("the backup in \(folder) was taken of \(text); name the same ones, or a new folder")

@@ -6,7 +6,7 @@ import Foundation
 import Model
 
 /// Why a backup cannot be written or read.
-enum BackupError: Error {
+enum BackupError: Error, CustomStringConvertible {
     /// The path of a file, and what is wrong with it.
     case damaged(String, String)
     /// The folder is not the right one; the text says what to do.
@@ -16,17 +16,14 @@ enum BackupError: Error {
     /// The backup at this path was taken of another cluster than the node's.
     case otherCluster(String)
 
-    var failure: AdminFailure {
+    var description: String {
         switch self {
-        case .damaged(let path, let text): AdminFailure(.failed, "\(path) is damaged: \(text); copy the backup again")
-        case .wrongFolder(let text): AdminFailure(.badRequest, text)
-        case .takenOver(let path): AdminFailure(.failed, "another run has taken over the backup in \(path), or it was deleted")
+        case .damaged(let path, let text): "\(path) is damaged: \(text); copy the backup again"
+        case .wrongFolder(let text): text
+        case .takenOver(let path): "another run has taken over the backup in \(path), or it was deleted"
         case .otherCluster(let path):
-            AdminFailure(
-                .failed,
-                "the backup in \(path) is of another cluster or data folder, or has writes that this one lacks; "
-                    + "check --host, or name a new folder"
-            )
+            "the backup in \(path) is of another cluster or data folder, or has writes that this one lacks; "
+                + "check --host, or name a new folder"
         }
     }
 }
@@ -99,9 +96,7 @@ struct BackupFolder {
 
     private var path: String { store.path }
 
-    static func fileName(of table: TableSchema) -> String {
-        "\(FolderName.safe(table.keyspace)).\(FolderName.safe(table.name))-\(table.id.digits).rows"
-    }
+    func refusal(_ text: String) -> AdminFailure { AdminFailure(.failed, "the backup in \(path) \(text)") }
 
     private static func checksum(of bytes: [UInt8]) -> String { String(bytes.withView { Checksum.xxh3($0) }, radix: 16) }
 
@@ -125,16 +120,18 @@ struct BackupFolder {
     func delete(_ manifest: BackupManifest) throws {
         let history = store.child(HistoryLog.folderName)
         let stores = try history.list()?.isEmpty == false ? [history, store] : [store]
+        func remove(_ name: String, from store: any BackupStore) throws {
+            if try store.removeIfPermitted(name) { return }
+            throw BackupError.wrongFolder("\(store.path) may not be deleted with these credentials")
+        }
         for store in stores {
             // Nothing may be harmed in a bucket that forbids deletes, or under a follower.
-            guard try store.removeIfPermitted(LocalBackupStore.unfinishedName) else {
-                throw BackupError.wrongFolder("\(store.path) may not be deleted with these credentials")
-            }
+            try remove(LocalBackupStore.unfinishedName, from: store)
             _ = try store.begin()
         }
         for store in stores {
             for name in try store.list() ?? [] where Self.isOwn(name) && name != Self.incomplete {
-                if !name.hasSuffix(".rows") || manifest.tables[name] != nil { try store.remove(name) }
+                if !name.hasSuffix(".rows") || manifest.tables[name] != nil { try remove(name, from: store) }
             }
             try store.commit()
             store.removeIfEmpty()
@@ -143,47 +140,24 @@ struct BackupFolder {
 
     /// Removes the files of an interrupted backup, except those of some tables.
     func clear(keeping tables: [TableSchema]) throws {
-        let kept: Set<String> = Set(tables.map(Self.fileName) + [Self.incomplete])
+        let kept: Set<String> = Set(tables.map(\.fileName) + [Self.incomplete])
         for name in try store.list() ?? [] where !kept.contains(name) { _ = try store.removeIfPermitted(name) }
     }
 
-    private func write(_ bytes: [UInt8], to name: String) throws {
-        let file: any BackupOutput = try store.create(name)
+    /// Returns the checksum.
+    private func write(_ bytes: [UInt8], to name: String) throws -> String {
+        let file = try store.create(name)
         try bytes.withView { try file.append($0) }
         try file.finish()
+        return Self.checksum(of: bytes)
     }
 
     /// Writes the schema, and returns a manifest without tables.
     func write(schema: [UInt8], statements: String, id: Model.UUID, created: String) throws -> BackupManifest {
         var writer: BlockFile.Writer = try BlockFile.Writer(store.create(Self.schema))
         try writer.append(schema)
-        let text: [UInt8] = Array(statements.utf8)
-        try write(text, to: Self.statements)
-        return BackupManifest(
-            id: id.description,
-            created: created,
-            schema: try writer.finish(),
-            statements: Self.checksum(of: text)
-        )
-    }
-
-    func writer(for table: TableSchema) throws -> BlockFile.Writer {
-        try BlockFile.Writer(store.create(Self.fileName(of: table)))
-    }
-
-    /// Continues a table's file; nil if what was `written` is gone.
-    func writer(for table: TableSchema, after written: BlockFile.Summary) throws -> BlockFile.Writer? {
-        try store.resume(Self.fileName(of: table), size: written.bytes).map { BlockFile.Writer($0, after: written) }
-    }
-
-    func size(of table: TableSchema) throws -> Int? { try store.open(Self.fileName(of: table))?.size }
-
-    func changesWriter() throws -> BlockFile.Writer { try BlockFile.Writer(store.create(Self.changes)) }
-
-    /// Gives the file of a table the name that it has after a rename.
-    func move(_ old: TableSchema, to new: TableSchema) throws {
-        let (from, to): (String, String) = (Self.fileName(of: old), Self.fileName(of: new))
-        if from != to { try store.rename(from, to: to) }
+        let checksum = try write(Array(statements.utf8), to: Self.statements)
+        return BackupManifest(id: id.description, created: created, schema: try writer.finish(), statements: checksum)
     }
 
     /// Marks the backup as complete, and removes the files of tables that are not in its manifest.
@@ -193,9 +167,8 @@ struct BackupFolder {
         for name in try store.list() ?? [] where name.hasSuffix(".rows") && manifest.tables[name] == nil {
             _ = try store.removeIfPermitted(name)
         }
-        let json = Array(try manifest.prettyJSON()) + [10]
-        try write(json, to: Self.manifest)
-        try write(Array("\(Self.checksum(of: json))\n".utf8), to: Self.checksum)
+        let checksum = try write(Array(manifest.prettyJSON()) + [10], to: Self.manifest)
+        _ = try write(Array("\(checksum)\n".utf8), to: Self.checksum)
         try store.commit()
     }
 
@@ -215,6 +188,8 @@ struct BackupFolder {
         return names.filter { $0 != Self.incomplete }
     }
 
+    func isComplete() throws -> Bool { try list().map { Self.isBackup($0) && !$0.contains(Self.incomplete) } ?? false }
+
     func names() throws -> [String] {
         guard let names = try list() else { throw BackupError.wrongFolder("there is no folder \(path)") }
         return names
@@ -223,27 +198,18 @@ struct BackupFolder {
     /// Reads and verifies the manifest and the schema.
     func open() throws -> (manifest: BackupManifest, schema: Schema) {
         let names: [String] = try names()
-        guard !names.contains(Self.incomplete) else {
-            throw AdminFailure(
-                .failed,
-                "the backup in \(path) is incomplete: it was interrupted or is still running; use another one"
-            )
+        if names.contains(Self.incomplete) {
+            throw refusal("is incomplete: it was interrupted or is still running; use another one")
         }
         guard Self.isBackup(names) else {
             throw BackupError.wrongFolder("\(path) holds no backup; name the folder that tholos admin backup wrote")
         }
-        let checksum: String = String(decoding: try read(Self.checksum), as: UTF8.self).trimmingCharacters(
-            in: .whitespacesAndNewlines
-        )
+        let checksum = String(decoding: try read(Self.checksum), as: UTF8.self).trimmingCharacters(in: .whitespacesAndNewlines)
         let json: Data = Data(try read(Self.manifest, checksum: checksum))
         struct Head: Decodable { let format: Int }
-        if let format = try? JSONDecoder().decode(Head.self, from: json).format,
-            !(1...BackupManifest.currentFormat).contains(format)
-        {
-            throw AdminFailure(
-                .failed,
-                "the backup in \(path) has format \(format), not 1 to \(BackupManifest.currentFormat); upgrade Tholos"
-            )
+        let newest = BackupManifest.currentFormat
+        if let format = try? JSONDecoder().decode(Head.self, from: json).format, !(1...newest).contains(format) {
+            throw refusal("has format \(format), not 1 to \(newest); upgrade Tholos")
         }
         guard let manifest = try? JSONDecoder().decode(BackupManifest.self, from: json) else {
             throw BackupError.damaged(store.path(of: Self.manifest), "it is not a manifest")
@@ -267,6 +233,8 @@ struct BackupFolder {
 
 extension TableSchema {
     var title: String { "\(keyspace).\(name)" }
+    /// The name of its file in a backup.
+    var fileName: String { "\(FolderName.safe(keyspace)).\(FolderName.safe(name))-\(id.digits).rows" }
 }
 
 extension Encodable {
@@ -284,8 +252,8 @@ extension AdminRequest.Value {
 extension AdminError {
     /// Any error of a backup or restore, followed by a line that says what state it has left.
     init(_ error: any Error, state: String?) {
-        let failure = (error as? BackupError)?.failure ?? error as? AdminFailure ?? AdminFailure(.failed, "\(error)")
-        self = error as? AdminError ?? .refused(failure)
+        let kind: AdminFailure.Kind = if case BackupError.wrongFolder = error { .badRequest } else { .failed }
+        self = error as? AdminError ?? .refused(error as? AdminFailure ?? AdminFailure(kind, "\(error)"))
         if case BackupError.takenOver = error { return }
         if let state { self = .interrupted(self, state: state) }
     }

@@ -29,7 +29,8 @@ struct BackupHistory {
     private(set) var last: BackupTime = BackupTime(time: 0, databases: [])
     /// The tables that were ever saved, by id. The last saved write of a row counts, so none may be left out after the first.
     private var tables: [Model.UUID: TableSchema] = [:]
-    private var writer: BlockFile.Writer?
+    /// Nil while nothing was written.
+    private(set) var writer: BlockFile.Writer?
 
     init(_ keyspaces: [String], from client: AdminClient, to output: BackupFolder) {
         (self.keyspaces, self.client, self.output) = (keyspaces, client, output)
@@ -56,34 +57,26 @@ struct BackupHistory {
         let now = try await client.closedTime(of: keyspaces)
         incomplete.formUnion(Set(last.databases).subtracting(now.databases))
         for database in now.databases where last.databases.contains(database) && !incomplete.contains(database) {
-            var arguments: [String: AdminRequest.Value] = [
-                "keyspace": .text(database), "after": .text(String(last.time)), "until": .text(String(now.time)),
-            ]
-            repeat {
-                let page: BackupChanges = try await client.call("backupchanges", arguments)
-                if page.isLost { incomplete.insert(database) }
-                for part in page.tables { try append(part) }
+            let isWhole = try await client.readPages("backupchanges", (database, last.time, now.time)) { page in
+                for part in page.tables ?? [] { try append(part) }
                 for part in page.rows ?? [] where try append(part) { hasRows = true }
                 broken.formUnion((page.gaps ?? []).compactMap { Model.UUID($0) }.filter { saved[$0] != nil })
-                arguments["from"] = page.next.map { .text($0) }
-            } while arguments["from"] != nil
+            }
+            if !isWhole { incomplete.insert(database) }
         }
         start = start ?? now
         defer { last = now }
         return Set(now.databases).subtracting(last.databases)
     }
 
-    /// Makes the file durable; nil if nothing was written meanwhile.
-    func finish() throws -> BlockFile.Summary? { try writer?.finish() }
-
     /// Returns false if the table is not saved yet.
-    @discardableResult private mutating func append(_ part: BackupChanges.Table) throws -> Bool {
+    @discardableResult private mutating func append(_ part: HistoryPage.Table) throws -> Bool {
         guard let id = Model.UUID(part.id) else { throw AdminFailure(.failed, "the node's answer has no table id") }
         guard let table = tables[id] else {
             skipped.insert(id)
             return false
         }
-        if writer == nil { writer = try output.changesWriter() }
+        if writer == nil { writer = try BlockFile.Writer(output.store.create(BackupFolder.changes)) }
         for block in part.blocks { try writer?.append(table.storageID.bytes + AdminClient.bytes(block)) }
         try writer?.file.flushIfFull { nil }
         return true

@@ -41,14 +41,14 @@ struct ListBackupsCommand: ConnectedCommand {
                 if let history, history.range != nil { warnings = opened.uncovered(by: try? history.lastSeal()) }
                 earliest = history?.range.map(ClusterTime.rounded)?.first
                 latest = history?.range.map(ClusterTime.rounded)?.last
-                problem = history?.hole.map { AdminError($0, state: nil).description }
+                problem = history?.hole.map { "\($0)" }
                 (state, created, keyspaces) = ("complete", report.created, report.keyspaces)
                 (tables, rows, bytes) = (report.tables, report.rows, report.bytes)
             } catch let error as S3Error where error.code == nil {
                 // Without a connection, nothing is known about the backup.
                 throw error
             } catch {
-                (state, problem) = ("unreadable", AdminError(error, state: nil).description)
+                (state, problem) = ("unreadable", "\(error)")
             }
         }
     }
@@ -108,12 +108,11 @@ struct VerifyBackupCommand: ConnectedCommand {
         let report: BackupReport = try await inspect(folder) { backup, progress in
             let opened = try Backup(backup)
             try opened.prepare(opened.schema.baseTables)
-            try await opened.forEachBlock(of: opened.schema.baseTables, progress: { progress.value = "Verifying \($0)" }) { _, _ in
-            }
+            try await opened.forEachBlock(of: opened.schema.baseTables, progress: { progress.value = "Verifying \($0)" })
             var report = BackupReport(opened.manifest, opened.schema, folder: folder)
             if let history = try opened.history() {
                 progress.value = "Verifying the history"
-                try history.read(history.segments) { _ in true }
+                try history.read(history.segments) { _ in }
                 if let hole = history.hole { throw hole }
                 if let seal = try history.lastSeal() { report.warnings += opened.uncovered(by: seal) }
                 report.earliest = history.range.map(ClusterTime.rounded)?.first

@@ -49,7 +49,7 @@ struct BackupReport: Encodable {
 
     init(_ manifest: BackupManifest, _ saved: Schema, restoredAs renamed: Schema? = nil, folder: String) {
         self.init(renamed ?? saved, folder: folder, created: manifest.created)
-        let entries: [BackupManifest.Table] = saved.baseTables.compactMap { manifest.tables[BackupFolder.fileName(of: $0)] }
+        let entries: [BackupManifest.Table] = saved.baseTables.compactMap { manifest.tables[$0.fileName] }
         warnings = manifest.warnings ?? ["the backup has format 1, which holds no users, roles or grants"]
         rows = entries.reduce(0) { $0 + $1.rows }
         bytes = entries.reduce(manifest.changes?.bytes ?? 0) { $0 + $1.data.bytes }

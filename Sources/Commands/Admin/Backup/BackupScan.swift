@@ -27,11 +27,10 @@ struct BackupScan {
 
     private let client: AdminClient
     private let output: BackupFolder
-    private var consistency: String
+    /// The options and the start of the backup.
+    private(set) var run: BackupCheckpoint
     /// Whether no level was asked for, so that `all` gives way to `quorum` when it cannot be met.
     private let isLevelAutomatic: Bool
-    /// Empty for all.
-    private let keyspaces: [String]
     private let first: Schema
     /// A closed time from before the schema was read; nil if the node or the consistency level rules out `--follow`.
     private var startTime: Int64?
@@ -46,18 +45,17 @@ struct BackupScan {
     private var history: BackupHistory?
     /// The databases that the last round could not save as of one time.
     private var unfinished: Set<String> = []
-    /// When the first run began, in seconds since 1970.
-    private(set) var started: Int64 = SystemClock().secondsSinceEpoch()
     /// The size of what was kept of an interrupted run.
     private(set) var resumedBytes: Int = 0
 
     init(_ keyspaces: [String], at level: String?, base: Backup?, from client: AdminClient, to output: BackupFolder) async throws {
-        (self.keyspaces, self.client, self.output) = (keyspaces, client, output)
-        consistency = level ?? "all"
+        self.client = client
+        self.output = output
+        run = BackupCheckpoint(keyspaces: keyspaces, consistency: level ?? "all", started: SystemClock().secondsSinceEpoch())
         isLevelAutomatic = level == nil
         self.base = base
         latest = try await client.schema(of: keyspaces)
-        if latest.answer.histories != nil, ["all", "quorum"].contains(consistency) {
+        if latest.answer.histories != nil, ["all", "quorum"].contains(run.consistency) {
             history = BackupHistory(keyspaces, from: client, to: output)
             // A follower starts at that time, and must see each change of the catalog that the schema lacks.
             let closed = try await client.closedTime(of: keyspaces)
@@ -69,17 +67,16 @@ struct BackupScan {
 
     /// Keeps the copies of an interrupted run that are still valid, and removes its other files.
     mutating func resume(from earlier: BackupCheckpoint?) async throws {
-        var own = checkpoint()
+        var own = run
         if isLevelAutomatic, earlier?.consistency == "quorum" { own.consistency = "quorum" }
         if let earlier, own.canResume(earlier) {
             for entry in earlier.copies {
                 guard let table = try? Array(entry.table).decodeAll(TableSchema.decode).first else { continue }
                 let copy: Saved = Saved(table: table, rows: entry.rows, data: entry.data, next: entry.next)
-                guard let current = first.table(id: table.id), copy.fits(current), current.name == table.name,
-                    try copy.next == nil
-                        ? output.size(of: table) == copy.data.bytes : output.writer(for: table, after: copy.data) != nil
-                else { continue }
-                saved[table.id] = copy
+                guard let current = first.table(id: table.id), copy.fits(current), current.name == table.name else { continue }
+                let isWhole =
+                    try copy.next == nil ? output.store.open(table.fileName)?.size == copy.data.bytes : writer(after: copy) != nil
+                if isWhole { saved[table.id] = copy }
             }
         }
         let tables: [Model.UUID: TableSchema] = saved.mapValues(\.table)
@@ -89,39 +86,44 @@ struct BackupScan {
         forgetCollections(of: uncovered)
         resumedBytes = saved.values.reduce(0) { $0 + $1.data.bytes }
         guard !saved.isEmpty else { return }
-        started = earlier.started
+        run = earlier
         if startTime != nil { startTime = earlier.historyStart?.time }
-        consistency = earlier.consistency
     }
 
     private func checkpoint(with partial: Saved? = nil) -> BackupCheckpoint {
-        let copies: [Saved] = (Array(saved.values) + [partial].compactMap { $0 }).filter {
-            $0.data.bytes >= BackupCheckpoint.tableSizeMin && $0.base == nil
+        let copies = (saved.values + [partial].compactMap { $0 }).sorted { $0.table.title < $1.table.title }
+        var checkpoint = run
+        checkpoint.historyStart = history?.start
+        checkpoint.copies = copies.filter { $0.data.bytes >= BackupCheckpoint.tableSizeMin && $0.base == nil }.map {
+            BackupCheckpoint.Copy(table: Data([UInt8].encoded($0.table.encode)), rows: $0.rows, data: $0.data, next: $0.next)
         }
-        return BackupCheckpoint(
-            keyspaces: keyspaces,
-            consistency: consistency,
-            started: started,
-            historyStart: history?.start,
-            copies: copies.sorted { $0.table.title < $1.table.title }.map {
-                BackupCheckpoint.Copy(table: Data([UInt8].encoded($0.table.encode)), rows: $0.rows, data: $0.data, next: $0.next)
-            }
-        )
+        return checkpoint
+    }
+
+    /// Continues a table's file; nil if what was written is gone.
+    private func writer(after copy: Saved) throws -> BlockFile.Writer? {
+        try output.store.resume(copy.table.fileName, size: copy.data.bytes).map { BlockFile.Writer($0, after: copy.data) }
     }
 
     mutating func saveTables(_ progress: ProgressText) async throws {
         for round in 1...Self.roundsMax {
             if round > 1 { latest = try await currentSchema() }
-            forgetCollections(of: try await catchUp())
+            forgetCollections(of: try await history?.catchUp(saved.mapValues(\.table)) ?? [])
             let tables: [TableSchema] = latest.schema.baseTables.filter { copy(of: $0) == nil }
             var isComplete: Bool = true
             for (index, table) in tables.enumerated() {
                 let partial: Saved? = saved.removeValue(forKey: table.id).flatMap { $0.fits(table) ? $0 : nil }
                 // No checkpoint may refer to a file that is being replaced.
                 try output.store.save(checkpoint(with: partial))
+                let show = { (rows: Int) in
+                    progress.value = "Backing up \(table.title), table \(index + 1) of \(tables.count): \(rows) rows"
+                }
                 do {
-                    saved[table.id] = try await save(table, after: partial) { rows in
-                        progress.value = "Backing up \(table.title), table \(index + 1) of \(tables.count): \(rows) rows"
+                    do {
+                        saved[table.id] = try await save(table, after: partial, base: partial == nil ? base : nil, show)
+                    } catch BackupError.damaged(let path, let text) {
+                        notes.append("\(table.title) is saved in full, because \(path) is damaged: \(text)")
+                        saved[table.id] = try await save(table, after: partial, base: nil, show)
                     }
                 } catch AdminError.refused(let failure) {
                     let current: TableSchema? = try await currentSchema().schema.table(storageID: table.storageID)
@@ -130,17 +132,11 @@ struct BackupScan {
                 }
             }
             try output.store.save(checkpoint())
-            let started: Set<String> = try await catchUp()
+            let started: Set<String> = try await history?.catchUp(saved.mapValues(\.table)) ?? []
             unfinished = started.union(try await databasesWithSkippedWrites())
             if isComplete, unfinished.isEmpty { return }
             if round < Self.roundsMax { forgetCollections(of: started) }
         }
-    }
-
-    /// Returns the databases whose history has started since the last call.
-    private mutating func catchUp() async throws -> Set<String> {
-        let tables: [Model.UUID: TableSchema] = saved.mapValues(\.table)
-        return try await history?.catchUp(tables) ?? []
     }
 
     /// Makes the next round save the tables with a history of some databases again.
@@ -183,17 +179,11 @@ struct BackupScan {
                 schema.apply(.putTable(earlier), version: schema.version)
                 continue
             }
-            for each in schema.views(of: table) + [table] {
-                schema.apply(.dropTable(keyspace: each.keyspace, name: each.name), version: schema.version)
-            }
+            schema.apply((schema.views(of: table) + [table]).map { .dropTable(keyspace: $0.keyspace, name: $0.name) })
             warnings.append("\(table.title) is not in the backup: it was replaced, truncated or altered each time it was read")
         }
-        var manifest: BackupManifest = try output.write(
-            schema: schema.encoded,
-            statements: latest.answer.statements,
-            id: id,
-            created: Date(timeIntervalSince1970: Double(started)).formatted(.iso8601)
-        )
+        let created = ClusterTime.text(run.started * 1_000_000)
+        var manifest = try output.write(schema: schema.encoded, statements: latest.answer.statements, id: id, created: created)
         for table in schema.baseTables where table.options.isTransactional && !(table.options.cdc && startTime != nil) {
             warnings.append(
                 "the backup of \(table.title) is not atomic: it may hold parts of CQL transactions that ran meanwhile"
@@ -204,25 +194,21 @@ struct BackupScan {
         where [table, copy(of: table)?.table].contains(where: { $0?.options.extensions[TableSchema.restoreMark] != nil }) {
             warnings.append("the backup of \(table.title) may lack rows: a restore into it was running or had been interrupted")
         }
-        if isLevelAutomatic, consistency != "all" {
+        if isLevelAutomatic, run.consistency != "all" {
             warnings.append("some replicas did not answer, so the backup may lack writes that fewer than a majority acknowledged")
         }
         manifest.warnings = warnings + atomicityWarnings
-        manifest.changes = try history?.finish()
+        manifest.changes = try history?.writer?.finish()
         if manifest.changes != nil { manifest.format = history?.hasRows == true ? 4 : 3 }
         manifest.cluster = latest.answer.cluster
-        manifest.keyspaces = Set(keyspaces).sorted()
+        manifest.keyspaces = Set(run.keyspaces).sorted()
         if let startTime, let end = history?.last.time { manifest.times = BackupManifest.Times(start: startTime, end: end) }
         for table in schema.baseTables {
             guard let copy = copy(of: table) else { continue }
-            try output.move(copy.table, to: table)
-            manifest.tables[BackupFolder.fileName(of: table)] = BackupManifest.Table(
-                keyspace: table.keyspace,
-                name: table.name,
-                rows: copy.rows,
-                data: copy.data,
-                base: copy.base
-            )
+            // The table may have been renamed since.
+            if copy.table.fileName != table.fileName { try output.store.rename(copy.table.fileName, to: table.fileName) }
+            manifest.tables[table.fileName] =
+                BackupManifest.Table(keyspace: table.keyspace, name: table.name, rows: copy.rows, data: copy.data, base: copy.base)
             guard copy.base != nil, let base else { continue }
             manifest.format = 4
             manifest.base = BackupManifest.Base(name: base.folder.store.name, id: base.manifest.id)
@@ -240,33 +226,23 @@ struct BackupScan {
         saved.values.map(\.table).first { $0.title == title && $0.collection != nil && latest.schema.table(id: $0.id) == nil }
     }
 
-    private mutating func save(_ table: TableSchema, after partial: Saved?, progress: (_ rows: Int) -> Void) async throws -> Saved {
-        if partial == nil, let old = base?.schema.table(id: table.id) ?? base?.schema.table(table.keyspace, table.name) {
-            do {
-                return try await scan(table, after: nil, baseFile: BackupFolder.fileName(of: old), progress: progress)
-            } catch BackupError.damaged(let path, let text) {
-                notes.append("\(table.title) is saved in full, because \(path) is damaged: \(text)")
-            }
-        }
-        return try await scan(table, after: partial, baseFile: nil, progress: progress)
-    }
-
-    /// With a `baseFile`, it saves only how the table differs from that, and an interruption starts it over.
-    private mutating func scan(
+    /// With a `base`, it saves only how the table differs from that, and an interruption starts it over.
+    private mutating func save(
         _ table: TableSchema,
         after partial: Saved?,
-        baseFile: String?,
-        progress: (Int) -> Void
+        base: Backup?,
+        _ progress: (Int) -> Void
     ) async throws -> Saved {
+        let baseFile = (base?.schema.table(id: table.id) ?? base?.schema.table(table.keyspace, table.name))?.fileName
         let delta = try baseFile.flatMap { try base?.entries(in: $0) }.map(Delta.Encoder.init)
-        let resumed: BlockFile.Writer? = try partial.flatMap { try output.writer(for: table, after: $0.data) }
-        var writer: BlockFile.Writer = try resumed ?? output.writer(for: table)
+        let resumed = try partial.flatMap { $0.table.fileName == table.fileName ? try self.writer(after: $0) : nil }
+        var writer = try resumed ?? BlockFile.Writer(output.store.create(table.fileName))
         var arguments: [String: AdminRequest.Value] = ["table": .base64(.encoded(table.encode))]
         var rows: Int = 0
         if resumed != nil, let partial { (rows, arguments["from"]) = (partial.rows, partial.next.map { .text($0) }) }
         repeat {
             progress(rows)
-            let page: BackupRows = try await readPage(arguments)
+            let page: BackupRows = try await readPage(&arguments)
             for block in try page.blocks.map(AdminClient.bytes) {
                 if let bytes = delta == nil ? block : try await delta?.add(Entry.all(in: block)) { try writer.append(bytes) }
             }
@@ -282,25 +258,24 @@ struct BackupScan {
         return Saved(table: table, rows: rows, data: try writer.finish(), base: baseFile)
     }
 
-    private mutating func readPage(_ arguments: [String: AdminRequest.Value]) async throws -> BackupRows {
-        var arguments = arguments
-        arguments["consistency"] = .text(consistency)
+    private mutating func readPage(_ arguments: inout AdminClient.Arguments) async throws -> BackupRows {
+        arguments["consistency"] = .text(run.consistency)
         do throws(AdminError) {
             return try await client.call("backuprows", arguments)
         } catch {
-            guard case .refused = error, isLevelAutomatic, consistency == "all" else { throw error }
+            guard case .refused = error, isLevelAutomatic, run.consistency == "all" else { throw error }
             // A failure with another cause, such as a dropped table, repeats itself here and leaves the level as it is.
             arguments["consistency"] = .text("quorum")
             let page: BackupRows = try await client.call("backuprows", arguments)
-            consistency = "quorum"
+            run.consistency = "quorum"
             return page
         }
     }
 
     /// The schema as it is now, in which named keyspaces may be missing.
     private func currentSchema() async throws -> (answer: BackupSchema, schema: Schema) {
-        guard !keyspaces.isEmpty else { return try await client.schema(of: []) }
-        let current = try await client.existingSchema(of: keyspaces)
+        let current = try await client.existingSchema(of: run.keyspaces)
+        if run.keyspaces.isEmpty { return current }
         var answer: BackupSchema = latest.answer
         answer.statements = current.answer.statements
         return (answer, current.schema)

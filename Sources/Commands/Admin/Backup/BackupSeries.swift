@@ -25,22 +25,21 @@ struct BackupSeries {
 
     private let origin: BackupOrigin
     /// The newest first.
-    private let members: [Member]
+    private var members: [Member] = []
     /// The complete backups of other keyspaces or clusters, those behind links, and those of releases that did not record the keyspaces.
-    private let others: [Member]
+    private var others: [Member] = []
     /// Why some backups cannot be read.
-    private let problems: [String]
+    private var problems: [String] = []
     /// Names the backups of other clusters.
-    let warnings: [String]
+    private(set) var warnings: [String] = []
 
     /// Reads the manifests of the backups beside one.
     init(beside store: any BackupStore, of keyspaces: [String], in origin: BackupOrigin, _ client: AdminClient) async throws {
+        self.origin = origin
         var all: [Member] = []
-        var problems: [String] = []
         for folder in try (store.parent.list() == nil ? [] : store.parent.folders()).map(BackupFolder.init) {
             do {
-                let names = try folder.names()
-                guard BackupFolder.isBackup(names), !names.contains(BackupFolder.incomplete) else { continue }
+                guard try folder.isComplete() else { continue }
                 let (manifest, schema) = try folder.open()
                 let origin = BackupOrigin(manifest.cluster, schema)
                 all.append(Member(folder: folder, manifest: manifest, origin: origin, hasRoles: !schema.roles.isEmpty))
@@ -50,35 +49,31 @@ struct BackupSeries {
             } catch let error as S3Error {
                 throw error
             } catch {
-                problems.append(AdminError(error, state: nil).description)
+                problems.append("\(error)")
             }
         }
         all.sort { $0.order > $1.order }
-        var own: [Member] = []
         var foreign: [Member] = []
         var unknown: [Member] = []
         var cluster = origin
         if all.contains(where: { $0.origin.cluster == nil }) { await cluster.addFormerTables(from: client) }
         for member in all where member.manifest.keyspaces == keyspaces && !member.folder.store.isLink {
-            let isBase = own.contains { $0.manifest.base?.id == member.manifest.id }
+            let isBase = members.contains { $0.manifest.base?.id == member.manifest.id }
             // A copy of a data folder has the storage ids of its original, so both match a backup that names no cluster.
             let isDisputed = member.origin.cluster == nil && foreign.map(\.origin).contains(where: member.origin.matches)
-            if isBase || !isDisputed && ([cluster] + own.map(\.origin)).contains(where: member.origin.matches) {
-                own.append(member)
+            if isBase || !isDisputed && ([cluster] + members.map(\.origin)).contains(where: member.origin.matches) {
+                members.append(member)
             } else if member.origin.cluster == nil {
                 unknown.append(member)
             } else {
                 foreign.append(member)
             }
         }
-        self.origin = origin
-        members = own
-        others = all.filter { member in !own.contains { $0.folder.store === member.folder.store } }
+        others = all.filter { member in !members.contains { $0.folder.store === member.folder.store } }
         let kinds = [("of another cluster or data folder", foreign), ("from before 0.4.0 whose cluster is unknown", unknown)]
         warnings = kinds.filter { !$0.1.isEmpty }.map { kind, backups in
             "backups \(kind) are neither built on nor deleted: \(AnswerText.list(backups.map(\.folder.store.path)))"
         }
-        self.problems = problems
     }
 
     /// The base of the next backup; nil if that must be a full one, so that no chain has more than `chainLength` backups.
@@ -90,7 +85,7 @@ struct BackupSeries {
         do {
             return [try Backup(newest.folder)].first { $0.chain.count < chainLength }
         } catch {
-            warnings.append("this is a full backup, because the last one cannot be its base: \(AdminError(error, state: nil))")
+            warnings.append("this is a full backup, because the last one cannot be its base: \(error)")
             return nil
         }
     }
@@ -99,14 +94,8 @@ struct BackupSeries {
     /// The newest one with users and roles stays too. Those that are dated after `made` stay and do not count, since a clock may be wrong.
     /// One stays for a while if the data folder may be a copy from before it.
     ///
-    /// `served` are the ids of the backups that the data folder remembers. `deleted` gets the paths, also if a later deletion fails.
-    func prune(
-        keeping count: Int,
-        from made: BackupManifest,
-        served: [String]?,
-        deleted: inout [String],
-        warnings: inout [String]
-    ) throws {
+    /// `served` are the ids of the backups that the data folder remembers. `report` gets the paths, also if a later deletion fails.
+    func prune(keeping count: Int, from made: BackupManifest, served: [String]?, _ report: inout BackupReport) throws {
         let count = min(count, members.count) + (members.firstIndex { $0.manifest.id == made.id } ?? 0)
         guard members.count > count else { return }
         guard problems.isEmpty else { throw BackupError.wrongFolder("one that cannot be read may need them: \(problems[0])") }
@@ -129,7 +118,7 @@ struct BackupSeries {
             guard made.created < end else { continue }
             // The next one dates the copy for later runs.
             kept += [member, next]
-            warnings.append(
+            report.warnings.append(
                 "\(member.folder.store.path) is kept until \(end): a copy has replaced the data folder since, and may lack some of "
                     + "its writes; restore those before then"
             )
@@ -137,15 +126,13 @@ struct BackupSeries {
         let byID = Dictionary((members + others).map { ($0.manifest.id, $0) }) { $1 }
         var needed: Set<String> = []
         while let member = kept.popLast() {
-            guard needed.insert(member.manifest.id).inserted, let base = member.manifest.base.flatMap({ byID[$0.id] }) else {
-                continue
-            }
-            kept.append(base)
+            guard needed.insert(member.manifest.id).inserted else { continue }
+            if let base = member.manifest.base.flatMap({ byID[$0.id] }) { kept.append(base) }
         }
         // The newest first, so that an interruption leaves no backup without its base.
         for member in members where !needed.contains(member.manifest.id) {
             try member.folder.delete(member.manifest)
-            deleted.append(member.folder.store.path)
+            report.deleted?.append(member.folder.store.path)
         }
     }
 }

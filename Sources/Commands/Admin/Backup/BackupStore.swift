@@ -30,13 +30,12 @@ protocol BackupStore: AnyObject {
     /// Returns the last checkpoint of an interrupted backup, if the store keeps checkpoints.
     func begin() throws -> BackupCheckpoint?
     func save(_ checkpoint: BackupCheckpoint) throws
-    func create(_ name: String) throws -> any BackupOutput
+    func create(_ name: String) throws -> BackupOutput
     /// Creates a file that gets its name, durably, only when it is finished.
-    func createAtomically(_ name: String) throws -> any BackupOutput
+    func createAtomically(_ name: String) throws -> BackupOutput
     /// Continues the file that a checkpoint left with `size` bytes; nil if these are gone.
-    func resume(_ name: String, size: Int) throws -> (any BackupOutput)?
+    func resume(_ name: String, size: Int) throws -> BackupOutput?
     func rename(_ name: String, to newName: String) throws
-    func remove(_ name: String) throws
     /// Removes a file if there is one, and returns false if the store forbids deletes.
     func removeIfPermitted(_ name: String) throws -> Bool
     func removeIfEmpty()
@@ -58,11 +57,11 @@ struct BackupInput {
 }
 
 /// A file that is being written.
-protocol BackupOutput: AnyObject {
-    func append(_ bytes: ByteView) throws
+struct BackupOutput {
+    let append: (ByteView) throws -> Void
     /// Lets buffered bytes go to the store, which then saves the checkpoint, if any.
-    func flushIfFull(_ checkpoint: () -> BackupCheckpoint?) throws
-    func finish() throws
+    var flushIfFull: (_ checkpoint: () -> BackupCheckpoint?) throws -> Void = { _ in }
+    let finish: () throws -> Void
 }
 
 /// The argument that names a store.
@@ -82,8 +81,7 @@ enum BackupLocation {
     }
 
     static func open(_ text: String) throws -> any BackupStore {
-        let fileSystem: POSIXFileSystem = POSIXFileSystem()
-        guard let address = try S3Address(text) else { return LocalBackupStore(path: text, fileSystem: fileSystem) }
+        guard let address = try S3Address(text) else { return LocalBackupStore(path: text) }
         // Otherwise malloc keeps freed parts for each thread that has handled one.
         Heap.mapAllocations(from: 1 << 20)
         return S3BackupStore(try S3Connection(bucket: address.bucket), prefix: address.prefix)

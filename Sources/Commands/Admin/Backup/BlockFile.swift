@@ -19,12 +19,12 @@ enum BlockFile {
     }
 
     struct Writer {
-        let file: any BackupOutput
+        let file: BackupOutput
         private var size: Int
         private var checksum: UInt64
 
         /// `written` is what a resumed file already holds.
-        init(_ file: any BackupOutput, after written: Summary? = nil) {
+        init(_ file: BackupOutput, after written: Summary? = nil) {
             self.file = file
             size = written?.bytes ?? 0
             checksum = written.flatMap { UInt64($0.checksum, radix: 16) } ?? 0
@@ -56,7 +56,7 @@ enum BlockFile {
         private let path: String
         private let expected: Summary?
         private var checksum: UInt64 = 0
-        private(set) var offset: Int = 0
+        private var offset: Int = 0
 
         /// `expected` is nil for a file whose last block tells that it is whole.
         init(_ name: String, _ expected: Summary?, in store: any BackupStore) throws {

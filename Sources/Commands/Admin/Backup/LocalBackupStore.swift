@@ -8,40 +8,20 @@ import Foundation
 ///
 /// It keeps no checkpoints, so an interrupted backup starts over.
 final class LocalBackupStore: BackupStore {
-    private final class Output: BackupOutput {
-        private let file: any AppendableFile
-        private let publish: () throws -> Void
-
-        init(_ file: any AppendableFile, publish: @escaping () throws -> Void = {}) {
-            self.file = file
-            self.publish = publish
-        }
-
-        func append(_ bytes: ByteView) throws { try file.append(bytes) }
-
-        func flushIfFull(_ checkpoint: () -> BackupCheckpoint?) {}
-
-        func finish() throws {
-            defer { file.close() }
-            try file.sync()
-            try publish()
-        }
-    }
-
     /// The name of a file until it is finished.
     static let unfinishedName: String = "unfinished.new"
 
     let path: String
-    private let fileSystem: any FileSystem
+    private let fileSystem: POSIXFileSystem = POSIXFileSystem()
     private var lock: (any FileLock)?
 
-    init(path: String, fileSystem: any FileSystem) { (self.path, self.fileSystem) = (path, fileSystem) }
+    init(path: String) { self.path = path }
 
     deinit { lock?.close() }
 
     private var url: URL { URL(fileURLWithPath: path).absoluteURL.resolvingSymlinksInPath() }
     var name: String { url.lastPathComponent }
-    var parent: any BackupStore { LocalBackupStore(path: url.deletingLastPathComponent().path, fileSystem: fileSystem) }
+    var parent: any BackupStore { LocalBackupStore(path: url.deletingLastPathComponent().path) }
 
     var isLink: Bool {
         let named = URL(fileURLWithPath: path).absoluteURL
@@ -49,13 +29,12 @@ final class LocalBackupStore: BackupStore {
             != url.path
     }
 
-    func child(_ name: String) -> any BackupStore { LocalBackupStore(path: path(of: name), fileSystem: fileSystem) }
+    func child(_ name: String) -> any BackupStore { LocalBackupStore(path: path(of: name)) }
 
     func list() throws -> [String]? { try fileSystem.kind(path) == .directory ? fileSystem.list(path) : nil }
 
     func folders() throws -> [any BackupStore] {
-        try fileSystem.list(path).map(path(of:)).filter { try fileSystem.kind($0) == .directory }
-            .map { LocalBackupStore(path: $0, fileSystem: fileSystem) }
+        try fileSystem.list(path).map(child).filter { try fileSystem.kind($0.path) == .directory }
     }
 
     func open(_ name: String) throws -> BackupInput? {
@@ -85,24 +64,30 @@ final class LocalBackupStore: BackupStore {
 
     func save(_ checkpoint: BackupCheckpoint) {}
 
-    func create(_ name: String) throws -> any BackupOutput { Output(try fileSystem.create(path(of: name))) }
+    func create(_ name: String) throws -> BackupOutput {
+        let file = try fileSystem.create(path(of: name))
+        return BackupOutput(append: { try file.append($0) }) {
+            defer { file.close() }
+            try file.sync()
+        }
+    }
 
-    func createAtomically(_ name: String) throws -> any BackupOutput {
+    func createAtomically(_ name: String) throws -> BackupOutput {
         guard try fileSystem.kind(path(of: BackupFolder.incomplete)) != nil else { throw BackupError.takenOver(path) }
-        return Output(try fileSystem.create(path(of: Self.unfinishedName))) { [self] in
+        let file = try create(Self.unfinishedName)
+        return BackupOutput(append: file.append) { [self] in
+            try file.finish()
             try rename(Self.unfinishedName, to: name)
             try fileSystem.syncDirectory(path)
         }
     }
 
-    func resume(_ name: String, size: Int) -> (any BackupOutput)? { nil }
+    func resume(_ name: String, size: Int) -> BackupOutput? { nil }
 
     func rename(_ name: String, to newName: String) throws { try fileSystem.rename(path(of: name), to: path(of: newName)) }
 
-    func remove(_ name: String) throws { try fileSystem.remove(path(of: name)) }
-
     func removeIfPermitted(_ name: String) throws -> Bool {
-        if try fileSystem.kind(path(of: name)) != nil { try remove(name) }
+        if try fileSystem.kind(path(of: name)) != nil { try fileSystem.remove(path(of: name)) }
         return true
     }
 
@@ -110,7 +95,7 @@ final class LocalBackupStore: BackupStore {
 
     func commit() throws {
         try fileSystem.syncDirectory(path)
-        try remove(BackupFolder.incomplete)
+        try fileSystem.remove(path(of: BackupFolder.incomplete))
         try fileSystem.syncDirectory(path)
     }
 }

@@ -136,76 +136,79 @@ struct RestoreCommand: ConnectedCommand {
         let time = at == Self.latest ? try Self.end(of: backup) : at
         let cut = try await historyTime(of: time, in: backup, client)
         let source = try await open(backup, at: cut, client)
-        let again = retryAdvice(at: cut, isShifted: cut != time)
-        let outline = try RestoreOutline(names, at: time, problems: source.problems)
+        let option = cut != time || clusterTime ? "--cluster-time --at" : "--at"
+        let again = "Run the command again" + (cut.map { " with \(option) \(ClusterTime.text($0))" } ?? "")
+        let kind = backup == nil ? "the history" : "the backup"
+        let origin = "\(kind) as of \(time.map(ClusterTime.text) ?? backup?.manifest.created ?? "")"
+        let outline = try RestoreOutline(names, at: time, from: origin, replaces: replace, problems: source.problems)
         var warnings = outline.warnings
-        var selection = try RestoreSelection(names, from: source.schema, source: backup == nil ? "the history" : "the backup")
+        var selection = try RestoreSelection(names, from: source.schema, source: kind)
         if let newName { selection.rename(to: newName) { UUID(random: SystemRandom().next(), SystemRandom().next()) } }
         let tables = selection.saved.baseTables
         var report = newReport(of: selection, from: backup, at: time)
         var common: [String: AdminRequest.Value] = ["id": .text(mark(of: backup, at: cut))]
         if replace { common["replace"] = .flag(true) }
         let identity = common.merging(["schema": .base64(sentSchema(of: selection, from: source).encoded)]) { $1 }
-        func begin(isDryRun: Bool, sendsOriginal: Bool = false) async throws -> RestoreStep {
-            var arguments = identity.merging(["merge": .flag(merge), "dry_run": .flag(isDryRun)]) { $1 }
-            if newName != nil { arguments["renamed"] = .flag(true) }
-            if sendsOriginal { arguments["original"] = .base64(selection.saved.encoded) }
-            return try await client.call("restoreschema", arguments)
+        var options = identity.merging(["merge": .flag(merge)]) { $1 }
+        if newName != nil { options["renamed"] = .flag(true) }
+        func begin(isDryRun: Bool) async throws -> RestoreStep {
+            try await client.call("restoreschema", options.merging(["dry_run": .flag(isDryRun)]) { $1 })
         }
         // Conflicts are found in a moment, while checksums can take an hour.
         var step = try await begin(isDryRun: true)
         // A node from before release 0.4.0 lists no existing tables, and would refuse the argument.
-        let sendsOriginal = newName != nil && step.existing != nil
-        if sendsOriginal { step = try await begin(isDryRun: true, sendsOriginal: true) }
-        let origin = "\(backup == nil ? "the history" : "the backup") as of \(report.time ?? report.created)"
+        if newName != nil, step.existing != nil {
+            options["original"] = .base64(selection.saved.encoded)
+            step = try await begin(isDryRun: true)
+        }
         // Only a followed backup knows the grants of a time. A node without `details` would refuse the argument.
         let returnsGrants = at != nil && newName == nil && step.details != nil
         let created = selection.saved.tables.map(\.title).filter { returnsGrants && step.existing?.contains($0) == false }
-        var roles = try await restoreRoles(of: source, with: selection.restored, created: created, client, isDryRun: true)
+        let rows = RestoredRows(selection: selection, source: source, client: client, progress: progress)
+        var roles = try await restoreRoles(with: rows, created: created, isDryRun: true)
         try await source.prepare(tables)
         let replaced = tables.filter { replace && step.existing?.contains(selection.source(of: $0).title) != false }
         if let backup, !allowOlder { warnings += try outline.checkLaterChanges(in: backup, replacing: replaced.map(\.title)) }
-        let counted = dryRun && (replace || at != nil) ? tables : replaced
-        let rows = RestoredRows(selection: selection, source: source, client: client, progress: progress)
-        let changes = try await rows.verify(comparing: counted, isDryRun: dryRun)
-        report.plan = outline.lines(for: selection, from: origin, step, changes, replaces: replace)
-        report.accounts = outline.lines(forRoles: roles, from: origin)
+        let changes = try await rows.compare(dryRun && (replace || at != nil) ? tables : replaced, isStrict: dryRun)
+        // Each table of a backup is read once, which verifies its checksums.
+        let compared = Set(changes.map(\.table))
+        let unread = tables.filter { backup != nil && !compared.contains(selection.source(of: $0).title) }
+        try await source.forEachBlock(of: unread, progress: { progress.value = "Verifying \($0)" })
+        report.plan = outline.lines(for: selection, step, changes)
+        report.accounts = roles.roleLines(in: RestoreSelection.accounts, from: origin)
         if !allowOlder {
             try outline.requireNoLaterExpiry(in: report.plan ?? [], expiring: step.expiring ?? [])
             let isOwn = !Set(step.clusterIds ?? []).isDisjoint(with: backup?.manifest.cluster?.ids ?? [])
             let liveSince = try isOwn || at == nil ? Int64.min : Self.end(of: backup)
-            try await outline.requireNoLoss(in: selection, replaces: replace, liveSince: liveSince) { table in
-                // A copy beside the table destroys nothing, so it needs no permission to read the table.
-                guard replace else { return try? await rows.compare(table, with: table) }
-                if let known = changes.first(where: { $0.table == selection.source(of: table).title }) { return known }
-                return try await rows.compare(table)
-            }
+            try await outline.requireNoLoss(in: rows, compared: changes, liveSince: liveSince)
         }
         var violations: [String] = []
         if !dryRun {
             progress.value = nil
-            if !isJSON {
-                try Terminal.confirm(report.wholePlan, warnings: report.warnings + warnings + step.warnings + roles.warnings)
-            }
-            step = try await begin(isDryRun: false, sendsOriginal: sendsOriginal)
+            let known = report.warnings + warnings + step.warnings + roles.warnings
+            if !isJSON { try Terminal.confirm(report.wholePlan, warnings: known) }
+            step = try await begin(isDryRun: false)
             state = "The restore is incomplete\(replace ? ", and has replaced nothing" : ""). \(again) to complete it."
-            let loaded = try await rows.load(common, counts: at != nil)
-            step.warnings += loaded.warnings
-            if at != nil { (report.rows, report.bytes) = (loaded.rows, loaded.bytes) }
+            step.warnings += try await rows.load(common, into: &report)
             // Loading can take hours, in which tables and roles may have changed. The last step reports new conflicts.
             let planned = report.wholePlan
-            if replace, let latest = try? await begin(isDryRun: true, sendsOriginal: sendsOriginal) {
-                report.plan = outline.lines(for: selection, from: origin, latest, changes, replaces: true)
+            if replace, let latest = try? await begin(isDryRun: true) {
+                report.plan = outline.lines(for: selection, latest, changes)
             }
-            roles = try await restoreRoles(of: source, with: selection.restored, created: created, client, isDryRun: true)
-            report.accounts = outline.lines(forRoles: roles, from: origin)
+            roles = try await restoreRoles(with: rows, created: created, isDryRun: true)
+            report.accounts = roles.roleLines(in: RestoreSelection.accounts, from: origin)
             let unplanned = report.wholePlan.filter { !planned.contains($0) }
             warnings += unplanned.map(\.changeWarning)
             progress.value = nil
             if !isJSON, unplanned.contains(where: \.losesChanges) { try Terminal.confirm(unplanned, warnings: []) }
             // Before the last step, after which a second run would find tables with data.
-            roles = try await restoreRoles(of: source, with: selection.restored, created: created, client, isDryRun: false)
-            if replace, roles.roles?.isEmpty == false { warnings += report.unplannedGrantLosses(try? await begin(isDryRun: true)) }
+            roles = try await restoreRoles(with: rows, created: created, isDryRun: false)
+            // Grants on views may end because of the roles that were just restored.
+            if replace, roles.roles?.isEmpty == false, let latest = try? await begin(isDryRun: true) {
+                warnings += outline.lines(for: selection, latest, changes).filter {
+                    $0.losesGrants && !report.wholePlan.contains($0)
+                }.map(\.changeWarning)
+            }
             progress.value = "Building unique indexes"
             state = "The restore may be incomplete. \(again) to complete it."
             let finished: RestoreStep = try await client.call("restorefinish", identity)
@@ -213,7 +216,6 @@ struct RestoreCommand: ConnectedCommand {
             warnings += finished.buildWarnings
             state = nil
         }
-        progress.value = "Comparing the rows"
         if dryRun, replace || at != nil {
             report.changes = changes
             report.rows = changes.reduce(0) { $0 + $1.savedCount }
@@ -224,11 +226,6 @@ struct RestoreCommand: ConnectedCommand {
         report.warnings += warnings + violations
         report.milliseconds = progress.milliseconds
         return (report, violations.isEmpty)
-    }
-
-    private func retryAdvice(at cut: Int64?, isShifted: Bool) -> String {
-        let options = isShifted || clusterTime ? "--cluster-time --at" : "--at"
-        return cut.map { "Run the command again with \(options) \(ClusterTime.text($0))" } ?? "Run the command again"
     }
 
     private func newReport(of selection: RestoreSelection, from backup: Backup?, at time: Int64?) -> BackupReport {
@@ -270,13 +267,8 @@ struct RestoreCommand: ConnectedCommand {
     }
 
     /// - Parameter created: the tables whose saved grants existing roles get back.
-    private func restoreRoles(
-        of source: any RestoreSource,
-        with tables: Schema,
-        created: [String],
-        _ client: AdminClient,
-        isDryRun: Bool
-    ) async throws -> RestoreStep {
+    private func restoreRoles(with rows: RestoredRows, created: [String], isDryRun: Bool) async throws -> RestoreStep {
+        let source = rows.source
         let saved = source.schema.roles.all
         let isGrantsOnly = !names.isEmpty && !namesAccounts
         if isGrantsOnly, created.isEmpty || saved.isEmpty {
@@ -295,25 +287,14 @@ struct RestoreCommand: ConnectedCommand {
         }
         guard !saved.isEmpty else { return RestoreStep(warnings: doubts) }
         var arguments: [String: AdminRequest.Value] = ["dry_run": .flag(isDryRun)]
-        arguments["schema"] = .base64(Schema(tables.edits + saved.map(SchemaEdit.putRole)).encoded)
+        arguments["schema"] = .base64(Schema(rows.selection.restored.edits + saved.map(SchemaEdit.putRole)).encoded)
         if namesAccounts { arguments.merge(["names": .texts(chosen), "replace": .flag(replace)]) { $1 } }
         if !created.isEmpty { arguments.merge(["created": .texts(created), "grants_only": .flag(isGrantsOnly)]) { $1 } }
-        var step: RestoreStep = try await client.call("restoreroles", arguments)
+        var step: RestoreStep = try await rows.client.call("restoreroles", arguments)
         step.warnings += doubts
         if isGrantsOnly {
             step.warnings.append("missing users and roles are not restored without the name \(RestoreSelection.accounts)")
         }
         return step
-    }
-}
-
-extension BackupReport {
-    /// Warns of grants on views that end because of roles that were restored after the plan was made.
-    fileprivate func unplannedGrantLosses(_ latest: RestoreStep?) -> [String] {
-        (plan ?? []).flatMap { line in
-            (latest?.details?[line.table] ?? [])
-                .filter { $0.hasPrefix(PlannedRestore.losesGrant) && line.details?.contains($0) != true }
-                .map { "\(line.table) \($0)" }
-        }
     }
 }

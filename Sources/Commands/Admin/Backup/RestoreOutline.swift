@@ -14,13 +14,24 @@ struct RestoreOutline {
     private let names: [String]
     /// The wanted time; nil for that of the backup.
     private let time: Int64?
+    /// Where rows come from unless they have a problem, with its time.
+    private let source: String
+    private let replaces: Bool
     /// Those of the chosen tables.
     private var problems: [RestoreProblem] = []
 
     /// Throws if a chosen table cannot be restored.
-    init(_ names: [String], at time: Int64?, problems all: [RestoreProblem]) throws(AdminFailure) {
+    init(
+        _ names: [String],
+        at time: Int64?,
+        from source: String,
+        replaces: Bool,
+        problems all: [RestoreProblem]
+    ) throws(AdminFailure) {
         self.names = names
         self.time = time
+        self.source = source
+        self.replaces = replaces
         problems = all.filter { isChosen($0.title) }.sorted { $0.title < $1.title }
         var refusals: [String] = []
         for problem in problems {
@@ -37,16 +48,8 @@ struct RestoreOutline {
         try refuse(refusals)
     }
 
-    /// - Parameters:
-    ///   - source: where rows come from unless they have a problem, with its time.
-    ///   - step: the node's answer to a dry run.
-    func lines(
-        for selection: RestoreSelection,
-        from source: String,
-        _ step: RestoreStep,
-        _ changes: [RowComparison],
-        replaces: Bool
-    ) -> [PlannedRestore] {
+    /// `step` is the node's answer to a dry run.
+    func lines(for selection: RestoreSelection, _ step: RestoreStep, _ changes: [RowComparison]) -> [PlannedRestore] {
         selection.saved.baseTables.flatMap { saved -> [PlannedRestore] in
             let effects = problems.filter { $0.title == saved.title }.map(\.effect)
             var data = source
@@ -63,20 +66,6 @@ struct RestoreOutline {
         }
     }
 
-    func lines(forRoles step: RestoreStep, from source: String) -> [PlannedRestore] {
-        (step.roles ?? []).map { name in
-            PlannedRestore(
-                table: "\(RestoreSelection.accounts).\(name)",
-                action: step.existing?.contains(name) == true ? .merge : step.lost?[name] == nil ? .create : .replace,
-                data: nil,
-                definition: source,
-                details: step.details?[name],
-                lost: step.lost?[name],
-                revived: step.revived?[name]
-            )
-        }
-    }
-
     /// Returns a warning if a followed backup has later changes of the chosen tables, which a restore without a time leaves out.
     ///
     /// Refuses instead if the older rows would replace a changed table, or if a whole table would be missing.
@@ -86,7 +75,7 @@ struct RestoreOutline {
         let changed: [String]
         do { changed = try log.changedTables(since: backup.schema).filter(isChosen).sorted() } catch {
             guard replaced.isEmpty else { throw AdminError(error, state: "To restore without the history, \(older).") }
-            return ["the backup's history is left out, and cannot be read: \(AdminError(error, state: nil))"]
+            return ["the backup's history is left out, and cannot be read: \(error)"]
         }
         guard !changed.isEmpty else { return [] }
         let text =
@@ -99,20 +88,18 @@ struct RestoreOutline {
 
     /// Refuses a table without a history that lacks writes from before the time, or would replace rows that nobody has named.
     ///
-    /// - Parameters:
-    ///   - liveSince: writes after it are an application's, and not from an earlier restore.
-    ///   - compare: compares a saved table with the one that it would replace, or else with its original.
-    func requireNoLoss(
-        in selection: RestoreSelection,
-        replaces: Bool,
-        liveSince: Int64,
-        _ compare: (TableSchema) async throws -> RowComparison?
-    ) async throws {
+    /// Writes after `liveSince` are an application's, and not from an earlier restore.
+    func requireNoLoss(in rows: RestoredRows, compared: [RowComparison], liveSince: Int64) async throws {
         var refusals: [String] = []
         for problem in problems {
-            guard case .olderRows = problem.effect, let table = selection.saved.tables.first(where: { $0.title == problem.title }),
-                let found = try await compare(table)
+            guard case .olderRows = problem.effect,
+                let table = rows.selection.saved.tables.first(where: { $0.title == problem.title })
             else { continue }
+            var found = compared.first { $0.table == rows.selection.source(of: table).title }
+            if replaces, found == nil { found = try await rows.compare(table) }
+            // A copy beside the table destroys nothing, so it needs no permission to read the table.
+            if !replaces { found = try? await rows.compare(table, with: table) }
+            guard let found else { continue }
             let isEmpty = found.inserts >= found.savedCount && found.updates + found.deletes == 0
             let changes = isEmpty ? 0 : found.inserts + found.updates + found.deletes
             // In a table that is in use, a later write may hide one from before the time.

@@ -16,7 +16,7 @@ struct RestoreSelection {
     private var newName: (keyspace: String, table: String?)?
 
     /// `names` are keyspaces or `KEYSPACE.TABLE`; none stands for all. `source` is what errors call the schema's origin.
-    init(_ names: [String], from whole: Schema, source: String = "the backup") throws(BackupError) {
+    init(_ names: [String], from whole: Schema, source: String) throws(BackupError) {
         var chosen: [String: KeyspaceSchema] = names.isEmpty ? whole.keyspaces.dictionary : [:]
         for (name, tableName) in names.map(Self.split) where name != Self.accounts {
             guard let keyspace = whole.keyspaces[name] else {
@@ -45,9 +45,7 @@ struct RestoreSelection {
 
     /// Splits at the first dot, since only the name of a collection can have one.
     static func split(_ name: String) -> (keyspace: String, table: String?) {
-        let parts: [String] = name.unicodeScalars.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false).map {
-            String($0)
-        }
+        let parts = name.unicodeScalars.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         return (parts[0], parts.dropFirst().first)
     }
 

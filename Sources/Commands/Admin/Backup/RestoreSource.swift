@@ -21,7 +21,7 @@ extension RestoreSource {
     func forEachBlock(
         of tables: [TableSchema],
         progress: (String) -> Void,
-        _ body: (TableSchema, [UInt8]) async throws -> Void
+        _ body: (TableSchema, [UInt8]) async throws -> Void = { _, _ in }
     ) async throws {
         for (index, table) in tables.enumerated() {
             let blocks = try rows(of: table)
@@ -53,6 +53,24 @@ struct RestoreProblem {
     let title: String
     /// What follows the title in a sentence.
     let text: String
+}
+
+extension [RestoreProblem] {
+    mutating func add(_ effect: RestoreProblem.Effect, _ title: String, _ text: String) {
+        append(RestoreProblem(effect: effect, title: title, text: text))
+    }
+
+    /// Adds the views whose change near or after the wanted time is in the history without its definition.
+    mutating func addViews(changedBy events: [BackupRecord]) {
+        for event in events where event.kind == .view {
+            let time = ClusterTime.text(event.time)
+            add(
+                .otherDefinition,
+                event.name,
+                "is a view that was created, changed or dropped at \(time), below feature level 5; check it"
+            )
+        }
+    }
 }
 
 extension Schema {

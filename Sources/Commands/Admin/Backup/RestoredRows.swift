@@ -12,41 +12,37 @@ struct RestoredRows {
     let client: AdminClient
     let progress: ProgressText
 
-    /// Sends all rows. They are counted only with `--at`, for which no manifest has their number.
-    func load(_ arguments: [String: AdminRequest.Value], counts: Bool) async throws -> (rows: Int, bytes: Int, warnings: [String]) {
-        var loaded: (rows: Int, bytes: Int, warnings: [String]) = (0, 0, [])
+    /// Sends all rows, and returns warnings. They are counted only with `--at`, for which no manifest has their number.
+    func load(_ arguments: AdminClient.Arguments, into report: inout BackupReport) async throws -> [String] {
+        if report.time != nil { (report.rows, report.bytes) = (0, 0) }
+        var warnings: [String] = []
         var lastRow: (table: UUID, key: [UInt8])?
         let now = SystemClock().secondsSinceEpoch()
-        try await source.forEachBlock(of: selection.saved.baseTables, progress: { progress.value = "Restoring \($0)" }) {
-            table,
-            block in
+        let tables = selection.saved.baseTables
+        try await source.forEachBlock(of: tables, progress: { progress.value = "Restoring \($0)" }) { table, block in
             var arguments = arguments
             arguments["table"] = .base64(.encoded(selection.source(of: table).encode))
             arguments["block"] = .base64(block)
             let step: RestoreStep = try await client.call("restorerows", arguments)
-            loaded.warnings += step.warnings.filter { !loaded.warnings.contains($0) }
-            loaded.bytes += block.count
-            for entry in try counts ? Entry.all(in: block) : [] where try !entry.isStatic && entry.isLive(at: now) {
-                if lastRow?.key != entry.key || lastRow?.table != table.id { loaded.rows += 1 }
+            warnings += step.warnings.filter { !warnings.contains($0) }
+            guard report.time != nil else { return }
+            report.bytes += block.count
+            for entry in try Entry.all(in: block) where try !entry.isStatic && entry.isLive(at: now) {
+                if lastRow?.key != entry.key || lastRow?.table != table.id { report.rows += 1 }
                 lastRow = (table.id, entry.key)
             }
         }
-        return loaded
+        return warnings
     }
 
-    /// Reads each table of a backup once, which verifies its checksums, and compares some tables with the present ones on the way.
-    func verify(comparing tables: [TableSchema], isDryRun: Bool) async throws -> [RowComparison] {
+    /// Compares some tables with the present ones.
+    func compare(_ tables: [TableSchema], isStrict: Bool) async throws -> [RowComparison] {
         var changes: [RowComparison] = []
         for table in tables {
             progress.value = "Comparing the rows of \(table.title)"
             // A damaged table, or one that the user may not read, can still be replaced. The plan then says that it has no count.
-            do { if let found = try await compare(table) { changes.append(found) } } catch { if isDryRun { throw error } }
+            do { if let found = try await compare(table) { changes.append(found) } } catch { if isStrict { throw error } }
         }
-        let compared = Set(changes.map(\.table))
-        let unread = selection.saved.baseTables.filter {
-            !(source is PastCluster) && !compared.contains(selection.source(of: $0).title)
-        }
-        try await source.forEachBlock(of: unread, progress: { progress.value = "Verifying \($0)" }) { _, _ in }
         return changes
     }
 
@@ -57,8 +53,8 @@ struct RestoredRows {
         let present = try await client.existingSchema(of: [target.keyspace]).schema.table(target.keyspace, target.name)
         let now = SystemClock().secondsSinceEpoch()
         var comparison = RowComparison(saved: table, present: present ?? target, now: now)
-        let savedRows = EntryReader(Entry.entries(of: try source.rows(of: table)))
-        let presentRows = present.map { EntryReader(Entry.entries(of: client.rows(of: $0))) }
+        let savedRows = EntryReader(blocks: try source.rows(of: table))
+        let presentRows = present.map { client.rows(of: $0) }
         var old = try await savedRows.nextRow(liveAt: now)
         var new = try await presentRows?.nextRow(liveAt: now)
         while let first = old ?? new, let second = new ?? old {
@@ -77,17 +73,14 @@ struct RestoredRows {
     /// Returns the warnings about them. Counters hide nothing, since they add up.
     func countHiddenRows(into report: inout BackupReport) async -> [String] {
         do {
-            var comparisons: [RowComparison] = []
-            for table in selection.saved.baseTables where !table.isCounter {
-                if let found = try await compare(table) { comparisons.append(found) }
-            }
+            let comparisons = try await compare(selection.saved.baseTables.filter { !$0.isCounter }, isStrict: true)
             report.hidden = comparisons.reduce(0) { $0 + $1.hidden }
             return comparisons.filter { $0.hidden > 0 }.map {
                 "newer writes or deletions hide \(AnswerText.count($0.hidden, "restored row")) of \($0.table); to get them back, "
                     + "pass --replace or --as instead of --merge"
             }
         } catch {
-            return ["cannot count the restored rows that newer writes or deletions hide: \(AdminError(error, state: nil))"]
+            return ["cannot count the restored rows that newer writes or deletions hide: \(error)"]
         }
     }
 }

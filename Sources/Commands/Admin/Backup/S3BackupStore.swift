@@ -21,34 +21,6 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
         var tails: [String: Data]?
     }
 
-    /// Fills one part while the previous one is uploaded.
-    private final class Output: BackupOutput {
-        private let store: S3BackupStore
-        private let name: String
-        private var buffer: PartBuffer
-
-        init(_ store: S3BackupStore, _ name: String, partCount: Int, tail: [UInt8] = []) {
-            self.store = store
-            self.name = name
-            buffer = PartBuffer(for: store.connection, partCount: partCount, rest: tail)
-        }
-
-        func append(_ bytes: ByteView) { buffer.append(bytes.buffer.bindMemory(to: UInt8.self)) }
-
-        func flushIfFull(_ checkpoint: () -> BackupCheckpoint?) throws {
-            while let part = buffer.takePart() {
-                let reached = buffer.hasPart ? nil : checkpoint().map { ($0, Data(buffer.rest)) }
-                try store.inBackground { [store, name, part] in try store.upload(part, to: name, reached) }
-            }
-        }
-
-        func finish() throws {
-            // A small file is one request, whatever the size of a part.
-            if buffer.partCount > 0 { try flushIfFull { nil } }
-            try store.inTurn { try store.finish(name, with: buffer.rest) }
-        }
-    }
-
     let path: String
     private let connection: S3Connection
     private let prefix: String
@@ -129,17 +101,17 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
         }
     }
 
-    func create(_ name: String) throws -> any BackupOutput {
+    func create(_ name: String) throws -> BackupOutput {
         try inTurn {
             guard let upload = progress.uploads.removeValue(forKey: name) else { return }
             try requireOwnership()
             try connection.abort(upload)
         }
-        return Output(self, name, partCount: 0)
+        return output(name, partCount: 0)
     }
 
     /// An object appears only when its upload is complete.
-    func createAtomically(_ name: String) throws -> any BackupOutput {
+    func createAtomically(_ name: String) throws -> BackupOutput {
         // A follower goes on after a failure, and never commits.
         let abandoned = queue.sync {
             backgroundFailure = nil
@@ -151,20 +123,20 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
         return try create(name)
     }
 
-    func resume(_ name: String, size: Int) throws -> (any BackupOutput)? {
+    func resume(_ name: String, size: Int) throws -> BackupOutput? {
         try inTurn {
             let tail = Array(progress.tails?[name] ?? Data())
             guard let upload = progress.uploads[name], upload.size + tail.count == size, try connection.exists(upload) else {
                 return nil
             }
-            return Output(self, name, partCount: upload.tags.count, tail: tail)
+            return output(name, partCount: upload.tags.count, tail: tail)
         }
     }
 
     /// Copies the file, since S3 cannot rename one.
     func rename(_ name: String, to newName: String) throws {
         guard let input = try open(name) else { throw BackupError.damaged(path(of: name), "it is missing") }
-        let output: any BackupOutput = try create(newName)
+        let output: BackupOutput = try create(newName)
         for _ in stride(from: 0, to: input.size, by: 1 << 20) {
             try input.read(1 << 20).withView { try output.append($0) }
             try output.flushIfFull { nil }
@@ -173,20 +145,11 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
         _ = try removeIfPermitted(name)
     }
 
-    func remove(_ name: String) throws {
+    func removeIfPermitted(_ name: String) throws -> Bool {
         try inTurn {
             if progressTime > 0 { try requireOwnership() }
             written[name] = nil
-            try connection.delete(prefix + name)
-        }
-    }
-
-    func removeIfPermitted(_ name: String) throws -> Bool {
-        do {
-            try remove(name)
-            return true
-        } catch let error as S3Error where error.code == "AccessDenied" {
-            return false
+            return try delete(name)
         }
     }
 
@@ -204,14 +167,36 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
                 try writeProgress()
                 throw AdminFailure(.failed, "\(path(of: name)) was changed or deleted during the backup")
             }
-            do throws(S3Error) {
-                try connection.delete(prefix + BackupFolder.incomplete)
-            } catch {
-                // Credentials that cannot delete cannot destroy the older backups either.
-                guard error.code == "AccessDenied" else { throw error }
-                _ = try connection.put(prefix + BackupFolder.incomplete, BackupFolder.completion)
+            // Credentials that cannot delete cannot destroy the older backups either.
+            if try delete(BackupFolder.incomplete) { return }
+            _ = try connection.put(prefix + BackupFolder.incomplete, BackupFolder.completion)
+        }
+    }
+
+    /// Fills one part while the previous one is uploaded.
+    private func output(_ name: String, partCount: Int, tail: [UInt8] = []) -> BackupOutput {
+        var buffer = PartBuffer(for: connection, partCount: partCount, rest: tail)
+        func flush(_ checkpoint: () -> BackupCheckpoint?) throws {
+            while let part = buffer.takePart() {
+                let reached = buffer.hasPart ? nil : checkpoint().map { ($0, Data(buffer.rest)) }
+                try inTurn {}
+                queue.async { do { try self.upload(part, to: name, reached) } catch { self.backgroundFailure = error } }
             }
         }
+        return BackupOutput(append: { buffer.append($0.buffer.bindMemory(to: UInt8.self)) }, flushIfFull: flush) { [self] in
+            // A small file is one request, whatever the size of a part.
+            if buffer.partCount > 0 { try flush { nil } }
+            try inTurn { try finish(name, with: buffer.rest) }
+        }
+    }
+
+    /// Returns false if the credentials forbid it.
+    private func delete(_ name: String) throws -> Bool {
+        do { try connection.delete(prefix + name) } catch {
+            guard error.code == "AccessDenied" else { throw error }
+            return false
+        }
+        return true
     }
 
     /// Runs a job after the part that is being uploaded, unless that fails.
@@ -220,11 +205,6 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
             if let backgroundFailure { throw backgroundFailure }
             return try job()
         }
-    }
-
-    private func inBackground(_ job: @escaping @Sendable () throws -> Void) throws {
-        try inTurn {}
-        queue.async { do { try job() } catch { self.backgroundFailure = error } }
     }
 
     private func upload(_ part: [UInt8], to name: String, _ reached: (checkpoint: BackupCheckpoint, tail: Data)?) throws {

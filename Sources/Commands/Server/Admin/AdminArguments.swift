@@ -93,7 +93,7 @@ package struct AdminArguments: Sendable {
     }
 
     /// The argument `table` of a backup or restore.
-    var encodedTable: TableSchema? { try? decoded("table", TableSchema.decode) }
+    var encodedTable: TableSchema? { try? savedTable() }
 
     func text(_ name: String) -> String? {
         if case .text(let text) = values[name] { text } else { nil }
@@ -103,7 +103,7 @@ package struct AdminArguments: Sendable {
         if case .texts(let texts) = values[name] { texts } else { [] }
     }
 
-    func flag(_ name: String, default value: Bool) -> Bool {
+    func flag(_ name: String, default value: Bool = false) -> Bool {
         if case .flag(let flag) = values[name] { flag } else { value }
     }
 }

@@ -21,7 +21,7 @@ package struct AdminService: Sendable {
 
     func answer(_ request: HTTPRequest, for caller: Caller) async -> HTTPResponse {
         if request.path == MonitoringRoutes.metricsPath { return await MonitoringRoutes(context: context).answer(request) }
-        do throws(AdminFailure) {
+        do {
             var (command, arguments) = try AdminService.find(request)
             arguments.principal = caller.principal
             guard let command else { return AdminService.response(list) }
@@ -30,7 +30,8 @@ package struct AdminService: Sendable {
             }
             return AdminService.response(try await command.run(arguments, context))
         } catch {
-            return AdminService.response(error, status: AdminService.status(of: error, request))
+            let failure = AdminFailure(error)
+            return AdminService.response(failure, status: AdminService.status(of: failure, request))
         }
     }
 

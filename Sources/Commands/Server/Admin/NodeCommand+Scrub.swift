@@ -62,10 +62,10 @@ extension NodeCommand {
         let owners: [TableSchema] = schema.tables.filter { table in
             CollectionTables.claims(of: table, in: schema).contains { ids.contains($0.id) } && !hasReplicas(table, context)
         }
-        do throws(AdminFailure) {
-            return try await RestoreTarget(context: context).rebuildUniqueIndexes(of: owners).first
+        do {
+            return try await context.rebuildUniqueIndexes(of: owners).first
         } catch {
-            return error.error
+            return AdminFailure(error).error
         }
     }
 

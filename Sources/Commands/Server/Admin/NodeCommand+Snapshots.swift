@@ -11,12 +11,7 @@ import Storage
 
 /// Snapshots: made, listed, taken away.
 extension NodeCommand {
-    private static let keyspaces = AdminCommandDescription.Argument(
-        "keyspaces",
-        .texts,
-        "Only these keyspaces. Default: all."
-    )
-
+    private static let keyspaces = BackupCommands.keyspaces
     private static let onCluster = AdminCommandDescription.Argument("cluster", .flag, "Do it on every node.")
 
     static let snapshotCommands = [
@@ -30,9 +25,8 @@ extension NodeCommand {
                 onCluster,
                 .init("tables", .texts, "Only these tables; needs exactly one keyspace."),
             ]
-        ) { (arguments, context) throws(AdminFailure) in try await take(arguments, context) },
-        NodeCommand("listsnapshots", .look, "List snapshots and their sizes.") {
-            (_, context) throws(AdminFailure) in
+        ) { try await take($0, $1) },
+        NodeCommand("listsnapshots", .look, "List snapshots and their sizes.") { _, context in
             SnapshotList(snapshots: try await context.snapshots().map { entry($0, context) })
         },
         NodeCommand(
@@ -46,7 +40,7 @@ extension NodeCommand {
                 .init("replace", .flag, "Replace the existing tables, on every node."),
             ],
             needs: restoring
-        ) { (arguments, context) throws(AdminFailure) in try await restore(arguments, context) },
+        ) { try await restore($0, $1) },
         NodeCommand(
             "clearsnapshot",
             .change,
@@ -57,13 +51,10 @@ extension NodeCommand {
                 keyspaces,
                 onCluster,
             ]
-        ) { (arguments, context) throws(AdminFailure) in try await clear(arguments, context) },
+        ) { try await clear($0, $1) },
     ]
 
-    private static func take(
-        _ arguments: AdminArguments,
-        _ context: AdminContext
-    ) async throws(AdminFailure) -> SnapshotMade {
+    private static func take(_ arguments: AdminArguments, _ context: AdminContext) async throws -> SnapshotMade {
         let milliseconds = context.node.environment.clock.microsecondsSinceEpoch() / 1000
         let name = arguments.text("name") ?? String(milliseconds)
         try check(name)
@@ -74,24 +65,15 @@ extension NodeCommand {
                 "--table needs exactly one keyspace, got \(keyspaces.count)"
             )
         }
-        guard arguments.flag("cluster", default: false) else { return try await takeSnapshot(name, keyspaces, names, context) }
+        guard arguments.flag("cluster") else { return try await takeSnapshot(name, keyspaces, names, context) }
         return try await ClusterSnapshots(context).take(name, keyspaces, names)
     }
 
-    static func takeSnapshot(
-        _ name: String,
-        _ keyspaces: [String],
-        _ names: [String],
-        _ context: AdminContext
-    ) async throws(AdminFailure) -> SnapshotMade {
-        var tables: [TableSchema] = []
-        if keyspaces.isEmpty { tables = try context.tables(keyspace: nil) }
-        for keyspace in Set(keyspaces).sorted() {
-            tables += try context.tables(keyspace: keyspace, names: names)
-        }
+    static func takeSnapshot(_ name: String, _ keyspaces: [String], _ names: [String], _ context: AdminContext) async throws -> SnapshotMade {
+        let chosen: [String?] = keyspaces.isEmpty ? [nil] : Set(keyspaces).sorted()
+        var tables = try chosen.flatMap { try context.tables(keyspace: $0, names: names) }
         if !names.isEmpty, let view = tables.first(where: { $0.view != nil }) {
-            let name = "\(view.keyspace).\(view.name)"
-            throw AdminFailure(.badRequest, "\(name) is a materialized view; take a snapshot of its base table")
+            throw AdminFailure(.badRequest, "\(view.qualifiedName) is a materialized view; take a snapshot of its base table")
         }
         // They are made of the others.
         tables.removeAll { $0.view != nil || CollectionTables.isHidden($0) }
@@ -102,7 +84,7 @@ extension NodeCommand {
         if let error { throw AdminFailure(.failed, error.description) }
         var made = SnapshotMade(name: name, tables: tables.map { "\($0.keyspace).\($0.name)" })
         let ids = Set(tables.map(\.storageID))
-        made.warnings = try await context.onSnapshots { (store) throws(SnapshotError) in
+        made.warnings = try await context.onSnapshots { store in
             try store.list().filter { $0.name == name }.compactMap { try? store.contents(of: $0) }
                 .filter { ids.contains($0.table.storageID) }
                 .flatMap { [$0.missingFilesWarning, $0.unfinishedRestoreWarning].compactMap { $0 } }
@@ -119,7 +101,7 @@ extension NodeCommand {
         return all.joined(separator: "\n") + "\n"
     }
 
-    private static func check(_ name: String) throws(AdminFailure) {
+    private static func check(_ name: String) throws {
         guard !Snapshots.isName(name) else { return }
         throw AdminFailure(
             .badRequest,
@@ -128,40 +110,25 @@ extension NodeCommand {
         )
     }
 
-    private static func clear(
-        _ arguments: AdminArguments,
-        _ context: AdminContext
-    ) async throws(AdminFailure) -> SnapshotList {
+    private static func clear(_ arguments: AdminArguments, _ context: AdminContext) async throws -> SnapshotList {
         let name = arguments.text("name")
-        let isAll = arguments.flag("all", default: false)
-        guard (name == nil) == isAll else {
-            throw AdminFailure(
-                .badRequest,
-                "clearsnapshot needs either name or all: true"
-            )
-        }
+        if (name == nil) != arguments.flag("all") { throw AdminFailure(.badRequest, "clearsnapshot needs either name or all: true") }
         if let name { try check(name) }
         let keyspaces = Set(arguments.texts("keyspaces"))
         let cleared =
-            arguments.flag("cluster", default: false)
+            arguments.flag("cluster")
             ? try await ClusterSnapshots(context).clear(name, keyspaces) : try await clearSnapshots(name, keyspaces, context)
         if let name, cleared.snapshots.isEmpty { try await refuse(name, keyspaces, context) }
         return cleared
     }
 
-    static func clearSnapshots(_ name: String?, _ keyspaces: Set<String>, _ context: AdminContext) async throws(AdminFailure) -> SnapshotList {
-        let cleared = try await context.onSnapshots { (snapshots) throws(SnapshotError) in
-            try snapshots.clear(name, keyspaces: keyspaces.isEmpty ? nil : keyspaces)
-        }
+    static func clearSnapshots(_ name: String?, _ keyspaces: Set<String>, _ context: AdminContext) async throws -> SnapshotList {
+        let cleared = try await context.onSnapshots { try $0.clear(name, keyspaces: keyspaces.isEmpty ? nil : keyspaces) }
         return SnapshotList(snapshots: cleared.map { entry($0, context) })
     }
 
     /// Says that there is no such snapshot, and which there are.
-    private static func refuse(
-        _ name: String,
-        _ keyspaces: Set<String>,
-        _ context: AdminContext
-    ) async throws(AdminFailure) -> Never {
+    private static func refuse(_ name: String, _ keyspaces: Set<String>, _ context: AdminContext) async throws -> Never {
         let names = Set(try await context.snapshots().map(\.name)).sorted().joined(separator: ", ")
         throw AdminFailure(
             .badRequest,
@@ -171,20 +138,17 @@ extension NodeCommand {
         )
     }
 
-    private static func restore(
-        _ arguments: AdminArguments,
-        _ context: AdminContext
-    ) async throws(AdminFailure) -> SnapshotRestored {
+    private static func restore(_ arguments: AdminArguments, _ context: AdminContext) async throws -> SnapshotRestored {
         let begin = context.node.environment.clock.monotonicNanoseconds()
         let name = arguments.text("name") ?? ""
         let keyspaces = Set(arguments.texts("keyspaces"))
-        var request = SnapshotRestore.Request(name: name, keyspaces: keyspaces, isDryRun: arguments.flag("dry_run", default: false))
-        request.allowsInexact = arguments.flag("allow_inexact", default: false)
-        request.merges = arguments.flag("merge", default: false)
-        let replaces = arguments.flag("replace", default: false)
+        var request = SnapshotRestore.Request(name: name, keyspaces: keyspaces, isDryRun: arguments.flag("dry_run"))
+        request.allowsInexact = arguments.flag("allow_inexact")
+        request.merges = arguments.flag("merge")
+        let replaces = arguments.flag("replace")
         if replaces, request.merges { throw AdminFailure(.badRequest, "--merge and --replace exclude each other") }
-        if replaces { request.stagingMark = RestoreTarget(context: context).newID().digits }
-        request.isClusterWide = replaces || arguments.flag("cluster", default: false)
+        if replaces { request.stagingMark = context.newID().digits }
+        request.isClusterWide = replaces || arguments.flag("cluster")
         var restored =
             request.isClusterWide
             ? try await ClusterSnapshots(context, replaces: replaces).restore(request)
@@ -201,15 +165,14 @@ extension NodeCommand {
     }
 
     private static func entry(_ facts: SnapshotFacts, _ context: AdminContext) -> SnapshotList.Snapshot {
-        let expiry = context.node.expiry(of: facts)
-        return SnapshotList.Snapshot(
+        SnapshotList.Snapshot(
             name: facts.name,
             keyspace: facts.keyspace,
             table: facts.table,
             ownSize: facts.ownSize,
             size: facts.size,
             createdAt: facts.createdAt.map { timeText($0) },
-            expiresAt: expiry.map { timeText($0) },
+            expiresAt: context.node.expiry(of: facts).map { timeText($0) },
             folder: facts.folder
         )
     }
@@ -218,17 +181,11 @@ extension NodeCommand {
 extension AdminContext {
     /// All snapshots.
     func snapshots() async throws(AdminFailure) -> [SnapshotFacts] {
-        try await onSnapshots { (snapshots) throws(SnapshotError) in try snapshots.list() }
+        do { return try await onSnapshots { try $0.list() } } catch { throw AdminFailure(error) }
     }
 
     /// Runs `body` on a reading thread: it may wait for a copy of files, which must not hold up log syncs.
-    func onSnapshots<R: Sendable>(
-        _ body: @escaping @Sendable (Snapshots) throws(SnapshotError) -> R
-    ) async throws(AdminFailure) -> R {
-        do {
-            return try await node.readingFiles { [snapshots = node.snapshots] _ in try body(snapshots) }
-        } catch {
-            throw AdminFailure(.failed, "\(error)")
-        }
+    func onSnapshots<R: Sendable>(_ body: @escaping @Sendable (Snapshots) throws -> R) async throws -> R {
+        try await node.readingFiles { [snapshots = node.snapshots] _ in try body(snapshots) }
     }
 }

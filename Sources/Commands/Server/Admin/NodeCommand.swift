@@ -8,7 +8,7 @@ import Model
 struct NodeCommand: Sendable {
     typealias Body = @Sendable (
         AdminArguments, AdminContext
-    ) async throws(AdminFailure) -> any Encodable & Sendable
+    ) async throws -> any Encodable & Sendable
 
     /// Whether a command changes anything, which decides the permission on `ALL MBEANS` that it needs.
     enum Effect: Sendable {

@@ -182,7 +182,7 @@ package struct RestorePlan {
         let saved: TableSchema = translation.source
         var table: TableSchema = translation.target
         guard saved.collection == table.collection else {
-            throw .refused("the collection \(table.qualifiedName) has other options than the saved one; drop it")
+            throw RestoreError("the collection \(table.qualifiedName) has other options than the saved one; drop it")
         }
         let hasOtherIndexes: Bool = table.indexes.contains { own in !saved.indexes.contains { $0.definition == own.definition } }
         for index in saved.indexes {
@@ -192,7 +192,7 @@ package struct RestorePlan {
             else { continue }
             // The names and keys of a collection's indexes are opaque here, and must not clash.
             if table.collection != nil, hasOtherIndexes {
-                throw .refused("the collection \(table.qualifiedName) has other indexes than the saved one; drop them")
+                throw RestoreError("the collection \(table.qualifiedName) has other indexes than the saved one; drop them")
             }
             try requireFreeName(of: index, in: table)
             let added: IndexSchema = IndexSchema(
@@ -216,7 +216,7 @@ package struct RestorePlan {
                 $0.index(index.name) != nil && !$0.name.hasPrefix("$")
             })
         else { return }
-        throw .refused(
+        throw RestoreError(
             "the saved index \(index.name) of \(table.qualifiedName) has the name of an index of \(other.qualifiedName); drop that"
         )
     }

@@ -70,45 +70,30 @@ package struct RowExport: Sendable {
         )
         shard.executor.execute {
             guard let coordinator = node.proxy.coordinator(of: table.keyspace, on: shard) else {
-                return read(ReplicaRead.Run(request), at: token, on: shard, done: done)
+                return shard.store.read({ () throws(ProxyError) in try page(of: shard, request, at: token) }, done: done)
             }
             coordinator.read(request, of: table, token: token, in: table.keyspace, level, owner: shard, lost: []) { result in
-                done(result.mapError { .replicaRead($0) }.flatMap { page(of: $0, ReplicaRead.Run(request).unlimited) })
+                done(result.mapError { .replicaRead($0) }.flatMap { page(of: $0, request) })
             }
         }
     }
 
-    private func read(
-        _ whole: ReplicaRead.Run,
-        at token: Token,
-        on shard: Shard,
-        done: @escaping @Sendable (Result<Page, ProxyError>) -> Void
-    ) {
-        shard.store.read { () throws(ProxyError) -> Page in
-            guard let store = shard.store.table(storageID: table.storageID) else { throw .tableDropped }
-            var run: ReplicaRead.Run = whole
-            let shardEnd: [UInt8]? = ReplicaService.cut(&run, at: token, to: shard)
-            do throws(StorageError) {
-                let result: ReplicaRead.Result = try ReplicaRead.read(run, of: store)
-                return Page(mutation: result.mutation, rowCount: result.rowCount, next: result.horizon.map { $0 + [0] } ?? shardEnd)
-            } catch {
-                throw .storage(error)
-            }
-        } done: { result in
-            done(result)
-        }
-    }
-
-    private func page(of answers: MergedAnswers, _ run: ReplicaRead.Run) -> Result<Page, ProxyError> {
+    private func page(of shard: Shard, _ request: ReadRequest, at token: Token) throws(ProxyError) -> Page {
+        guard let store = shard.store.table(storageID: table.storageID) else { throw .tableDropped }
+        var run = ReplicaRead.Run(request)
+        let shardEnd = ReplicaService.cut(&run, at: token, to: shard)
         do throws(StorageError) {
-            let result: ReplicaRead.Result = try ReplicaRead.read(
-                AnswerMerge.cut(run, to: answers.horizon),
-                of: answers.memtable,
-                table
-            )
-            return .success(Page(mutation: result.mutation, rowCount: result.rowCount, next: answers.horizon.map { $0 + [0] }))
+            let result = try ReplicaRead.read(run, of: store)
+            return Page(mutation: result.mutation, rowCount: result.rowCount, next: result.horizon.map { $0 + [0] } ?? shardEnd)
         } catch {
-            return .failure(.storage(error))
+            throw .storage(error)
         }
+    }
+
+    private func page(of answers: MergedAnswers, _ request: ReadRequest) -> Result<Page, ProxyError> {
+        let run = AnswerMerge.cut(ReplicaRead.Run(request).unlimited, to: answers.horizon)
+        return Result { () throws(StorageError) in try ReplicaRead.read(run, of: answers.memtable, table) }
+            .map { Page(mutation: $0.mutation, rowCount: $0.rowCount, next: answers.horizon.map { $0 + [0] }) }
+            .mapError { .storage($0) }
     }
 }

@@ -31,7 +31,7 @@ package struct RowLoader: Sendable {
         do throws(MalformedBytes) {
             writes = try translation.writes(of: mutation, sizeMax: min(Self.writeSizeMax, node.options.writeSizeMax))
         } catch {
-            throw .refused("the saved rows of \(translation.source.qualifiedName) are invalid: \(error)")
+            throw RestoreError("the saved rows of \(translation.source.qualifiedName) are invalid: \(error)")
         }
         for start in stride(from: 0, to: writes.count, by: Self.concurrentWrites) {
             let batch: ArraySlice<RowTranslation.Write> = writes[start...].prefix(Self.concurrentWrites)
@@ -45,16 +45,13 @@ package struct RowLoader: Sendable {
                 let confirmed = written.level == .all ? replicaCount : (placement?.factors.total ?? 1) / 2 + 1
                 if confirmed < replicaCount { needsRepair = true }
             } catch {
-                throw .refused("cannot write to \(translation.target.qualifiedName): \(error)")
+                throw RestoreError("cannot write to \(translation.target.qualifiedName): \(error)")
             }
         }
     }
 
     /// `ALL`, so that no repair is needed, unless the keyspace asks for more replicas than there are nodes.
-    private var level: Consistency {
-        guard let placement else { return .all }
-        return replicaCount < placement.factors.total ? .quorum : .all
-    }
+    private var level: Consistency { replicaCount < placement?.factors.total ?? 1 ? .quorum : .all }
 
     private var placement: ClusterView.Placement? { node.coordinator?.view.placement(of: translation.target.keyspace) }
     private var replicaCount: Int { placement?.map.replicas(of: .max).natural.count ?? 1 }

@@ -13,8 +13,8 @@ package struct RowTranslation: Sendable {
     /// The length of a counter cell's path in era 0: a host id (`CounterIncrements`).
     private static let hostLength: Int = 16
 
-    package let source: TableSchema
-    package let target: TableSchema
+    package private(set) var source: TableSchema
+    package private(set) var target: TableSchema
     /// Target ids by source id.
     ///
     /// Cells of other columns are of dropped ones.
@@ -23,18 +23,18 @@ package struct RowTranslation: Sendable {
     /// Matches columns by name.
     ///
     /// - Parameter byID: the target is the source at a later time, so columns that it lacks were dropped on purpose.
-    /// - Throws: `.refused` if the target cannot hold the rows.
+    /// - Throws: if the target cannot hold the rows.
     package init(from source: TableSchema, to target: TableSchema, byID: Bool = false) throws(RestoreError) {
         self.source = source
         self.target = target
         let name: String = target.qualifiedName
         guard Self.kind(of: source) == Self.kind(of: target) else {
-            throw .refused("\(name) is a \(Self.kind(of: target)), but was saved as a \(Self.kind(of: source)); drop it")
+            throw RestoreError("\(name) is a \(Self.kind(of: target)), but was saved as a \(Self.kind(of: source)); drop it")
         }
         // Key columns can be renamed.
         let keys: [String] = [source, target].map { Self.key(of: $0, withNames: source.id != target.id) }
         guard keys[0] == keys[1] else {
-            throw .refused("\(name) has the primary key \(keys[1]), but was saved with \(keys[0]); drop it")
+            throw RestoreError("\(name) has the primary key \(keys[1]), but was saved with \(keys[0]); drop it")
         }
         for (old, new) in zip(source.partitionKey + source.clustering, target.partitionKey + target.clustering) {
             columnIDs[old.id] = new.id
@@ -43,22 +43,19 @@ package struct RowTranslation: Sendable {
             let new: ColumnSchema? = target.column(old.name)
             if byID, new?.id != old.id { continue }
             let saved: String = Self.text(old)
-            guard let new else { throw .refused("\(name) lacks the saved column \(saved); add it, or drop the table") }
+            guard let new else { throw RestoreError("\(name) lacks the saved column \(saved); add it, or drop the table") }
             guard Self.text(new) == saved else {
-                throw .refused("\(name) has the column \(Self.text(new)), but was saved with \(saved); drop it")
+                throw RestoreError("\(name) has the column \(Self.text(new)), but was saved with \(saved); drop it")
             }
             columnIDs[old.id] = new.id
         }
     }
 
-    private init(source: TableSchema, target: TableSchema) {
-        self.source = source
-        self.target = target
-    }
-
     /// From the target to the source. Columns that the source lacks get ids that it has never used.
     package var reversed: RowTranslation {
-        var back = RowTranslation(source: target, target: source)
+        var back = self
+        swap(&back.source, &back.target)
+        back.columnIDs = [:]
         for column in target.columns { back.columnIDs[column.id] = source.nextColumnID + column.id }
         for (old, new) in columnIDs { back.columnIDs[new] = old }
         return back
@@ -106,9 +103,8 @@ package struct RowTranslation: Sendable {
             writer.dropEmptyGroup()
             guard let token, !writer.isEmpty else { return }
             let isSmall: Bool = writer.bytes.count <= sizeMax
-            writes += (isSmall ? [writer.bytes.array] : try MutationReader.parts(of: writer.bytes.view, sizeMax: sizeMax)).map {
-                (token, $0)
-            }
+            let parts = isSmall ? [writer.bytes.array] : try MutationReader.parts(of: writer.bytes.view, sizeMax: sizeMax)
+            writes += parts.map { (token, $0) }
             writer.removeAll()
         }
         var cells: [Cell] = []

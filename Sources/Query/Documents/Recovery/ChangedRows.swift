@@ -8,7 +8,6 @@ internal import Node
 ///
 ///     rows = ( key before after )*      each with a varint length; an empty fragment is no row
 struct ChangedRows: ~Copyable {
-    typealias Row = (key: [UInt8], before: [UInt8], after: [UInt8])
 
     private(set) var bytes: ByteWriter = ByteWriter()
 
@@ -17,12 +16,13 @@ struct ChangedRows: ~Copyable {
         for part in [key, before?.fragment ?? [], after?.fragment ?? []] { part.withView { bytes.appendLengthPrefixed($0) } }
     }
 
-    /// Nil if the bytes are malformed.
-    static func decoded(_ bytes: [UInt8]) -> [Row]? {
-        try? bytes.decodeAll { (reader) throws(MalformedBytes) -> Row in
+    /// Nil if the record has none, or they are malformed.
+    static func exported(_ record: HistoryRecord, _ image: RecordImage) -> [BackupRecord]? {
+        try? record.cells?.decodeAll { (reader) throws(MalformedBytes) in
             let key = try reader.readLengthPrefixed().array
             let before = try reader.readLengthPrefixed().array
-            return (key, before, try reader.readLengthPrefixed().array)
+            let after = try reader.readLengthPrefixed().array
+            return BackupRecord(.row, time: record.time, table: record.table, key: key, value: image == .before ? before : after)
         }
     }
 }

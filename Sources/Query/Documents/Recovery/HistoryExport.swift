@@ -59,7 +59,7 @@ extension DocumentService {
     /// - Parameters:
     ///   - tables: the ids of those whose writes are wanted; nil for all. Changes of the catalog are always included.
     ///   - reader: gets a gap in place of each write that it may not see unmasked.
-    /// - Returns: nil if the history does not reach back to `start`, or cannot rebuild a document. See `BackupRecords.times`.
+    /// - Returns: nil if the history does not reach back to `start`, or cannot rebuild a document. See `HistoryPage.times`.
     package func records(
         in span: HistorySpan,
         image: RecordImage,
@@ -79,20 +79,15 @@ extension DocumentService {
         var records: [BackupRecord] = []
         let schema = node.schema
         let privileges = node.privileges(of: reader)
-        for record in page.records {
-            if record.kind == .other {
-                records += Self.catalogChanges(of: record)
-            } else if tables?.contains(record.table) != false {
-                let origin = RowOrigin(record, of: span.database)
-                if record.isRow, !privileges.mayUnmask(origin.written(at: record.time, in: schema), in: schema) {
-                    records.append(
-                        BackupRecord(.gap, time: record.time, table: record.table, name: "\(span.database).\(origin.name)")
-                    )
-                    continue
-                }
-                records +=
-                    record.isRow ? Self.rows(of: record, image, in: history) : [Self.document(of: record, image, in: history)]
+        for record in page.records where record.kind == .other || tables?.contains(record.table) != false {
+            if record.kind == .other || !record.isRow {
+                records += record.kind == .other ? Self.catalogChanges(of: record) : [Self.document(of: record, image, in: history)]
+                continue
             }
+            let origin = RowOrigin(record, of: span.database)
+            let isShown = privileges.mayUnmask(origin.written(at: record.time, in: schema), in: schema)
+            let rows = isShown ? ChangedRows.exported(record, image) : nil
+            records += rows ?? [BackupRecord(.gap, time: record.time, table: record.table, name: "\(span.database).\(origin.name)")]
         }
         var times: [ChangeTime] = []
         for time in page.records.map(Self.time) where time != times.last && (time.isPostdated || times.last?.isPostdated != false) {
@@ -105,15 +100,12 @@ extension DocumentService {
     package func countChanges(
         in span: HistorySpan,
         of collection: String?
-    ) async throws(DocumentError) -> (seconds: [ChangeCounts.Interval], next: [UInt8]?)? {
+    ) async throws(DocumentError) -> (seconds: [HistoryPage.Interval], next: [UInt8]?)? {
         guard let history = history(covering: span) else { return nil }
-        let page = try await history.read(
-            after: span.position ?? History.position(after: span.start),
-            upTo: span.end,
-            Operation(self)
-        )
+        let position = span.position ?? History.position(after: span.start)
+        let page = try await history.read(after: position, upTo: span.end, Operation(self))
         guard self.history(covering: span) != nil else { return nil }
-        var seconds: [ChangeCounts.Interval] = []
+        var seconds: [HistoryPage.Interval] = []
         for record in page.records where ChangeLog.Entry(database: span.database, record: record).concerns(collection) {
             let second = Self.time(of: record).wallTime / 1_000_000
             if seconds.last?.time != second { seconds.append(.init(time: second)) }
@@ -156,15 +148,6 @@ extension DocumentService {
         var row: [UInt8] = []
         try? MutationReader.forEachEntry(of: mutation.bytes) { _, _, value in row = value.array }
         return BackupRecord(.document, time: record.time, table: record.table, key: key, value: row)
-    }
-
-    private static func rows(of record: HistoryRecord, _ image: RecordImage, in history: History) -> [BackupRecord] {
-        guard let rows = record.cells.flatMap(ChangedRows.decoded) else {
-            return [BackupRecord(.gap, time: record.time, table: record.table, name: "\(history.database).\(record.collection)")]
-        }
-        return rows.map {
-            BackupRecord(.row, time: record.time, table: record.table, key: $0.key, value: image == .before ? $0.before : $0.after)
-        }
     }
 
     /// `dropDatabase` has none: it names no table.

@@ -12,6 +12,7 @@ import NIOPosix
 /// A table whose rows the records cannot give, because it was restored or the history has a gap, is copied into the round.
 final class BackupFollower {
     private typealias Tables = [String: HistoryLog.Seal.Table]
+    private typealias Write = HistoryLog.Seal.Write
 
     /// The milliseconds between the starts of two rounds.
     private static let interval: Int64 = 3000
@@ -27,14 +28,14 @@ final class BackupFollower {
     private let keyspaces: [String]
     private var origin: BackupOrigin
     /// Up to when the history is saved.
-    private var reached: Int64
+    private var reached: Int64 = 0
     /// Nil before the first round of a backup.
     private var tables: Tables?
-    private var lastWrite: HistoryLog.Seal.Write?
+    private var lastWrite: Write?
     private var savedSchema: [UInt8]?
     private var recent: [(segment: HistoryLog.Segment, size: Int)] = []
     /// They are removed only at the next join, since a restore may be reading them.
-    private var superseded: [HistoryLog.Segment]
+    private var superseded: [HistoryLog.Segment] = []
     private var mayRemove: Bool = true
     private var warned: Set<String> = []
     /// The last round's warnings, for `doctor`; nil if the node is too old to take them.
@@ -47,19 +48,20 @@ final class BackupFollower {
                 + "name a new folder"
         )
         guard let listed = try backup.history() else { throw unfit }
-        let saved = BackupOrigin(backup.manifest.cluster, backup.schema)
-        let last = try listed.origin() ?? saved
-        let expected = last.cluster == nil && saved.cluster != nil ? saved : last
-        // Before it takes the history from the right cluster's follower.
-        origin = try await Self.check(client, against: expected, listed.lastSeal()?.lastWrite, of: backup)
-        _ = try listed.store.begin()
-        // Another follower may have written until now.
-        guard let current = try backup.history() else { throw unfit }
-        if let hole = current.hole { throw hole }
         self.client = client
         self.backup = backup
         log = listed
         keyspaces = backup.manifest.keyspaces ?? []
+        let saved = BackupOrigin(backup.manifest.cluster, backup.schema)
+        let last = try listed.origin() ?? saved
+        origin = last.cluster == nil && saved.cluster != nil ? saved : last
+        lastWrite = try listed.lastSeal()?.lastWrite
+        // Before it takes the history from the right cluster's follower.
+        origin = try await checkCluster()
+        _ = try listed.store.begin()
+        // Another follower may have written until now.
+        guard let current = try backup.history() else { throw unfit }
+        if let hole = current.hole { throw hole }
         reached = current.segments.last?.end ?? current.times.start
         superseded = current.superseded
         let seal = try current.lastSeal()
@@ -68,13 +70,7 @@ final class BackupFollower {
     }
 
     /// Returns the node's cluster, unless it is another one, or a copy whose history lacks a saved write.
-    private static func check(
-        _ client: AdminClient,
-        against origin: BackupOrigin,
-        _ write: HistoryLog.Seal.Write?,
-        of backup: Backup
-    ) async throws -> BackupOrigin {
-        let keyspaces = backup.manifest.keyspaces ?? []
+    private func checkCluster() async throws -> BackupOrigin {
         let schema = try await client.existingSchema(of: keyspaces, hidden: true).schema
         var present = BackupOrigin(try await client.closedTime(of: keyspaces).cluster, schema)
         if origin.cluster == nil { await present.addFormerTables(from: client) }
@@ -82,21 +78,16 @@ final class BackupFollower {
         let relation = origin.relation(to: present)
         let refusal = BackupError.otherCluster(backup.folder.store.path)
         guard relation != .unrelated else { throw refusal }
-        guard let write, present.cluster != nil else { return present }
+        guard let write = lastWrite, present.cluster != nil else { return present }
         guard let table = schema.tables.first(where: { $0.storageID.description == write.storageID }) else {
             // The follower forgets the writes of tables that it sees go, so the copy may be older than this table.
             if relation == .copiedInPlace { throw refusal }
             return present
         }
         var isFound = false
-        let times = (write.time - 1, write.time)
-        let isCovered = try await client.readRecords(
-            of: table.keyspace,
-            times,
-            tables: [],
-            noteTime: { _ in isFound = true },
-            { _ in }
-        )
+        let isCovered = try await client.readRecords((table.keyspace, write.time - 1, write.time)) {
+            if !$1.isEmpty { isFound = true }
+        }
         guard isFound || !isCovered else { throw refusal }
         return present
     }
@@ -108,23 +99,21 @@ final class BackupFollower {
         while true {
             let start = clock.monotonicNanoseconds()
             do {
-                if lastProblem?.isEmpty == false { origin = try await Self.check(client, against: origin, lastWrite, of: backup) }
+                if lastProblem?.isEmpty == false { origin = try await checkCluster() }
                 try await addRound(report)
                 if lastProblem != nil { report("Following: the history is saved up to \(ClusterTime.text(reached))") }
                 lastProblem = nil
                 let age = max(clock.secondsSinceEpoch() - reached / 1_000_000, 0)
-                var arguments: [String: AdminRequest.Value] = [
+                var arguments: AdminClient.Arguments = [
                     "keyspaces": .texts(keyspaces), "age": .text(String(age)), "follow": .flag(true),
                 ]
                 arguments["notes"] = notes.map { .texts($0) }
                 _ = try await client.call(AdminRequest(command: "backupdone", arguments: arguments))
                 try joinSegments()
-            } catch BackupError.takenOver(let path) {
-                throw BackupError.takenOver(path)
-            } catch BackupError.otherCluster(let path) {
-                throw BackupError.otherCluster(path)
             } catch {
-                let problem = AdminError(error, state: nil).description
+                if case BackupError.takenOver = error { throw error }
+                if case BackupError.otherCluster = error { throw error }
+                let problem = "\(error)"
                 if problem != lastProblem { report("Warning: cannot save the history yet, and will retry: \(problem)") }
                 lastProblem = problem
             }
@@ -136,7 +125,7 @@ final class BackupFollower {
     private func addRound(_ report: (String) -> Void) async throws {
         let closed = try await client.closedTime(of: keyspaces, startingHistories: true)
         if let known = origin.cluster, let present = closed.cluster, known.relation(to: present) != .same {
-            origin = try await Self.check(client, against: origin, lastWrite, of: backup)
+            origin = try await checkCluster()
             return
         }
         guard closed.time > reached else { return }
@@ -166,14 +155,11 @@ final class BackupFollower {
             try save(followed.map { BackupRecord(.follow, time: reached, table: $0.id, name: $0.title) })
         }
         var postdated: [ChangeTime] = []
-        func note(_ time: ChangeTime) {
-            if time.isPostdated { postdated.append(time) }
-            if postdated.count > Self.postdatedMax { postdated = ChangeTime.summary(of: postdated) }
-        }
         var newest = schema.tables.contains { $0.storageID.description == lastWrite?.storageID } ? lastWrite : nil
         for database in continued.sorted() {
-            let isWhole = try await client.readRecords(of: database, (reached, closed.time), tables: nil, noteTime: note) {
-                records in
+            let isWhole = try await client.readRecords((database, reached, closed.time), tables: nil) { records, times in
+                postdated += times.filter(\.isPostdated)
+                if postdated.count > Self.postdatedMax { postdated = ChangeTime.summary(of: postdated) }
                 try save(records)
                 Self.advance(&newest, by: records, schema)
             }
@@ -196,7 +182,12 @@ final class BackupFollower {
         }
         if !uncovered.isEmpty { try await copy(uncovered, at: closed.time, save) }
         var seal = HistoryLog.Seal(backup: log.backupID, start: segment.start, end: segment.end, tables: known)
-        definitions += try await laterDefinitions(of: continued, after: closed.time, until: schemaTime)
+        // The schema is read after the round's end, so it may show these changes already.
+        for database in continued.sorted() where schemaTime > closed.time {
+            try await client.readRecords((database, closed.time, schemaTime)) { later, _ in
+                definitions += later.filter(\.isDefinition)
+            }
+        }
         if !definitions.isEmpty { seal.definitions = Data(BackupRecord.encoded(definitions)) }
         if closed.hasDefinitions == true { seal.defined = continued.sorted() }
         seal.cluster = closed.cluster ?? origin.cluster
@@ -218,43 +209,28 @@ final class BackupFollower {
         for text in backup.uncovered(by: seal) where warned.insert(text).inserted { report("Warning: \(text)") }
     }
 
-    private static func advance(_ newest: inout HistoryLog.Seal.Write?, by records: [BackupRecord], _ schema: Schema) {
+    private static func advance(_ newest: inout Write?, by records: [BackupRecord], _ schema: Schema) {
         guard let write = records.last(where: \.isWrite), write.time > newest?.time ?? .min,
             let table = schema.table(id: write.table)
         else { return }
-        newest = HistoryLog.Seal.Write(time: write.time, storageID: table.storageID.description)
+        newest = Write(time: write.time, storageID: table.storageID.description)
     }
 
     /// The last write before this round. Without it, a copy that is older than an idle backup would pass for the original.
-    private func earlierWrite(
-        in databases: Set<String>,
-        _ closed: BackupTime,
-        _ schema: Schema
-    ) async throws -> HistoryLog.Seal.Write? {
-        var newest: HistoryLog.Seal.Write?
+    private func earlierWrite(in databases: Set<String>, _ closed: BackupTime, _ schema: Schema) async throws -> Write? {
+        var newest: Write?
         for database in databases.sorted() {
             var end = reached
             // The periods double, so that little of a long history is read.
             while let horizon = closed.horizon(of: database), end > max(horizon, newest?.time ?? .min) {
                 let start = max(horizon, end - max(reached - end, 1_000_000))
-                _ = try await client.readRecords(of: database, (start, end), tables: nil) {
-                    Self.advance(&newest, by: $0, schema)
+                try await client.readRecords((database, start, end), tables: nil) { records, _ in
+                    Self.advance(&newest, by: records, schema)
                 }
                 end = start
             }
         }
         return newest
-    }
-
-    /// The schema is read after a round's end, so it may show these changes already.
-    private func laterDefinitions(of databases: Set<String>, after time: Int64, until end: Int64) async throws -> [BackupRecord] {
-        var found: [BackupRecord] = []
-        for database in databases.sorted() where end > time {
-            _ = try await client.readRecords(of: database, (time, end), tables: []) {
-                found += $0.filter(\.isDefinition)
-            }
-        }
-        return found
     }
 
     private static func note(_ event: BackupRecord, in tables: inout Tables) {
@@ -275,26 +251,13 @@ final class BackupFollower {
         try await past.prepare(tables)
         let now = SystemClock().secondsSinceEpoch()
         for table in tables {
-            var records = [BackupRecord(.copy, time: time, table: table.id, name: table.title)]
-            var size = 0
-            let rows = EntryReader(Entry.entries(of: past.rows(of: table)))
-            while let row = try await rows.nextRow(liveAt: now) {
-                records.append(
-                    BackupRecord(
-                        table.collection == nil ? .row : .document,
-                        time: time,
-                        table: table.id,
-                        key: row.key,
-                        value: row.value
-                    )
-                )
-                size += row.size
-                guard size >= Entry.batchSize else { continue }
-                try save(records)
-                records = []
-                size = 0
+            try save([BackupRecord(.copy, time: time, table: table.id, name: table.title)])
+            let kind: BackupRecord.Kind = table.collection == nil ? .row : .document
+            let entries = EntryReader(blocks: past.rows(of: table))
+            let rows = EntryReader { try await entries.nextRow(liveAt: now) }
+            while let batch = try await rows.nextBatch() {
+                try save(batch.map { BackupRecord(kind, time: time, table: table.id, key: $0.key, value: $0.value) })
             }
-            try save(records)
         }
     }
 
@@ -317,7 +280,6 @@ final class BackupFollower {
             }
             try writer.append(block.encoded())
             try writer.file.flushIfFull { nil }
-            return true
         }
         _ = try writer.finish()
         superseded = recent.map(\.segment)

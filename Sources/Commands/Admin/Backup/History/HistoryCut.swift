@@ -31,7 +31,7 @@ struct HistoryCut {
         for database in closed.databases {
             let start = max(wanted - Self.countMax, closed.horizon(of: database) ?? .max)
             guard start < closed.time else { continue }
-            _ = try await client.readRecords(of: database, (start, closed.time), tables: [], noteTime: { add($0) }, { _ in })
+            try await client.readRecords((database, start, closed.time)) { for time in $1 { add(time) } }
         }
     }
 
@@ -42,7 +42,7 @@ struct HistoryCut {
         // Damage after the time must not prevent the restore, which itself reports damage before it.
         try? log.read(log.segments.filter { $0.end >= wanted - Self.countMax }) { block in
             if case .records(let records) = block { times.formUnion(records.lazy.map(\.time).filter { $0 > wanted }) }
-            guard case .seal(let seal) = block else { return true }
+            guard case .seal(let seal) = block else { return }
             let postdated = seal.postdated ?? []
             // The follower's own records are at the ends of a round.
             times.subtract(postdated.map(\.time) + [seal.start, seal.start + 1, seal.end])
@@ -51,7 +51,6 @@ struct HistoryCut {
             if seal.end == wanted { isHistoryTime = true }
             times = []
             last = seal
-            return true
         }
         guard let last, let end = last.wallTime, last.end - end > ChangeTime.usualLeadMax, !isHistoryTime else { return }
         if end < wanted, wanted <= min(now, last.end) {

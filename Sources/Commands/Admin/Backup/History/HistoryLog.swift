@@ -127,10 +127,7 @@ struct HistoryLog {
 
     func lastSeal() throws -> Seal? {
         var last: Seal?
-        try read(segments.suffix(1)) { block in
-            if case .seal(let seal) = block { last = seal }
-            return true
-        }
+        try read(segments.suffix(1)) { if case .seal(let seal) = $0 { last = seal } }
         return last
     }
 
@@ -142,7 +139,6 @@ struct HistoryLog {
             try read([segment]) { block in
                 if case .seal(let seal) = block { cluster = seal.cluster }
                 if case .schema(let later) = block { schema = later }
-                return true
             }
         }
         return segments.isEmpty ? nil : BackupOrigin(cluster, schema ?? Schema())
@@ -161,13 +157,12 @@ struct HistoryLog {
             case .schema(let schema): titles.formUnion(schema.tables.filter { saved.table(id: $0.id) == nil }.map(\.title))
             case .seal: break
             }
-            return true
         }
         return titles.filter(TableSchema.isFinished)
     }
 
-    /// Reads and verifies the blocks of some segments in their order, until `body` returns false.
-    func read(_ segments: [Segment], _ body: (Block) throws -> Bool) throws {
+    /// Reads and verifies the blocks of some segments in their order, up to the first seal that `isLast`.
+    func read(_ segments: [Segment], _ body: (Block) throws -> Void, until isLast: (Seal) -> Bool = { _ in false }) throws {
         for wanted in segments {
             var (segment, reader) = try open(wanted)
             let path = store.path(of: segment.name)
@@ -182,7 +177,8 @@ struct HistoryLog {
                     }
                     reached = seal.end
                 }
-                guard try !isWanted || body(block) else { return }
+                if isWanted { try body(block) }
+                if isWanted, case .seal(let seal) = block, isLast(seal) { return }
             }
             guard reached == wanted.end else { throw BackupError.damaged(path, "it is cut short") }
         }

@@ -74,15 +74,12 @@ struct ListChangesCommand: ConnectedCommand {
         let closed = try await client.closedTime(of: [database])
         try closed.requireRecords()
         guard let horizon = closed.horizon(of: database) else {
-            throw AdminFailure(
-                .failed,
-                "\(database) has no history, which starts with enablehistory, backup --follow, a change stream or a transaction"
-            )
+            throw AdminFailure(.failed, "\(database) \(PastCluster.noHistory)")
         }
         let start = max((from ?? 0) - 1, horizon)
         let end = max(start, min(to ?? .max, closed.time))
         var lines: [Int64: Line] = [:]
-        func add(_ second: ChangeCounts.Interval) {
+        func add(_ second: HistoryPage.Interval) {
             guard second.time >= (from ?? 0) / 1_000_000 else { return }
             let time = (second.time - (by == .minute ? second.time % 60 : 0)) * 1_000_000
             var line = lines[time] ?? Line(time: ClusterTime.text(time))
@@ -92,46 +89,33 @@ struct ListChangesCommand: ConnectedCommand {
             for event in second.events where !line.events.contains(event) { line.events.append(event) }
             lines[time] = line
         }
-        try await readCounts((start, end), client, add)
-        // While the hybrid clock is ahead, the history gets changes under later times.
-        if let to, end < closed.time {
-            try await readCounts((end, closed.time), client) { if $0.time < to / 1_000_000 { add($0) } }
+        func read(_ after: Int64, _ until: Int64, before limit: Int64 = .max) async throws {
+            let arguments: AdminClient.Arguments = collection.map { ["collection": .text($0)] } ?? [:]
+            let isWhole = try await client.readPages("countchanges", (database, after, until), arguments) { page in
+                for second in page.seconds ?? [] where second.time < limit { add(second) }
+            }
+            guard isWhole else { throw AdminFailure(.failed, "the history was trimmed meanwhile; run the command again") }
         }
-        if lines.isEmpty, collection != nil { try await requireKnown(in: database, (horizon, max(horizon, closed.time)), client) }
+        try await read(start, end)
+        // While the hybrid clock is ahead, the history gets changes under later times.
+        if let to, end < closed.time { try await read(end, closed.time, before: to / 1_000_000) }
+        if lines.isEmpty, collection != nil { try await requireKnown(in: (database, horizon, max(horizon, closed.time)), client) }
         return (lines.values.sorted { $0.time < $1.time }, horizon...max(horizon, closed.time))
     }
 
-    private func readCounts(
-        _ times: (after: Int64, until: Int64),
-        _ client: AdminClient,
-        _ body: (ChangeCounts.Interval) -> Void
-    ) async throws {
-        let (database, collection) = RestoreSelection.split(name)
-        var arguments: [String: AdminRequest.Value] = [
-            "keyspace": .text(database), "after": .text(String(times.after)), "until": .text(String(times.until)),
-        ]
-        arguments["collection"] = collection.map { .text($0) }
-        repeat {
-            let page: ChangeCounts = try await client.call("countchanges", arguments)
-            guard !page.isLost else { throw AdminFailure(.failed, "the history was trimmed meanwhile; run the command again") }
-            for second in page.seconds { body(second) }
-            arguments["from"] = page.next.map { .text($0) }
-        } while arguments["from"] != nil
-    }
-
     /// Otherwise a mistyped name, or a table whose writes are not recorded, would seem to have no changes.
-    private func requireKnown(in database: String, _ times: (after: Int64, until: Int64), _ client: AdminClient) async throws {
-        let tables = try await client.schema(of: [database]).schema.tables
+    private func requireKnown(in span: AdminClient.Span, _ client: AdminClient) async throws {
+        let tables = try await client.schema(of: [span.database]).schema.tables
         var isKnown = tables.contains { $0.title == name && ($0.collection != nil || $0.hasHistory) }
         guard !isKnown else { return }
-        _ = try await client.readRecords(of: database, times, image: "before", tables: []) { events in
+        try await client.readRecords(span, image: "before") { events, _ in
             isKnown = isKnown || events.contains { $0.kind != .definition && $0.name == name }
         }
         guard !isKnown else { return }
         let known = AnswerText.list(tables.filter(\.hasHistory).map(\.name))
         throw AdminFailure(
             .badRequest,
-            "\(name) is no collection or table with cdc, now or in the history; \(database) has: \(known)"
+            "\(name) is no collection or table with cdc, now or in the history; \(span.database) has: \(known)"
         )
     }
 }

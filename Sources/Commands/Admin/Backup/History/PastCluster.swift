@@ -7,6 +7,9 @@ import Model
 ///
 /// The time is closed, and all writes of a transaction have one time, so the result holds each transaction whole or not at all.
 final class PastCluster: RestoreSource {
+    static let noHistory: String =
+        "has no history, which starts with enablehistory, backup --follow, a change stream or a transaction"
+
     private(set) var schema: Schema
     private(set) var problems: [RestoreProblem] = []
 
@@ -34,8 +37,7 @@ final class PastCluster: RestoreSource {
         for database in present.keyspaceNames {
             let own = present.baseTables.filter { $0.keyspace == database }
             guard let horizon = closed.horizon(of: database) else {
-                let text =
-                    "has no history, which starts with enablehistory, backup --follow, a change stream or a transaction; restore a backup"
+                let text = "\(Self.noHistory); restore a backup"
                 guard keyspaces.isEmpty else { throw AdminFailure(.failed, "\(database) \(text)") }
                 problems += own.map { RestoreProblem(effect: .omission, title: $0.title, text: text) }
                 continue
@@ -47,16 +49,16 @@ final class PastCluster: RestoreSource {
                 let failure = AdminFailure(.failed, "the history of \(database) \(text)")
                 guard keyspaces.isEmpty else { throw failure }
                 uncovered = uncovered ?? failure
-                problems += own.map(\.title).filter(TableSchema.isFinished).map {
-                    RestoreProblem(effect: .omission, title: $0, text: "has a history that \(text)")
+                for table in own where TableSchema.isFinished(table.title) {
+                    problems.add(.omission, table.title, "has a history that \(text)")
                 }
                 continue
             }
             var events: [BackupRecord] = []
-            try await read(database, (time, closed.time), of: []) { events += $0 }
+            try await read((database, time, closed.time), of: []) { events += $0 }
             let definitions = try PastDefinitions(present, undoing: events)
             definitions.restoreTypes(of: database, in: &schema)
-            problems += definitions.unrecorded.filter { $0.kind == .view }.map(RestoreProblem.changedView)
+            problems.addViews(changedBy: definitions.unrecorded)
             let tables = pastTables(own, events.filter { !$0.isDefinition }, now: closed.time, includesCapped: includesCapped)
             // Views come first, so that a collection which had the name of one counts.
             found += definitions.views(in: database).filter { view in
@@ -79,7 +81,7 @@ final class PastCluster: RestoreSource {
         guard !table.isDocumentView else { return { nil } }
         // A page may have writes from after the overlay was last completed.
         let stored = client.rows(of: present.table(id: table.id) ?? table) { [self] in try await catchUp(table.keyspace) }
-        return Entry.blocks(of: overlay.applied(to: Entry.entries(of: stored), of: table), table: table)
+        return overlay.applied(to: stored, of: table).blocks(of: table)
     }
 
     /// A table with its definition of that time. The node adds the later masks, as it does for every source.
@@ -102,20 +104,19 @@ final class PastCluster: RestoreSource {
             guard own.first?.kind != .create, own.first?.kind != .load, let title = own.first?.name ?? table?.title,
                 TableSchema.isFinished(title)
             else { continue }
-            func note(_ effect: RestoreProblem.Effect, _ text: String) {
-                problems.append(RestoreProblem(effect: effect, title: title, text: text))
-            }
             if let last = own.last(where: { Self.cause(of: $0) != nil }), let cause = Self.cause(of: last) {
-                note(
-                    .refusal,
-                    "\(cause) at \(ClusterTime.text(last.time)), so its history covers \(ClusterTime.text(last.time...now))"
-                )
+                let range = ClusterTime.text(last.time...now)
+                problems.add(.refusal, title, "\(cause) at \(ClusterTime.text(last.time)), so its history covers \(range)")
             } else if table == nil {
-                note(.omission, "was dropped, and its rows are no longer kept; restore it from a backup")
+                problems.add(.omission, title, "was dropped, and its rows are no longer kept; restore it from a backup")
             } else if table?.hasHistory == false {
-                note(.omission, "has no history, since it lacks cdc = true; restore it from a backup")
+                problems.add(.omission, title, "has no history, since it lacks cdc = true; restore it from a backup")
             } else if table?.isCapped == true, !includesCapped {
-                note(.omission, "is capped, and the history lacks the order of its documents; restore it from a backup")
+                problems.add(
+                    .omission,
+                    title,
+                    "is capped, and the history lacks the order of its documents; restore it from a backup"
+                )
             } else if let past = table?.named(title) {
                 found.append(past)
             }
@@ -138,7 +139,7 @@ final class PastCluster: RestoreSource {
         let now = try await client.closedTime(of: [database]).time
         let start = reached[database] ?? time
         guard now > start else { return }
-        try await read(database, (start, now), of: tables.values.filter { $0.keyspace == database }.map(\.id)) { records in
+        try await read((database, start, now), of: tables.values.filter { $0.keyspace == database }.map(\.id)) { records in
             for record in records {
                 guard let table = tables[record.table] else { continue }
                 if let cause = Self.cause(of: record) {
@@ -151,15 +152,10 @@ final class PastCluster: RestoreSource {
         reached[database] = now
     }
 
-    private func read(
-        _ database: String,
-        _ times: (after: Int64, until: Int64),
-        of tables: [Model.UUID],
-        _ body: ([BackupRecord]) throws -> Void
-    ) async throws {
-        guard try await client.readRecords(of: database, times, image: "before", tables: tables, body) else {
-            let start = ClusterTime.text(times.after)
-            throw AdminFailure(.failed, "the history of \(database) can no longer give the data of \(start); restore a backup")
+    private func read(_ span: AdminClient.Span, of tables: [Model.UUID], _ body: ([BackupRecord]) throws -> Void) async throws {
+        guard try await client.readRecords(span, image: "before", tables: tables, { records, _ in try body(records) }) else {
+            let start = ClusterTime.text(span.after)
+            throw AdminFailure(.failed, "the history of \(span.database) can no longer give the data of \(start); restore a backup")
         }
     }
 }

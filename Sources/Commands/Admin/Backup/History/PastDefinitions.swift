@@ -41,20 +41,7 @@ struct PastDefinitions {
 
     /// Gives a keyspace the types that it had.
     func restoreTypes(of database: String, in schema: inout Schema) {
-        for name in (schema.keyspaces[database]?.types ?? [:]).keys {
-            schema.apply(.dropType(keyspace: database, name: name), version: schema.version)
-        }
-        for case .putType(let type) in edits.values where type.keyspace == database {
-            schema.apply(.putType(type), version: schema.version)
-        }
-    }
-}
-
-extension RestoreProblem {
-    /// For a view whose change near or after the wanted time is in the history without its definition.
-    static func changedView(_ event: BackupRecord) -> RestoreProblem {
-        let text =
-            "is a view that was created, changed or dropped at \(ClusterTime.text(event.time)), below feature level 5; check it"
-        return RestoreProblem(effect: .otherDefinition, title: event.name, text: text)
+        schema.apply((schema.keyspaces[database]?.types ?? [:]).keys.map { .dropType(keyspace: database, name: $0) })
+        for case .putType(let type) in edits.values where type.keyspace == database { schema.apply([.putType(type)]) }
     }
 }

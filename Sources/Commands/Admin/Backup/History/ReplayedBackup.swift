@@ -42,19 +42,15 @@ final class ReplayedBackup: RestoreSource {
     private var earlier: Schema?
 
     init(_ backup: Backup, at time: Int64) throws {
-        let path = backup.folder.store.path
         guard let log = try backup.history(), let range = log.range else {
             throw try backup.history()?.hole as (any Error)?
-                ?? AdminFailure(.failed, "the backup in \(path) has no history, since --follow did not add one; leave out --at")
+                ?? backup.folder.refusal("has no history, since --follow did not add one; leave out --at")
         }
         if time > range.upperBound, let hole = log.hole {
             throw AdminError(hole, state: "Without it, the backup covers \(ClusterTime.text(range)).")
         }
         guard range.contains(time) else {
-            throw AdminFailure(
-                .failed,
-                "the backup in \(path) covers \(ClusterTime.text(range)), and not \(ClusterTime.text(time))"
-            )
+            throw backup.folder.refusal("covers \(ClusterTime.text(range)), and not \(ClusterTime.text(time))")
         }
         self.backup = backup
         self.log = log
@@ -69,27 +65,25 @@ final class ReplayedBackup: RestoreSource {
 
     func prepare(_ chosen: [TableSchema]) throws {
         let wanted = Dictionary(chosen.map { ($0.id, $0) }) { $1 }
-        try backup.addChanges(
-            of: chosen.filter { tables[$0.id]?.start == nil }.compactMap { backup.schema.table(id: $0.id) },
-            to: overlay
-        )
+        let continued = chosen.filter { tables[$0.id]?.start == nil }.compactMap { backup.schema.table(id: $0.id) }
+        try backup.addChanges(of: continued, to: overlay)
         try log.read(log.segments) { block in
-            if case .seal(let seal) = block { return seal.end < time }
-            guard case .records(let records) = block else { return true }
+            guard case .records(let records) = block else { return }
             for record in records where record.isWrite && record.time <= time {
                 guard let table = wanted[record.table], let state = tables[record.table], state.isFollowed,
                     record.time >= state.start ?? .min
                 else { continue }
                 try overlay.add(Entry(key: record.key, value: record.value), to: table)
             }
-            return true
+        } until: {
+            $0.end >= time
         }
     }
 
     func rows(of table: TableSchema) throws -> Blocks {
         let saved = tables[table.id]?.start == nil ? backup.schema.table(id: table.id) : nil
-        let base: Entries = try saved.map { try backup.entries(in: BackupFolder.fileName(of: $0)) } ?? { nil }
-        return Entry.blocks(of: overlay.applied(to: base, of: table), table: table)
+        let base = try saved.map { try backup.entries(in: $0.fileName) } ?? EntryReader(blocks: { nil })
+        return overlay.applied(to: base, of: table).blocks(of: table)
     }
 
     /// Follows the catalog up to the time, and returns the last schema from before it.
@@ -123,10 +117,10 @@ final class ReplayedBackup: RestoreSource {
                     doubtful.append(unsealed)
                 }
                 if seal.end <= time { latest = unsealed ?? latest }
-                return seal.start < time
-                    || tables.values.contains { $0.isFollowed && $0.title != nil && $0.gap != nil && $0.gap?.end == nil }
             }
-            return true
+        } until: { seal in
+            seal.start >= time
+                && !tables.values.contains { $0.isFollowed && $0.title != nil && $0.gap != nil && $0.gap?.end == nil }
         }
         for schema in doubtful { adopt(schema) }
         views = Dictionary(grouping: latest.tables.filter { $0.isDocumentView && TableSchema.isFinished($0.title) }, by: \.keyspace)
@@ -138,8 +132,7 @@ final class ReplayedBackup: RestoreSource {
     private func adoptDefinitions(of seal: HistoryLog.Seal, _ later: Schema, _ laterEvents: [BackupRecord]) throws {
         let changes = try BackupRecord.decoded(Array(seal.definitions ?? Data()))
         let definitions = try PastDefinitions(later, undoing: laterEvents + changes.filter { $0.time > time })
-        let doubtful = seal.defined == nil ? changes.filter { $0.time <= time } : definitions.unrecorded
-        problems += doubtful.filter { $0.kind == .view }.map(RestoreProblem.changedView)
+        problems.addViews(changedBy: seal.defined == nil ? changes.filter { $0.time <= time } : definitions.unrecorded)
         for database in seal.defined ?? [] {
             let all = definitions.views(in: database)
             views[database] = all.filter(\.isDocumentView)
@@ -215,59 +208,43 @@ final class ReplayedBackup: RestoreSource {
 
     private func assemble(latest: Schema) {
         var found = Array(views.values.joined())
-        func note(_ effect: RestoreProblem.Effect, _ title: String, _ text: String) {
-            problems.append(RestoreProblem(effect: effect, title: title, text: text))
-        }
         let followed = Set(tables.values.filter(\.isFollowed).compactMap(\.title))
         for (id, table) in tables.sorted(by: { $0.key < $1.key }) {
             guard let title = table.title, TableSchema.isFinished(title), table.isFollowed || !followed.contains(title) else {
                 continue
             }
+            func note(_ effect: RestoreProblem.Effect, _ text: String) { problems.add(effect, title, text) }
             guard let definition = table.definition.first, table.isFollowed || backup.schema.table(id: id) != nil else {
-                note(.refusal, title, "was created or renamed shortly before or during a gap of the history; choose another time")
+                note(.refusal, "was created or renamed shortly before or during a gap of the history; choose another time")
                 continue
             }
             if !table.isFollowed, let earlier, earlier.table(id: id) == nil,
                 earlier.table(definition.keyspace, definition.name) == nil
             {
-                note(.omission, title, "was dropped before that time; choose an earlier one")
-                continue
-            }
-            if let gap = table.gap, definition.hasHistory {
-                let end = gap.end.map(ClusterTime.text) ?? "the end of the backup"
-                note(
-                    .refusal,
-                    title,
-                    "is covered only before \(ClusterTime.text(gap.start)) and after \(end): it was restored, or its history had a gap"
-                )
+                note(.omission, "was dropped before that time; choose an earlier one")
                 continue
             }
             if let gap = table.gap {
-                note(
-                    .olderRows(ClusterTime.text(gap.start)),
-                    title,
-                    "comes back as of \(ClusterTime.text(gap.start)), when its history ended"
-                )
+                let start = ClusterTime.text(gap.start)
+                if definition.hasHistory {
+                    let end = gap.end.map(ClusterTime.text) ?? "the end of the backup"
+                    note(.refusal, "is covered only before \(start) and after \(end): it was restored, or its history had a gap")
+                    continue
+                }
+                note(.olderRows(start), "comes back as of \(start), when its history ended")
             } else if !table.isFollowed {
-                note(
-                    .olderRows(backup.manifest.created),
-                    title,
-                    "has no history, so it comes back as of the backup of \(backup.manifest.created)"
-                )
+                let created = backup.manifest.created
+                note(.olderRows(created), "has no history, so it comes back as of the backup of \(created)")
             }
             if table.isOutdated {
-                note(
-                    .otherDefinition,
-                    title,
-                    "was altered around that time, so it may lack columns, indexes or options that it had then"
-                )
+                note(.otherDefinition, "was altered around that time, so it may lack columns, indexes or options that it had then")
             }
             found += [definition.named(title)] + table.definition.dropFirst()
         }
         let titles = Set(found.map(\.title) + problems.map(\.title))
         for table in latest.baseTables
         where !table.hasHistory && TableSchema.isFinished(table.title) && !titles.contains(table.title) {
-            note(.omission, table.title, "has no history, and is newer than the backup")
+            problems.add(.omission, table.title, "has no history, and is newer than the backup")
         }
         schema = Schema(schema.replacingTables(by: found).edits + roles.roles.map(SchemaEdit.putRole))
     }

@@ -10,50 +10,40 @@ internal import Bytes
 /// Entries are compared by their bytes, so neither timestamps nor tombstones are relied on. The steps are right for entries in any
 /// order, and few when both sides are sorted.
 enum Delta {
-    private struct Step {
-        var keep: Int = 0
-        var skip: Int = 0
-        var added: Entry = Entry(key: [], value: [])
-    }
+    private typealias Step = (keep: Int, skip: Int, added: Entry)
 
     final class Encoder {
         private let base: EntryReader
-        private var step: Step = Step()
+        private var step: (keep: Int, skip: Int) = (0, 0)
         private var steps: ByteWriter = ByteWriter()
 
-        init(base: @escaping Entries) { self.base = EntryReader(base) }
+        init(base: EntryReader) { self.base = base }
 
         /// Takes the next entries, and returns a block if one is full.
         func add(_ entries: [Entry]) async throws -> [UInt8]? {
             for entry in entries {
-                while let old = try await base.peek(), old != entry, Entry.order(old.position, entry.position) < 0 {
-                    base.advance()
+                while try await base.next(if: { $0 != entry && Entry.order($0.position, entry.position) < 0 }) != nil {
                     step.skip += 1
                 }
-                guard try await base.peek() == entry else {
-                    step.added = entry
-                    endStep()
-                    continue
-                }
-                base.advance()
-                if step.skip > 0 { endStep() }
-                step.keep += 1
+                let isKept = try await base.next { $0 == entry } != nil
+                if !isKept || step.skip > 0 { endStep(adding: isKept ? nil : entry) }
+                if isKept { step.keep += 1 }
             }
             return steps.count < Entry.batchSize ? nil : takeBlock()
         }
 
         /// Returns the last block. It reads the base to its end, which verifies it.
         func finish() async throws -> [UInt8] {
-            while try await base.peek() != nil { base.advance() }
-            endStep()
+            while try await base.next() != nil {}
+            endStep(adding: nil)
             return takeBlock()
         }
 
-        private func endStep() {
+        private func endStep(adding entry: Entry?) {
             steps.appendVarint(step.keep)
             steps.appendVarint(step.skip)
-            step.added.encode(to: &steps)
-            step = Step()
+            (entry ?? Entry(key: [], value: [])).encode(to: &steps)
+            step = (0, 0)
         }
 
         private func takeBlock() -> [UInt8] {
@@ -63,39 +53,29 @@ enum Delta {
     }
 
     /// The entries that the blocks of steps make of those of a base. `path` names their file in an error.
-    static func applying(_ blocks: @escaping Blocks, to base: @escaping Entries, path: String) -> Entries {
-        let base = EntryReader(base)
+    static func applying(_ blocks: @escaping Blocks, to base: EntryReader, path: String) -> EntryReader {
         var steps: ArraySlice<Step> = []
         func take() async throws -> Entry {
-            guard let entry = try await base.peek() else { throw BackupError.damaged(path, "it does not fit its base") }
-            base.advance()
+            guard let entry = try await base.next() else { throw BackupError.damaged(path, "it does not fit its base") }
             return entry
         }
-        return {
-            if steps.isEmpty {
-                guard let block = try await blocks() else {
-                    while try await base.peek() != nil { base.advance() }
-                    return nil
+        return EntryReader {
+            while true {
+                while steps.isEmpty, let block = try await blocks() {
+                    steps = try block.decodeAll { (reader) throws(MalformedBytes) in
+                        Step(keep: try reader.readCount(), skip: try reader.readCount(), added: try Entry(from: &reader))
+                    }[...]
                 }
-                steps = try block.decodeAll { (reader) throws(MalformedBytes) in
-                    Step(keep: try reader.readCount(), skip: try reader.readCount(), added: try Entry(from: &reader))
-                }[...]
-            }
-            var batch: [Entry] = []
-            var size = 0
-            while size < Entry.batchSize, let step = steps.first {
-                var entry = step.added
+                guard let step = steps.first else { break }
                 if step.keep > 0 {
-                    entry = try await take()
                     steps[steps.startIndex].keep -= 1
-                } else {
-                    for _ in 0..<step.skip { _ = try await take() }
-                    steps.removeFirst()
+                    return try await take()
                 }
-                if !entry.key.isEmpty { batch.append(entry) }
-                size += entry.size
+                for _ in 0..<steps.removeFirst().skip { _ = try await take() }
+                if !step.added.key.isEmpty { return step.added }
             }
-            return batch
+            while try await base.next() != nil {}
+            return nil
         }
     }
 }

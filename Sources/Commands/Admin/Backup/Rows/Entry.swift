@@ -5,8 +5,6 @@ import Model
 
 /// Returns the next mutation of a table, in key order; nil after the last.
 typealias Blocks = () async throws -> [UInt8]?
-/// The same for decoded entries. A batch may be empty.
-typealias Entries = () async throws -> [Entry]?
 
 /// An entry of a mutation (docs/internals/formats/commitlog.md): a row, a part of a large one, or the deletion of a partition or
 /// range.
@@ -61,23 +59,13 @@ struct Entry: Equatable {
     }
 
     static func all(in mutation: [UInt8]) throws(MalformedBytes) -> [Entry] {
-        try mutation.withView { (view) throws(MalformedBytes) in
-            var reader = ByteReader(view)
+        let groups = try mutation.decodeAll { (reader) throws(MalformedBytes) in
+            _ = try reader.readUUID()
             var entries: [Entry] = []
-            while !reader.isAtEnd {
-                _ = try reader.readUUID()
-                for _ in 0..<(try reader.readLittleEndian(UInt32.self)) { entries.append(try Entry(from: &reader)) }
-            }
+            for _ in 0..<(try reader.readLittleEndian(UInt32.self)) { entries.append(try Entry(from: &reader)) }
             return entries
         }
-    }
-
-    static func mutation(of entries: some Collection<Entry>, table: TableSchema) -> [UInt8] {
-        var writer = ByteWriter()
-        writer.appendUUID(table.storageID)
-        writer.appendLittleEndian(UInt32(entries.count))
-        for entry in entries { entry.encode(to: &writer) }
-        return writer.array
+        return Array(groups.joined())
     }
 
     func encode(to writer: inout ByteWriter) {
@@ -85,22 +73,6 @@ struct Entry: Equatable {
         value.withView { writer.appendLengthPrefixed($0) }
     }
 
-    static func entries(of blocks: @escaping Blocks) -> Entries { { try await blocks().map(all) } }
-
-    /// An entry that is larger than a block gets one of its own, since a request has little more room than the largest entry.
-    static func blocks(of entries: @escaping Entries, table: TableSchema) -> Blocks {
-        let reader = EntryReader(entries)
-        return {
-            var batch: [Entry] = []
-            var size = 0
-            while let entry = try await reader.peek(), batch.isEmpty || size + entry.size <= batchSize {
-                batch.append(entry)
-                size += entry.size
-                reader.advance()
-            }
-            return batch.isEmpty ? nil : mutation(of: batch, table: table)
-        }
-    }
 }
 
 extension Entry {
@@ -110,39 +82,54 @@ extension Entry {
     }
 }
 
-/// Reads batches of entries one entry at a time.
+/// The entries of a table, in key order.
 final class EntryReader {
-    private var source: Entries?
-    private var batch: [Entry] = []
-    private var index: Int = 0
+    private var source: (() async throws -> Entry?)?
+    private var current: Entry?
 
-    init(_ source: @escaping Entries) { self.source = source }
+    init(_ source: @escaping () async throws -> Entry?) { self.source = source }
 
-    /// The current entry; nil at the end.
-    func peek() async throws -> Entry? {
-        while index == batch.count {
-            guard let next = try await source?() else {
-                source = nil
-                return nil
-            }
-            batch = next
-            index = 0
+    convenience init(blocks: @escaping Blocks) {
+        var batch: ArraySlice<Entry> = []
+        self.init {
+            while batch.isEmpty, let block = try await blocks() { batch = try Entry.all(in: block)[...] }
+            return batch.popFirst()
         }
-        return batch[index]
     }
 
-    /// Passes the entry that `peek` has returned.
-    func advance() { index += 1 }
+    /// Takes the next entry if there is one and it meets a condition.
+    func next(if condition: (Entry) throws -> Bool = { _ in true }) async throws -> Entry? {
+        if current == nil { current = try await source?() }
+        if current == nil { source = nil }
+        return try current.map(condition) == true ? current.take() : nil
+    }
+
+    /// An entry that is larger than a batch gets one of its own, since a request has little more room than the largest entry.
+    func nextBatch() async throws -> [Entry]? {
+        var batch: [Entry] = []
+        var size = 0
+        while let entry = try await next(if: { batch.isEmpty || size + $0.size <= Entry.batchSize }) {
+            batch.append(entry)
+            size += entry.size
+        }
+        return batch.isEmpty ? nil : batch
+    }
+
+    func blocks(of table: TableSchema) -> Blocks {
+        {
+            guard let entries = try await self.nextBatch() else { return nil }
+            return .encoded { writer in
+                writer.appendUUID(table.storageID)
+                writer.appendLittleEndian(UInt32(entries.count))
+                for entry in entries { entry.encode(to: &writer) }
+            }
+        }
+    }
 
     /// The next row that exists at a time, with the parts of a large one joined; nil at the end.
     func nextRow(liveAt now: Int64) async throws -> Entry? {
-        while var row = try await peek() {
-            advance()
-            guard row.isRow else { continue }
-            while let part = try await peek(), part.key == row.key {
-                row = try row.merging(part)
-                advance()
-            }
+        while var row = try await next() {
+            while row.isRow, let part = try await next(if: { $0.key == row.key }) { row = try row.merging(part) }
             if try row.isLive(at: now) { return row }
         }
         return nil

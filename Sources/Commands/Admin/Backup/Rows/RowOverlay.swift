@@ -18,10 +18,24 @@ final class RowOverlay {
         case forward
     }
 
-    /// Sorted entries of one table, as blocks of a file.
+    /// Sorted entries of one table: those in memory, and then blocks of a file.
     private struct Run {
-        let file: any ReadableFile
-        var blocks: ArraySlice<Range<Int>>
+        /// Its index in the table; `Int.max` for the pending rows.
+        let age: Int
+        var entries: ArraySlice<Entry> = []
+        var file: (any ReadableFile)?
+        var blocks: ArraySlice<Range<Int>> = []
+
+        var key: [UInt8] { entries.first?.key ?? [] }
+
+        /// Reads the next block if need be, and returns whether there is an entry.
+        mutating func fill() throws -> Bool {
+            guard entries.isEmpty, let range = blocks.popFirst(), let file else { return !entries.isEmpty }
+            var bytes = [UInt8](repeating: 0, count: range.count)
+            _ = try bytes.withUnsafeMutableBytes { try file.read(at: range.lowerBound, into: $0) }
+            entries = try bytes.decodeAll(Entry.init(from:))[...]
+            return true
+        }
     }
 
     private struct Table {
@@ -30,23 +44,20 @@ final class RowOverlay {
         /// Newer than the runs.
         var pending: [[UInt8]: [UInt8]] = [:]
         var pendingSize: Int = 0
-        /// How many rows were added.
+        /// Grows with each change.
         var version: Int = 0
     }
 
     private static let blockSize: Int = 32 << 10
+    private static let memoryMax: Int = 16 << 20
 
     private let direction: Direction
-    private let memoryMax: Int
     private let fileSystem: POSIXFileSystem = POSIXFileSystem()
     /// By table id.
     private var tables: [Model.UUID: Table] = [:]
     private var pendingSize: Int = 0
 
-    init(_ direction: Direction, memoryMax: Int = 16 << 20) {
-        self.direction = direction
-        self.memoryMax = memoryMax
-    }
+    init(_ direction: Direction) { self.direction = direction }
 
     /// An empty value stands for no row.
     func add(_ entry: Entry, to table: TableSchema) throws {
@@ -59,7 +70,7 @@ final class RowOverlay {
         tables[table.id]?.pendingSize += growth
         tables[table.id]?.version += 1
         pendingSize += growth
-        guard pendingSize > memoryMax else { return }
+        guard pendingSize > Self.memoryMax else { return }
         try spill(Array(tables.keys))
         // Otherwise malloc keeps this much for each thread on which the task has run.
         Heap.trim()
@@ -70,22 +81,14 @@ final class RowOverlay {
     /// The entries of `base` under the rows of a table. Rows may be added whenever `base` is called.
     ///
     /// Going backward it returns only live rows, since later deletions of ranges and partitions would hide earlier rows.
-    func applied(to base: @escaping Entries, of table: TableSchema) -> Entries {
-        let base = EntryReader(base)
-        let changes = Reader(self, table)
+    func applied(to base: EntryReader, of table: TableSchema) -> EntryReader {
+        var changes = Reader(overlay: self, table: table)
         let now = SystemClock().secondsSinceEpoch()
         func next() async throws -> Entry? {
-            let own = try await base.peek()
-            let key = try changes.nextKey()
-            if let own, !own.isRow || key.map({ Entry.order(own.key, $0) < 0 }) != false {
-                base.advance()
-                if own.isRow { changes.passed = own.key }
-                return own
-            }
+            if let own = try await base.next(if: { try !$0.isRow || changes.pass($0.key) }) { return own }
             guard var change = try changes.pop() else { return nil }
-            while let old = try await base.peek(), old.key == change.key {
+            while let old = try await base.next(if: { $0.key == change.key }) {
                 change.value = try Self.replacing(old.value, by: change.value, in: table)
-                base.advance()
             }
             // A document that has left its capped collection has lost its place in the order.
             if direction == .backward, table.isCapped, try Self.positionCell(in: change.value, of: table) == nil {
@@ -93,14 +96,11 @@ final class RowOverlay {
             }
             return change
         }
-        return { [direction] in
-            var batch: [Entry] = []
-            var size = 0
-            while size < Entry.batchSize, let entry = try await next() {
-                size += entry.size
-                if direction == .forward ? !entry.value.isEmpty : try entry.isLive(at: now) { batch.append(entry) }
+        return EntryReader { [direction] in
+            while let entry = try await next() {
+                if direction == .forward ? !entry.value.isEmpty : try entry.isLive(at: now) { return entry }
             }
-            return size == 0 ? nil : batch
+            return nil
         }
     }
 
@@ -152,101 +152,65 @@ final class RowOverlay {
         }
         let file = try fileSystem.open(path)
         for (id, ranges) in blocks {
-            pendingSize -= tables[id]?.pendingSize ?? 0
-            tables[id]?.runs.append(Run(file: file, blocks: ranges[...]))
-            tables[id]?.pending = [:]
-            tables[id]?.pendingSize = 0
+            guard let old = tables[id] else { continue }
+            pendingSize -= old.pendingSize
+            tables[id] = Table(
+                runs: old.runs + [Run(age: old.runs.count, file: file, blocks: ranges[...])],
+                version: old.version + 1
+            )
         }
     }
 
     /// Merges the runs and the pending rows of a table.
-    private final class Reader {
-        private final class Cursor {
-            /// The index of its run; `Int.max` for the pending rows.
-            let age: Int
-            var run: Run?
-            var entries: ArraySlice<Entry>
-
-            init(age: Int, run: Run?, entries: [Entry]) {
-                self.age = age
-                self.run = run
-                self.entries = entries[...]
-            }
-
-            var key: [UInt8] { entries.first?.key ?? [] }
-
-            /// Reads the next block if need be, and returns whether there is an entry.
-            func fill() throws -> Bool {
-                guard entries.isEmpty, let range = run?.blocks.popFirst(), let file = run?.file else { return !entries.isEmpty }
-                var bytes = [UInt8](repeating: 0, count: range.count)
-                _ = try bytes.withUnsafeMutableBytes { try file.read(at: range.lowerBound, into: $0) }
-                entries = try bytes.decodeAll(Entry.init(from:))[...]
-                return true
-            }
-        }
-
+    private struct Reader {
+        let overlay: RowOverlay
+        let table: TableSchema
         /// Rows that are added up to this key come too late, and are not needed: the scan has read them before their change.
         var passed: [UInt8] = []
-
-        private let overlay: RowOverlay
-        private let table: TableSchema
         /// By descending key, and then by descending age.
-        private var queue: [Cursor] = []
-        private var runCount: Int = 0
-        private var version: Int?
+        var queue: [Run] = []
+        var runCount: Int = 0
+        var version: Int?
 
-        init(_ overlay: RowOverlay, _ table: TableSchema) {
-            self.overlay = overlay
-            self.table = table
+        /// Moves on to a key of the scan, and returns false if a row with that key or a lower one must be taken first.
+        mutating func pass(_ key: [UInt8]) throws -> Bool {
+            try refresh()
+            if let run = queue.last, Entry.order(run.key, key) <= 0 { return false }
+            passed = key
+            return true
         }
 
-        func nextKey() throws -> [UInt8]? {
-            if version != overlay.tables[table.id]?.version || runCount != overlay.tables[table.id]?.runs.count ?? 0 {
-                try refresh()
-            }
-            return queue.last?.key
-        }
-
-        /// Call `nextKey` first.
-        func pop() throws -> Entry? {
+        mutating func pop() throws -> Entry? {
+            try refresh()
             var row: Entry?
-            while let cursor = queue.last, row == nil || cursor.key == row?.key, var entry = cursor.entries.popFirst() {
-                queue.removeLast()
-                try enqueue(cursor)
-                if let older = row {
-                    guard overlay.direction == .forward else { continue }
-                    entry.value = try RowOverlay.replacing(older.value, by: entry.value, in: table)
+            while row == nil || queue.last?.key == row?.key, var run = queue.popLast(), let entry = run.entries.popFirst() {
+                try enqueue(&run)
+                if let older = row, overlay.direction == .forward {
+                    row?.value = try replacing(older.value, by: entry.value, in: table)
                 }
-                row = entry
+                row = row ?? entry
             }
             passed = row?.key ?? passed
             return row
         }
 
-        private func refresh() throws {
+        private mutating func refresh() throws {
+            guard version != overlay.tables[table.id]?.version else { return }
             // The pending rows are sorted again after each page of a scan, so they must be few.
-            if version != nil, overlay.tables[table.id]?.pendingSize ?? 0 > overlay.memoryMax / 16 { try overlay.spill([table.id]) }
+            if version != nil, overlay.tables[table.id]?.pendingSize ?? 0 > memoryMax / 16 { try overlay.spill([table.id]) }
             let runs = overlay.tables[table.id]?.runs ?? []
             queue.removeAll { $0.age == .max }
-            let added = runs.enumerated().dropFirst(runCount).map { Cursor(age: $0, run: $1, entries: []) }
-            for cursor in added + [Cursor(age: .max, run: nil, entries: overlay.sortedPending(table.id))] {
-                while try cursor.fill(), Entry.order(cursor.key, passed) <= 0 { cursor.entries.removeFirst() }
-                try enqueue(cursor)
+            for var run in runs[runCount...] + [Run(age: .max, entries: overlay.sortedPending(table.id)[...])] {
+                while try run.fill(), Entry.order(run.key, passed) <= 0 { run.entries.removeFirst() }
+                try enqueue(&run)
             }
             runCount = runs.count
             version = overlay.tables[table.id]?.version
         }
 
-        private func enqueue(_ cursor: Cursor) throws {
-            guard try cursor.fill() else { return }
-            var range = 0..<queue.count
-            while !range.isEmpty {
-                let middle = range.lowerBound + range.count / 2
-                let order = Entry.order(queue[middle].key, cursor.key)
-                let isLater = order > 0 || order == 0 && queue[middle].age > cursor.age
-                range = isLater ? middle + 1..<range.upperBound : range.lowerBound..<middle
-            }
-            queue.insert(cursor, at: range.lowerBound)
+        private mutating func enqueue(_ run: inout Run) throws {
+            guard try run.fill() else { return }
+            queue.insert(run, at: queue.prefixCount { (Entry.order($0.key, run.key), $0.age) > (0, run.age) })
         }
     }
 }

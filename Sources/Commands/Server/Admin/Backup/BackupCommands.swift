@@ -14,28 +14,26 @@ import Storage
 ///
 /// The tool holds the files and the node keeps no state between requests, so one admin port serves for a whole cluster.
 enum BackupCommands {
-    private typealias Argument = AdminCommandDescription.Argument
+    typealias Argument = AdminCommandDescription.Argument
 
     private static let table: Argument = Argument("table", .text, "The table's encoded schema, in base64.")
+    static let keyspaces: Argument = Argument("keyspaces", .texts, "The keyspaces. Default: all.")
+    private static let block: Argument = Argument("block", .text, "A mutation, in base64.")
+    private static let dryRun: Argument = Argument("dry_run", .flag, "Only check.")
     private static let schema: Argument = Argument("schema", .text, "The encoded schema edits, in base64.")
     private static let id: Argument = Argument("id", .text, "The backup's id.")
     private static let replace: Argument = Argument("replace", .flag, "Fill staging tables, which then replace the existing ones.")
 
     static let all: [NodeCommand] = own + HistoryCommands.all
-
     private static let own: [NodeCommand] = [
-        NodeCommand(
+        .backupStep(
             "backupschema",
-            .look,
             "Return the schema for a backup.",
             [
-                Argument("keyspaces", .texts, "The keyspaces. Default: all."),
+                keyspaces,
                 Argument("hidden", .flag, "Include temporary collections, and dropped ones that are kept for the history."),
-            ],
-            needs: NodeCommand.onKeyspaces(.select)
-        ) {
-            (arguments, context) throws(AdminFailure) in try await schema(arguments, context)
-        },
+            ]
+        ) { try await schema($0, $1) },
         NodeCommand(
             "backuprows",
             .look,
@@ -45,67 +43,45 @@ enum BackupCommands {
                 Argument("consistency", .text, "The consistency level. Default: ALL."),
             ],
             needs: { (.select, [$0.encodedTable.map { .keyspace($0.keyspace) } ?? .allKeyspaces]) }
-        ) { (arguments, context) throws(AdminFailure) in try await rows(arguments, context) },
+        ) { try await rows($0, $1) },
         // Whoever may take a backup may report it.
-        NodeCommand(
+        .backupStep(
             "backupdone",
-            .look,
             "Record a completed backup for the metrics, if it covers all keyspaces.",
             [
-                Argument("keyspaces", .texts, "The keyspaces. Default: all."),
-                Argument("age", .text, "The seconds since it began."),
+                keyspaces, Argument("age", .text, "The seconds since it began."),
                 Argument("follow", .flag, "Record instead how far behind backup --follow is, for any keyspaces."),
                 Argument("notes", .texts, "For doctor: a sentence about each table that is not followed, beginning with its name."),
                 id,
-            ],
-            needs: NodeCommand.onKeyspaces(.select)
-        ) { (arguments, context) throws(AdminFailure) in try record(arguments, context) },
-        NodeCommand(
+            ]
+        ) { try record($0, $1) },
+        .restoreStep(
             "restoreschema",
-            .change,
             "Check a backup's schema for conflicts, and create what is missing.",
             [
-                schema, id, Argument("merge", .flag, "Accept tables that contain data."), Argument("dry_run", .flag, "Only check."),
+                schema, id, Argument("merge", .flag, "Accept tables that contain data."), dryRun,
                 Argument("renamed", .flag, "The names are new, so check them too."), replace,
                 Argument("original", .text, "The schema under its saved names, whose later masks the new tables get."),
-            ],
-            needs: NodeCommand.restoring
-        ) { (arguments, context) throws(AdminFailure) in
+            ]
+        ) { arguments, context in
             let restore: Restore = try Restore(arguments, context)
-            if arguments.flag("renamed", default: false) { try restore.checkNames() }
-            let merges = arguments.flag("merge", default: false)
-            return try await restore.begin(RestoreCheck(isDryRun: arguments.flag("dry_run", default: false), merges: merges))
+            if arguments.flag("renamed") { try restore.checkNames() }
+            return try await restore.begin(RestoreCheck(isDryRun: arguments.flag("dry_run"), merges: arguments.flag("merge")))
         },
-        NodeCommand(
-            "restorerows",
-            .change,
-            "Write a block of a backup.",
-            [table, id, replace, Argument("block", .text, "A mutation, in base64.")],
-            needs: NodeCommand.restoring
-        ) {
-            (arguments, context) throws(AdminFailure) in try await Restore.load(arguments, context)
+        .restoreStep("restorerows", "Write a block of a backup.", [table, id, replace, block]) { try await Restore.load($0, $1) },
+        .restoreStep("restorefinish", "Check unique indexes, and mark a restore as complete.", [schema, id, replace]) {
+            try await Restore($0, $1).finish()
         },
-        NodeCommand(
-            "restorefinish",
-            .change,
-            "Check unique indexes, and mark a restore as complete.",
-            [schema, id, replace],
-            needs: NodeCommand.restoring
-        ) {
-            (arguments, context) throws(AdminFailure) in try await Restore(arguments, context).finish()
-        },
-        NodeCommand(
+        .restoreStep(
             "restoreroles",
-            .change,
             "Create the roles of a backup that are missing.",
             [
-                schema, Argument("dry_run", .flag, "Only check."), Argument("names", .texts, "Only these roles. Default: all."),
+                schema, dryRun, Argument("names", .texts, "Only these roles. Default: all."),
                 Argument("replace", .flag, "Replace existing roles too, except the caller's."),
                 Argument("created", .texts, "The tables that the restore creates. Existing roles get their grants on them back."),
                 Argument("grants_only", .flag, "Create and replace no role."),
-            ],
-            needs: NodeCommand.restoring
-        ) { (arguments, context) throws(AdminFailure) in try await RoleRestore(arguments, context).run() },
+            ]
+        ) { try await RoleRestore($0, $1).run() },
     ]
 
     /// An answer has about this many bytes of rows.
@@ -113,7 +89,7 @@ enum BackupCommands {
     /// An answer ends after this many pages, even if they were empty.
     private static let pagesMax: Int = 256
 
-    private static func schema(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupSchema {
+    private static func schema(_ arguments: AdminArguments, _ context: AdminContext) async throws -> BackupSchema {
         let (names, schema): ([String], Schema) = (arguments.texts("keyspaces"), context.node.schema)
         for name in names {
             _ = try context.tables(keyspace: name)
@@ -123,7 +99,7 @@ enum BackupCommands {
         }
         var encoded: ByteWriter = ByteWriter()
         var statements: [String] = []
-        let includesHidden = arguments.flag("hidden", default: false)
+        let includesHidden = arguments.flag("hidden")
         for (name, var keyspace) in schema.visibleKeyspaces.sorted(by: { $0.key < $1.key }) {
             guard names.isEmpty ? !SchemaText.systemKeyspaces.contains(name) : names.contains(name) else { continue }
             let saved = keyspace.tables.filter { name, table in
@@ -140,15 +116,12 @@ enum BackupCommands {
                 statements += keyspace.views(of: table).map { SchemaText.view($0, of: table) }
             }
         }
-        var answer: BackupSchema = BackupSchema(
-            schema: Data(encoded.array).base64EncodedString(),
-            statements: statements.map { $0 + "\n\n" }.joined()
-        )
+        var answer = BackupSchema(schema: encoded.array.base64, statements: statements.map { $0 + "\n\n" }.joined())
         if !includesHidden { answer.cluster = await context.clusterIdentity() }
         answer.histories = context.documents.databasesWithHistory(among: names)
         // Whoever has a password's verifier can guess the password offline.
         if names.isEmpty, context.node.privileges(of: arguments.principal).isSuperuser {
-            answer.roles = Data(Schema(schema.roles.all.map(SchemaEdit.putRole)).encoded).base64EncodedString()
+            answer.roles = Schema(schema.roles.all.map(SchemaEdit.putRole)).encoded.base64
         }
         let reason: String = names.isEmpty ? "only a superuser's backup does" : "only a backup that names no keyspaces does"
         answer.warnings =
@@ -156,8 +129,8 @@ enum BackupCommands {
         return answer
     }
 
-    private static func rows(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupRows {
-        let saved: TableSchema = try arguments.decoded("table", TableSchema.decode)
+    private static func rows(_ arguments: AdminArguments, _ context: AdminContext) async throws -> BackupRows {
+        let saved: TableSchema = try arguments.savedTable()
         guard let table = context.node.schema.table(storageID: saved.storageID), table.columns == saved.columns,
             // The permission was checked on the keyspace that the request claims.
             table.keyspace == saved.keyspace,
@@ -200,31 +173,22 @@ enum BackupCommands {
         if table.collection != nil, TrackedKeyspace(table.keyspace, in: context.node.schema) != nil {
             context.node.clock.raise(to: TrackedKeyspace.latestTimestamp(in: mutation, of: table))
         }
-        return BackupRows(
-            blocks: try blocks(of: mutation, table.qualifiedName),
-            rows: rowCount,
-            next: next.map { Data($0).base64EncodedString() }
-        )
+        return BackupRows(blocks: try blocks(of: mutation, table.qualifiedName), rows: rowCount, next: next?.base64)
     }
 
     /// Splits a mutation, since a row can be larger than a request of the restore.
-    static func blocks(of mutation: [UInt8], _ name: String) throws(AdminFailure) -> [String] {
-        do throws(MalformedBytes) {
-            let blocks: [[UInt8]] = try mutation.withView { (view) throws(MalformedBytes) in
-                try MutationReader.parts(of: view, sizeMax: 2 * answerSize)
-            }
-            return blocks.map { Data($0).base64EncodedString() }
-        } catch {
+    static func blocks(of mutation: [UInt8], _ name: String) throws -> [String] {
+        do { return try mutation.withView { try MutationReader.parts(of: $0, sizeMax: 2 * answerSize) }.map(\.base64) } catch {
             throw AdminFailure(.failed, "cannot read \(name): \(error)")
         }
     }
 
-    private static func record(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) -> BackupDone {
+    private static func record(_ arguments: AdminArguments, _ context: AdminContext) throws -> BackupDone {
         guard let age = arguments.text("age").flatMap({ UInt32($0) }) else {
             throw AdminFailure(.badRequest, "age: expected a number of seconds")
         }
         let names = arguments.texts("keyspaces")
-        let follows = arguments.flag("follow", default: false)
+        let follows = arguments.flag("follow")
         var answer = BackupDone()
         answer.recorded =
             follows || names.isEmpty
@@ -236,13 +200,21 @@ enum BackupCommands {
     }
 }
 
+extension NodeCommand {
+    static func backupStep(_ name: String, _ meaning: String, _ arguments: [BackupCommands.Argument], run: @escaping Body) -> Self {
+        NodeCommand(name, .look, meaning, arguments, needs: onKeyspaces(.select), run)
+    }
+
+    static func restoreStep(_ name: String, _ meaning: String, _ arguments: [BackupCommands.Argument], run: @escaping Body) -> Self
+    {
+        NodeCommand(name, .change, meaning, arguments, needs: restoring, run)
+    }
+}
+
 extension AdminContext {
     func clusterIdentity() async -> ClusterIdentity {
-        var identity = ClusterIdentity(
-            name: system.clusterName,
-            ids: await node.clusterIDs().map(\.description),
-            folders: await ClusterReports.folders(node)
-        )
+        let ids = await node.clusterIDs().map(\.description)
+        var identity = ClusterIdentity(name: system.clusterName, ids: ids, folders: await ClusterReports.folders(node))
         identity.hostNames = HostName.own.map { [node.hostID.description: $0] }
         return identity
     }
@@ -250,28 +222,27 @@ extension AdminContext {
 
 extension AdminArguments {
     /// A required argument in base64.
-    func bytes(_ name: String) throws(AdminFailure) -> [UInt8] {
+    func bytes(_ name: String) throws -> [UInt8] {
         guard let data = text(name).flatMap({ Data(base64Encoded: $0) }) else {
             throw AdminFailure(.badRequest, "\(name): expected base64")
         }
         return Array(data)
     }
 
-    /// An argument with encoded schema edits.
-    func savedSchema(_ name: String = "schema") throws(AdminFailure) -> Schema {
+    /// A required argument with encoded values.
+    func decoded<Value>(_ name: String, _ decode: (inout ByteReader) throws(MalformedBytes) -> Value) throws -> [Value] {
         let encoded = try bytes(name)
-        do { return try Schema(encoded) } catch { throw AdminFailure(.badRequest, "\(name): \(error)") }
+        do { return try encoded.decodeAll(decode) } catch { throw AdminFailure(.badRequest, "\(name): \(error)") }
     }
 
-    func decoded<Value>(_ name: String, _ decode: (inout ByteReader) throws(MalformedBytes) -> Value) throws(AdminFailure) -> Value
-    {
-        try bytes(name).withView { (view) throws(AdminFailure) in
-            var reader: ByteReader = ByteReader(view)
-            do throws(MalformedBytes) {
-                return try decode(&reader)
-            } catch {
-                throw AdminFailure(.badRequest, "\(name): \(error)")
-            }
-        }
+    func savedSchema(_ name: String = "schema") throws -> Schema { Schema(try decoded(name, SchemaEdit.init(from:))) }
+
+    func savedTable() throws -> TableSchema {
+        if let table = try decoded("table", TableSchema.decode).first { return table }
+        throw AdminFailure(.badRequest, "table: expected an encoded schema")
     }
+}
+
+extension [UInt8] {
+    var base64: String { Data(self).base64EncodedString() }
 }

@@ -20,7 +20,7 @@ struct ClusterSnapshots: Sendable {
     private let addresses: [String: String]
 
     /// Throws unless all nodes can take part.
-    init(_ context: AdminContext, replaces: Bool = false) throws(AdminFailure) {
+    init(_ context: AdminContext, replaces: Bool = false) throws {
         let advice =
             replaces
             ? "drop the tables, and restore on each node without --replace, which implies --cluster"
@@ -32,43 +32,35 @@ struct ClusterSnapshots: Sendable {
             throw AdminFailure(.failed, "--cluster needs feature level 5; until then, \(advice)")
         }
         if let down = peers.first(where: { node.coordinator?.peers.isReachable($0.id) == false }) {
-            throw AdminFailure(
-                .failed,
-                "the node \(down.address) is down; start it, or \(advice)"
-            )
+            throw AdminFailure(.failed, "the node \(down.address) is down; start it, or \(advice)")
         }
         addresses = Dictionary(
             peers.map { ($0.id.uuid.description, "\($0.address)") } + [(node.hostID.description, context.address)]
         ) { $1 }
     }
 
-    func take(_ name: String, _ keyspaces: [String], _ tables: [String]) async throws(AdminFailure) -> SnapshotMade {
-        let outcomes = try await run(
-            .take(name: name, keyspaces: keyspaces, tables: tables),
-            state: "Other nodes may have the snapshot."
-        )
+    func take(_ name: String, _ keyspaces: [String], _ tables: [String]) async throws -> SnapshotMade {
+        let step = SnapshotJobs.Step.take(name: name, keyspaces: keyspaces, tables: tables)
+        let outcomes = try await run(step, state: "Other nodes may have the snapshot.")
         var made = SnapshotMade(name: name, tables: Set(outcomes.flatMap { $0.outcome.made?.tables ?? [] }).sorted())
         made.warnings = warnings(of: outcomes) { $0.made?.warnings }
         return made
     }
 
-    func clear(_ name: String?, _ keyspaces: Set<String>) async throws(AdminFailure) -> SnapshotList {
+    func clear(_ name: String?, _ keyspaces: Set<String>) async throws -> SnapshotList {
         let outcomes = try await run(.clear(name: name, keyspaces: keyspaces), state: "Run the command again.")
         return SnapshotList(snapshots: outcomes.flatMap { $0.outcome.cleared?.snapshots ?? [] })
     }
 
     /// Whether each token is in the same snapshot of a node that owns it now.
-    func ownersHave(_ tokens: Set<Int64>, inSnapshotLike facts: SnapshotFacts) async throws(AdminFailure) -> Bool {
-        let step = SnapshotJobs.Step.lookUp(
-            tokens: tokens,
-            name: facts.isAutomatic ? nil : facts.name,
-            tableFolder: facts.tableFolderName
-        )
+    func ownersHave(_ tokens: Set<Int64>, inSnapshotLike facts: SnapshotFacts) async throws -> Bool {
+        let name = facts.isAutomatic ? nil : facts.name
+        let step = SnapshotJobs.Step.lookUp(tokens: tokens, name: name, tableFolder: facts.tableFolderName)
         return try await tokens.isSubset(of: run(step, state: "").flatMap(\.outcome.found))
     }
 
     /// All nodes check their part before any restores it.
-    func restore(_ asked: SnapshotRestore.Request) async throws(AdminFailure) -> SnapshotRestored {
+    func restore(_ asked: SnapshotRestore.Request) async throws -> SnapshotRestored {
         let unchanged = "No node has restored anything."
         var request = asked
         request.isDryRun = true
@@ -103,13 +95,8 @@ struct ClusterSnapshots: Sendable {
             check.risks.append(text)
         }
         var notes = try check.verdict()
-        var replacement: Restore?
-        if let mark = request.stagingMark {
-            guard let definitions = try? tables.flatMap(\.value).flatMap({ try $0.definition.decodeAll(TableSchema.decode) }) else {
-                throw AdminFailure(.failed, "a node sent an unreadable definition of a table")
-            }
-            replacement = try Restore(snapshots: definitions, mark: mark, context)
-        }
+        let definitions = try tables.flatMap(\.value).flatMap { try $0.definition.decodeAll(TableSchema.decode) }
+        let replacement = try request.stagingMark.map { try Restore(snapshots: definitions, mark: $0, context) }
         let begun = try await replacement?.begin(check)
         notes = begun?.warnings ?? notes
         request.isDryRun = asked.isDryRun
@@ -126,8 +113,12 @@ struct ClusterSnapshots: Sendable {
         }
         if !asked.isDryRun, let replacement, let begun {
             let planned = begun.lines(for: replacement.saved.tables, data: "the snapshot", replaces: true, rows: nil)
-            let latest = replacement.describe(replacement.plan(into: context.node.schema))
-                .lines(for: replacement.saved.tables, data: "the snapshot", replaces: true, rows: nil)
+            let latest = replacement.describe().lines(
+                for: replacement.saved.tables,
+                data: "the snapshot",
+                replaces: true,
+                rows: nil
+            )
             notes += latest.filter { !planned.contains($0) }.map(\.changeWarning)
             let step = try await replacement.finish()
             try SnapshotRestore.requireNo(violations: step.warnings)
@@ -149,22 +140,17 @@ struct ClusterSnapshots: Sendable {
     /// Runs a step on some nodes, or on all, and waits for each of them.
     ///
     /// - Parameter state: the last line of an error.
-    private func run(_ step: SnapshotJobs.Step, on hosts: [String]? = nil, state: String) async throws(AdminFailure) -> Outcomes {
+    private func run(_ step: SnapshotJobs.Step, on hosts: [String]? = nil, state: String) async throws -> Outcomes {
         let id = context.node.environment.random.next()
         // How often in a row each node has been silent, until it is done.
         var waiting = Dictionary((hosts ?? Array(addresses.keys)).map { ($0, 0) }) { $1 }
         var outcomes: Outcomes = []
         while !waiting.isEmpty {
-            let answers = await ClusterReports.outcomes(
-                of: SnapshotJobs.Job(id: id, hosts: Array(waiting.keys), step: step),
-                context.node
-            )
+            let job = SnapshotJobs.Job(id: id, hosts: Array(waiting.keys), step: step)
+            let answers = await ClusterReports.outcomes(of: job, context.node)
             for (host, silence) in waiting {
-                let lost = SnapshotJobs.Outcome(
-                    isDone: silence >= Self.silenceMax,
-                    failure: AdminFailure(.failed, "it does not answer")
-                )
-                let outcome = answers[host] ?? lost
+                let failure = AdminFailure(.failed, "it does not answer")
+                let outcome = answers[host] ?? SnapshotJobs.Outcome(isDone: silence >= Self.silenceMax, failure: failure)
                 waiting[host] = outcome.isDone ? nil : answers[host] == nil ? silence + 1 : 0
                 if outcome.isDone { outcomes.append((host, outcome)) }
             }

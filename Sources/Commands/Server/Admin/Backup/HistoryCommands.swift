@@ -6,7 +6,6 @@ internal import BSON
 import Bytes
 internal import Cluster
 internal import Documents
-import Foundation
 import Model
 internal import Node
 import Storage
@@ -22,48 +21,38 @@ enum HistoryCommands {
     ]
 
     static let all: [NodeCommand] = [
-        NodeCommand(
+        .backupStep(
             "backuptime",
-            .look,
             "Return a time after all acknowledged writes, for a backup.",
             [
-                Argument("keyspaces", .texts, "The keyspaces. Default: all."),
+                BackupCommands.keyspaces,
                 // Whoever may read a database may open a change stream, which does the same.
                 Argument("start", .flag, "Start the histories that are missing."),
-            ],
-            needs: NodeCommand.onKeyspaces(.select)
-        ) { (arguments, context) throws(AdminFailure) in try await time(arguments, context) },
-        NodeCommand(
-            "backupchanges",
-            .look,
-            "Return the next writes between two results of backuptime, as mutations.",
-            spanArguments,
-            needs: NodeCommand.onKeyspaces(.select)
-        ) { (arguments, context) throws(AdminFailure) in try await changes(arguments, context) },
-        NodeCommand(
+            ]
+        ) { try await time($0, $1) },
+        .backupStep("backupchanges", "Return the next writes between two results of backuptime, as mutations.", spanArguments) {
+            try await changes($0, $1)
+        },
+        .backupStep(
             "backuprecords",
-            .look,
             "Return the next writes and changes of the catalog between two times.",
             spanArguments + [
                 Argument("image", .text, "before or after: which state of a written row to return."),
                 Argument("ids", .texts, "The ids of the tables whose writes are wanted."),
                 Argument("all", .flag, "Return the writes of all tables."),
-            ],
-            needs: NodeCommand.onKeyspaces(.select)
-        ) { (arguments, context) throws(AdminFailure) in try await records(arguments, context) },
-        NodeCommand(
+            ]
+        ) { try await records($0, $1) },
+        .backupStep(
             "countchanges",
-            .look,
             "Count the next inserts, updates and deletes between two times, by second.",
-            spanArguments + [Argument("collection", .text, "Only this collection or table. Default: all.")],
-            needs: NodeCommand.onKeyspaces(.select)
-        ) { (arguments, context) throws(AdminFailure) in try await counts(arguments, context) },
+            spanArguments + [Argument("collection", .text, "Only this collection or table. Default: all.")]
+        ) { try await counts($0, $1) },
     ]
 
-    private static func time(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupTime {
+    private static func time(_ arguments: AdminArguments, _ context: AdminContext) async throws -> BackupTime {
         let keyspaces = arguments.texts("keyspaces")
-        var closed = try await retrying(context) { () async throws(DocumentError) in
-            if arguments.flag("start", default: false) { try await context.documents.startHistories(of: keyspaces) }
+        var closed = try await retrying(context) {
+            if arguments.flag("start") { try await context.documents.startHistories(of: keyspaces) }
             return try await context.documents.closeHistories(among: keyspaces)
         }
         closed.cluster = await context.clusterIdentity()
@@ -71,83 +60,71 @@ enum HistoryCommands {
         return closed
     }
 
-    private static func span(_ arguments: AdminArguments) throws(AdminFailure) -> HistorySpan {
+    private static func span(_ arguments: AdminArguments) throws -> HistorySpan {
         guard let database = arguments.text("keyspace"), let start = arguments.text("after").flatMap({ Int64($0) }),
             let end = arguments.text("until").flatMap({ Int64($0) }), 0 <= start, start <= end, end < .max
         else { throw AdminFailure(.badRequest, "expected a keyspace, and results of backuptime as after and until") }
         return (database, start, end, arguments.text("from") == nil ? nil : try arguments.bytes("from"))
     }
 
-    private static func changes(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupChanges {
+    private static func changes(_ arguments: AdminArguments, _ context: AdminContext) async throws -> HistoryPage {
         let span = try span(arguments)
-        let page = try await retrying(context) { () async throws(DocumentError) in
+        let page = try await retrying(context) {
             try await context.documents.records(in: span, image: .after, of: nil, for: arguments.principal)
         }
         let records = page?.records ?? []
-        func mutations(of kind: BackupRecord.Kind) throws(AdminFailure) -> [BackupChanges.Table] {
-            try Dictionary(grouping: records.filter { $0.kind == kind }, by: \.table).map { (id, writes) throws(AdminFailure) in
+        func mutations(of kind: BackupRecord.Kind) throws -> [HistoryPage.Table] {
+            try Dictionary(grouping: records.filter { $0.kind == kind }, by: \.table).map { id, writes in
                 // A restore gives the rows its own table, so any storage id will do.
                 var mutation = MutationWriter()
                 mutation.begin(table: id)
                 for write in writes { write.key.withView { key in write.value.withView { mutation.add(key: key, value: $0) } } }
                 let bytes = mutation.bytes.array
                 // A row of a CQL table replaces the saved one, so it must stay whole.
-                let blocks =
-                    kind == .row ? [Data(bytes).base64EncodedString()] : try BackupCommands.blocks(of: bytes, span.database)
-                return BackupChanges.Table(id: id.description, blocks: blocks)
+                let blocks = kind == .row ? [bytes.base64] : try BackupCommands.blocks(of: bytes, span.database)
+                return HistoryPage.Table(id: id.description, blocks: blocks)
             }
         }
-        var answer = BackupChanges()
-        answer.isLost = page == nil
-        answer.next = page?.next.map { Data($0).base64EncodedString() }
+        var answer = HistoryPage(isLost: page == nil, next: page?.next?.base64)
         answer.tables = try mutations(of: .document)
         answer.rows = try mutations(of: .row)
         answer.gaps = records.filter { [.gap, .load, .truncate].contains($0.kind) }.map(\.table.description)
         return answer
     }
 
-    private static func records(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> BackupRecords {
+    private static func records(_ arguments: AdminArguments, _ context: AdminContext) async throws -> HistoryPage {
         let ids = arguments.texts("ids").compactMap { Model.UUID($0) }
         guard let image = RecordImage(rawValue: arguments.text("image") ?? ""), ids.count == arguments.texts("ids").count else {
             throw AdminFailure(.badRequest, "expected before or after as image, and UUIDs as ids")
         }
-        let tables = arguments.flag("all", default: false) ? nil : Set(ids)
+        let tables = arguments.flag("all") ? nil : Set(ids)
         let span = try span(arguments)
-        let page = try await retrying(context) { () async throws(DocumentError) in
+        let page = try await retrying(context) {
             try await context.documents.records(in: span, image: image, of: tables, for: arguments.principal)
         }
-        var answer = BackupRecords()
+        var answer = HistoryPage(isLost: page == nil, next: page?.next?.base64)
         answer.times = page?.times
-        answer.isLost = page == nil
-        answer.next = page?.next.map { Data($0).base64EncodedString() }
         let records = page?.records ?? []
-        answer.records = Data(BackupRecord.encoded(records.filter { !$0.isDefinition })).base64EncodedString()
-        answer.definitions = Data(BackupRecord.encoded(records.filter(\.isDefinition))).base64EncodedString()
+        answer.records = BackupRecord.encoded(records.filter { !$0.isDefinition }).base64
+        answer.definitions = BackupRecord.encoded(records.filter(\.isDefinition)).base64
         return answer
     }
 
-    private static func counts(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> ChangeCounts {
+    private static func counts(_ arguments: AdminArguments, _ context: AdminContext) async throws -> HistoryPage {
         let span = try span(arguments)
-        let page = try await retrying(context) { () async throws(DocumentError) in
+        let page = try await retrying(context) {
             try await context.documents.countChanges(in: span, of: arguments.text("collection"))
         }
-        var answer = ChangeCounts()
-        answer.isLost = page == nil
-        answer.next = page?.next.map { Data($0).base64EncodedString() }
+        var answer = HistoryPage(isLost: page == nil, next: page?.next?.base64)
         answer.seconds = page?.seconds ?? []
         return answer
     }
 
     /// Repeats a read after timeouts and overloads, which must not end a backup of hours.
-    private static func retrying<Value>(
-        _ context: AdminContext,
-        _ read: () async throws(DocumentError) -> Value
-    ) async throws(AdminFailure) -> Value {
-        var delay: Int = 100
+    private static func retrying<Value>(_ context: AdminContext, _ read: () async throws -> Value) async throws -> Value {
+        var delay = 100
         while true {
-            do throws(DocumentError) {
-                return try await read()
-            } catch {
+            do { return try await read() } catch let error as DocumentError {
                 guard [.exceededTimeLimit, .temporarilyUnavailable].contains(error.code), delay < 20_000 else {
                     throw AdminFailure(.failed, "cannot read the history: \(error.message)")
                 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Access
-import AdminProtocol
 internal import Environment
 import Model
 internal import Node
@@ -19,8 +18,8 @@ final class LastBackup: Sendable {
     /// What a follower has said about each table that it does not cover.
     private let notes: Mutex<[String: String]> = Mutex([:])
 
-    private var file: SmallFile {
-        SmallFile(path: "\(node.options.dataDirectory)/\(fileName)", fileSystem: node.environment.fileSystem)
+    private func file(_ name: String) -> SmallFile {
+        SmallFile(path: "\(node.options.dataDirectory)/\(name)", fileSystem: node.environment.fileSystem)
     }
 
     /// In seconds since 1970; 0 if there was none, or the file is unreadable.
@@ -31,35 +30,26 @@ final class LastBackup: Sendable {
     init(_ node: Node, fileName: String) {
         self.node = node
         self.fileName = fileName
-        let text: String = String(decoding: (try? file.read(limit: 32)) ?? [], as: UTF8.self)
+        let text: String = String(decoding: (try? file(fileName).read(limit: 32)) ?? [], as: UTF8.self)
         seconds.withLock { $0 = Int64(text.dropLast()) ?? 0 }
     }
 
-    func record(age: Int64) throws(AdminFailure) {
+    func record(age: Int64) throws {
         let now: Int64 = node.environment.clock.secondsSinceEpoch()
-        do {
-            try seconds.withLock { seconds in
-                // A time in the future comes from a clock that was wrong.
-                seconds = max(seconds <= now ? seconds : 0, now - age)
-                try file.write(Array("\(seconds)\n".utf8))
-            }
-        } catch {
-            throw AdminFailure(.failed, "\(error)")
+        try seconds.withLock { seconds in
+            // A time in the future comes from a clock that was wrong.
+            seconds = max(seconds <= now ? seconds : 0, now - age)
+            try file(fileName).write(Array("\(seconds)\n".utf8))
         }
     }
 
     /// Adds a backup to those that the data folder has served, and returns them. A copy of the folder lacks the later ones.
-    func remember(_ id: String) throws(AdminFailure) -> [String] {
-        let list = SmallFile(path: "\(node.options.dataDirectory)/backup-ids", fileSystem: node.environment.fileSystem)
-        do {
-            return try seconds.withLock { _ in
-                let known = String(decoding: (try? list.read(limit: 1 << 20)) ?? [], as: UTF8.self).split(separator: "\n")
-                let ids = known.suffix(Self.idsMax - 1).map(String.init) + [id]
-                try list.write(Array(ids.joined(separator: "\n").utf8))
-                return ids
-            }
-        } catch {
-            throw AdminFailure(.failed, "\(error)")
+    func remember(_ id: String) throws -> [String] {
+        try seconds.withLock { _ in
+            let known = String(decoding: (try? file("backup-ids").read()) ?? [], as: UTF8.self).split(separator: "\n")
+            let ids = known.suffix(Self.idsMax - 1).map(String.init) + [id]
+            try file("backup-ids").write(Array(ids.joined(separator: "\n").utf8))
+            return ids
         }
     }
 

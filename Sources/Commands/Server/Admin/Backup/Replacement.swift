@@ -12,7 +12,7 @@ internal import Node
 /// Until the swap, clients see the old tables as they are, so an interrupted restore harms nothing.
 struct Replacement: Sendable {
     let saved: Schema
-    let target: RestoreTarget
+    let context: AdminContext
 
     /// The saved schema under the staging names. The rows fill the materialized views too.
     var staged: Schema {
@@ -21,7 +21,7 @@ struct Replacement: Sendable {
         for table in saved.tables {
             let name = TableSchema.stagingName(for: table.name)
             let indexes = table.indexes.map { $0.definition == nil ? $0.renamed("\(name)_\($0.id)") : $0 }
-            let masks = target.context.node.masks(restoring: table)
+            let masks = context.node.masks(restoring: table)
             var options = table.options
             // One node's tombstones must outlast the arrival of the rows that they hide in another node's snapshot.
             if table.view == nil { options.tombstoneGC = ["mode": "disabled"] }
@@ -70,22 +70,18 @@ struct Replacement: Sendable {
             }
         }
         guard conflicts.isEmpty else { return conflicts }
-        return target.plan(into: revertingTypes(in: schema)) { plan in
+        return context.restorePlan(into: revertingTypes(in: schema)) { plan in
             for edit in droppingOldTables(in: schema) { plan.apply(edit) }
-            for name in saved.keyspaceNames { saved.keyspaces[name].map { plan.add($0, cluster: target.fit) } }
+            for name in saved.keyspaceNames { saved.keyspaces[name].map { plan.add($0, cluster: context.replicationFit) } }
         }.conflicts
     }
 
     /// The edits that put the staging tables in the place of the old ones, and the events that they need.
     ///
-    /// `roles` have the grants that stay. `staging` returns the finished staging table of a saved table.
-    func swap(
-        in schema: Schema,
-        roles: [RoleSchema],
-        staging: (TableSchema) throws(RestoreError) -> TableSchema
-    ) throws(RestoreError) -> (edits: [SchemaEdit], events: [RestoreEvent]) {
+    /// `roles` have the grants that stay. `staging` has the finished staging table of each saved base table.
+    func swap(_ staging: [TableSchema], in schema: Schema, roles: [RoleSchema]) throws -> ([SchemaEdit], [RestoreEvent]) {
         let conflicts = conflicts(in: schema)
-        guard conflicts.isEmpty else { throw .conflicts(conflicts) }
+        guard conflicts.isEmpty else { throw RestoreError.conflicts(conflicts) }
         var edits = droppingOldTables(in: schema)
         // A drop takes the grants on its table with it.
         let replaced = saved.tables.map { Resource.table(keyspace: $0.keyspace, name: $0.name) }
@@ -95,8 +91,7 @@ struct Replacement: Sendable {
         let final = revertingTypes(in: schema)
         let types = saved.keyspaceNames.flatMap { final.keyspaces[$0]?.typesInOrder ?? [] }
         var events: [RestoreEvent?] = []
-        for table in saved.baseTables {
-            let filled = try staging(table)
+        for (table, filled) in zip(saved.baseTables, staging) {
             let indexes = filled.indexes.map { index in
                 index.definition == nil ? index.renamed(table.indexes.first { $0.id == index.id }?.name ?? index.name) : index
             }
@@ -105,19 +100,19 @@ struct Replacement: Sendable {
             options.extensions[table.successorMark.key] = nil
             let renamed = filled.changing(name: table.name, options: options, indexes: indexes).replacing(types)
             // The old table may have got a mask while the rows were loaded.
-            let new = renamed.changing(masks: target.context.node.masks(restoring: renamed))
+            let new = renamed.changing(masks: context.node.masks(restoring: renamed))
             edits += [.dropTable(keyspace: filled.keyspace, name: filled.name), .putTable(new)]
             events.append(RestoreEvent(new, schema.table(table.keyspace, table.name) == nil ? .created : .replaced))
             for view in saved.views(of: table) {
                 let name = TableSchema.stagingName(for: view.name)
-                guard let built = schema.table(view.keyspace, name) else { throw .refused("\(view.keyspace).\(name) was dropped") }
+                guard let built = schema.table(view.keyspace, name) else {
+                    throw RestoreError("\(view.keyspace).\(name) was dropped")
+                }
                 edits.append(.dropTable(keyspace: view.keyspace, name: name))
                 edits.append(.putTable(built.changing(name: view.name, masks: new.masks).replacing(types)))
             }
         }
-        let plan = target.plan(into: schema) { plan in
-            for edit in edits { plan.apply(edit) }
-        }
+        let plan = context.restorePlan(into: schema) { for edit in edits { $0.apply(edit) } }
         return (plan.edits, events.compactMap { $0 })
     }
 

@@ -22,47 +22,45 @@ struct Restore: Sendable {
     let saved: Schema
     /// Nil for a merge of snapshots. Each node does that on its own, so none knows when a table is complete.
     private let mark: String?
-    private let target: RestoreTarget
+    private let context: AdminContext
     /// Set with `--replace`.
     private let replacement: Replacement?
 
-    private var node: Node { target.context.node }
+    private var node: Node { context.node }
 
-    init(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) {
+    init(_ arguments: AdminArguments, _ context: AdminContext) throws {
         let originals = try arguments.text("original") == nil ? nil : arguments.savedSchema("original")
-        let replaces = arguments.flag("replace", default: false)
+        let replaces = arguments.flag("replace")
         try self.init(arguments.savedSchema(), originals: originals, mark: Self.mark(arguments), replaces: replaces, context)
     }
 
     /// For the tables of one node's snapshots, or of all nodes'. With a mark, they replace the present ones.
-    init(snapshots tables: [TableSchema], mark: String?, _ context: AdminContext) throws(AdminFailure) {
+    init(snapshots tables: [TableSchema], mark: String?, _ context: AdminContext) throws {
         let keyspaces = context.node.schema.visibleKeyspaces
         var saved = Schema()
         for table in tables {
             if let known = saved.table(table.keyspace, table.name) {
                 if known.id == table.id, known.columns == table.columns { continue }
-                throw AdminFailure(.conflicts(["the nodes' snapshots have different definitions of \(table.qualifiedName)"]))
+                throw RestoreError.conflicts(["the nodes' snapshots have different definitions of \(table.qualifiedName)"])
             }
             guard let keyspace = keyspaces[table.keyspace] else {
-                throw AdminFailure(.conflicts(["the keyspace \(table.keyspace) does not exist; create it first"]))
+                throw RestoreError.conflicts(["the keyspace \(table.keyspace) does not exist; create it first"])
             }
-            var edits: [SchemaEdit] = [
+            saved.apply([
                 .putKeyspace(name: keyspace.name, replication: keyspace.replication, durableWrites: keyspace.durableWrites)
-            ]
-            edits += table.userTypes.map(SchemaEdit.putType) + [.putTable(table)]
+            ])
+            saved.apply(table.userTypes.map(SchemaEdit.putType) + [.putTable(table)])
             // Snapshots hold no materialized views, so the present ones are built again if the columns are still the same.
             if mark != nil, let old = keyspace.tables[table.name], old.columns == table.columns {
-                edits += keyspace.views(of: old).map {
-                    .putTable($0.moved(to: $0.keyspace, name: $0.name, id: $0.id, base: table.id))
-                }
+                saved.apply(
+                    keyspace.views(of: old).map { .putTable($0.moved(to: $0.keyspace, name: $0.name, id: $0.id, base: table.id)) }
+                )
             }
-            for edit in edits { saved.apply(edit, version: saved.version) }
         }
         try self.init(saved, originals: nil, mark: mark, replaces: mark != nil, context)
     }
 
-    private init(_ schema: Schema, originals: Schema?, mark: String?, replaces: Bool, _ context: AdminContext) throws(AdminFailure)
-    {
+    private init(_ schema: Schema, originals: Schema?, mark: String?, replaces: Bool, _ context: AdminContext) throws {
         var schema = schema
         for var table in schema.baseTables {
             // With --as, only its storage id still names the original.
@@ -73,8 +71,8 @@ struct Restore: Sendable {
         }
         saved = schema
         self.mark = mark
-        target = RestoreTarget(context: context)
-        replacement = replaces ? Replacement(saved: schema, target: target) : nil
+        self.context = context
+        replacement = replaces ? Replacement(saved: schema, context: context) : nil
         guard replacement == nil || context.node.proxy.isEnabled(.restoreEvents) else {
             throw AdminFailure(
                 .failed,
@@ -86,13 +84,13 @@ struct Restore: Sendable {
         }
     }
 
-    static func mark(_ arguments: AdminArguments) throws(AdminFailure) -> String {
+    static func mark(_ arguments: AdminArguments) throws -> String {
         guard let id = arguments.text("id").flatMap({ UUID($0) }) else { throw AdminFailure(.badRequest, "id: expected a UUID") }
         return id.digits
     }
 
     /// Refuses names that no client could create.
-    func checkNames() throws(AdminFailure) {
+    func checkNames() throws {
         for keyspace in saved.keyspaces.values {
             let collections: [TableSchema] = keyspace.tables.values.filter { $0.collection != nil }
             do throws(DocumentError) {
@@ -116,25 +114,25 @@ struct Restore: Sendable {
     /// - Parameters:
     ///   - check: has the user's options, and the findings about the source.
     ///   - snapshots: those that this node merges.
-    func begin(_ check: RestoreCheck, snapshots: [SavedTable] = []) async throws(AdminFailure) -> RestoreStep {
+    func begin(_ check: RestoreCheck, snapshots: [SavedTable] = []) async throws -> RestoreStep {
         let schema = node.schema
         let plan = plan(into: schema)
         let files = Dictionary(snapshots.map { ($0.table.qualifiedName, $0) }) { $1 }
         let unlinked = plan.translations.filter { files[$0.source.qualifiedName]?.links($0, plan, on: node) != true }
         let written = Set(mark == nil ? unlinked.map(\.target.keyspace) : saved.keyspaceNames)
         let merged = plan.translations.filter { schema.table(id: $0.target.id).map(isMarked) == false }
-        let obstacles = target.obstacles(toWriting: written, in: await node.placedSchema(of: plan))
+        let obstacles = context.obstacles(toWriting: written, in: await node.placedSchema(of: plan))
         var check = check
         check.conflicts += obstacles + (replacement?.conflicts(in: schema) ?? [])
-        check.add(plan, merged: merged, target)
+        check.add(plan, merged: merged, context)
         for translation in merged where !check.merges {
             if let snapshot = files[translation.source.qualifiedName] {
                 await check.compareRows(of: snapshot, translation, on: node)
             } else {
-                await check.requireEmpty(translation.target, target)
+                await check.requireEmpty(translation.target, context)
             }
         }
-        var step = describe(plan)
+        var step = describe()
         step.warnings = try check.verdict(canReplace: replacement == nil && obstacles.isEmpty && step.existing != [])
         step.warnings += replacement?.typeWarnings(in: schema) ?? []
         step.clusterIds = await node.clusterIDs().map(\.description)
@@ -142,9 +140,9 @@ struct Restore: Sendable {
         if mark != nil {
             try await trackNewDatabases(of: plan)
             // Also before the rows, since the restore may stop halfway.
-            try await target.noteMerge(into: merged.map(\.target))
+            try await context.noteMerge(into: merged.map(\.target))
         }
-        try await target.changeSchema { (schema) throws(RestoreError) in
+        try await context.restoreSchema { schema in
             // Without a swap, a dropped view is readable from this change on.
             let roles = replacement == nil ? grants(in: schema).remainingRoles.filter { $0 != schema.roles[$0.name] } : []
             return try self.plan(into: schema).checkedEdits() + roles.map(SchemaEdit.putRole)
@@ -155,15 +153,16 @@ struct Restore: Sendable {
     private func grants(in schema: Schema) -> ViewGrants { ViewGrants(saved: saved, present: schema, replaces: replacement != nil) }
 
     /// What the lines of a plan say about the present tables.
-    func describe(_ plan: RestorePlan) -> RestoreStep {
+    func describe() -> RestoreStep {
         let schema = node.schema
+        let plan = plan(into: schema)
         var step = RestoreStep()
         step.details = [:]
         for source in saved.tables {
             let named = destination(of: source)
             let filled = replacement == nil ? named.name : TableSchema.stagingName(for: named.name)
             guard let table = plan.schema.table(named.keyspace, filled) else { continue }
-            step.details?[named.qualifiedName] = target.details(of: table, savedAs: source, grants: grants(in: schema))
+            step.details?[named.qualifiedName] = context.details(of: table, savedAs: source, grants: grants(in: schema))
         }
         let existing = saved.tables.map(destination).filter { schema.table($0.keyspace, $0.name).map(isMarked) == false }
         let expiring = saved.tables.filter { !CollectionTables.indexes(of: $0, with: "expireAfterSeconds").isEmpty }
@@ -178,18 +177,17 @@ struct Restore: Sendable {
     }
 
     /// A stream over all databases would fail on one that has collections and no history.
-    private func trackNewDatabases(of plan: RestorePlan) async throws(AdminFailure) {
-        guard !target.context.documents.databasesWithHistory(among: ["admin"]).isEmpty else { return }
-        let keyspaces = plan.edits.filter { if case .putKeyspace = $0 { true } else { false } }
-        try await target.changeSchema { schema in
-            keyspaces.flatMap { (edit) -> [SchemaEdit] in
+    private func trackNewDatabases(of plan: RestorePlan) async throws {
+        guard !context.documents.databasesWithHistory(among: ["admin"]).isEmpty else { return }
+        try await context.restoreSchema { [edits = plan.edits] schema in
+            edits.flatMap { (edit) -> [SchemaEdit] in
                 guard case .putKeyspace(let name, _, _) = edit, !schema.hasKeyspace(name) else { return [] }
                 return [edit] + (schema.keyspaces[name]?.endingPlaceholder ?? [])
             }
         }
         for name in Set(saved.tables.filter { $0.collection != nil || $0.options.isTracked }.map(\.keyspace)).sorted() {
             do throws(DocumentError) {
-                try await target.context.documents.trackFromCreation(name)
+                try await context.documents.trackFromCreation(name)
             } catch {
                 throw AdminFailure(.failed, "cannot start the history of \(name): \(error.message)")
             }
@@ -198,7 +196,7 @@ struct Restore: Sendable {
 
     func plan(into schema: Schema) -> RestorePlan {
         let filled = replacement?.staged ?? saved
-        return target.plan(into: replacement?.revertingTypes(in: schema) ?? schema, reusesIDs: replacement == nil) { plan in
+        return context.restorePlan(into: replacement?.revertingTypes(in: schema) ?? schema, reusesIDs: replacement == nil) { plan in
             guard mark != nil else {
                 for table in saved.tables { plan.add(snapshot: table) }
                 return plan.addMasks()
@@ -208,7 +206,9 @@ struct Restore: Sendable {
             where replacement != nil && table.view == nil && !isMarked(table) {
                 for edit in Replacement.dropping(table, in: schema) { plan.apply(edit) }
             }
-            for keyspace in filled.keyspaceNames.compactMap({ filled.keyspaces[$0] }) { plan.add(keyspace, cluster: target.fit) }
+            for keyspace in filled.keyspaceNames.compactMap({ filled.keyspaces[$0] }) {
+                plan.add(keyspace, cluster: context.replicationFit)
+            }
             for table in plan.translations.map(\.target) {
                 let isCreated = schema.table(id: table.id) == nil
                 if isCreated || !isMarked(table) { plan.apply(.putTable(Self.marking(table, with: mark, isCreated: isCreated))) }
@@ -226,19 +226,13 @@ struct Restore: Sendable {
         return table.changing(options: options)
     }
 
-    static func load(_ arguments: AdminArguments, _ context: AdminContext) async throws(AdminFailure) -> RestoreStep {
-        let source: TableSchema = try arguments.decoded("table", TableSchema.decode)
-        let mark = try mark(arguments)
-        let block: [UInt8] = try arguments.bytes("block")
-        do throws(RestoreError) {
-            let isStaged = arguments.flag("replace", default: false)
-            let table = try markedTable(for: source, mark, isStaged: isStaged, in: context.node.schema)
-            var loader = try RowLoader(RowTranslation(from: source, to: table), on: context.node)
-            try await loader.load(block)
-            return RestoreStep(warnings: loader.needsRepair ? [RestoreTarget.repairWarning(for: table.keyspace)] : [])
-        } catch {
-            throw AdminFailure(error)
-        }
+    static func load(_ arguments: AdminArguments, _ context: AdminContext) async throws -> RestoreStep {
+        let source: TableSchema = try arguments.savedTable()
+        let block = try arguments.bytes("block")
+        let table = try markedTable(for: source, mark(arguments), isStaged: arguments.flag("replace"), in: context.node.schema)
+        var loader = try RowLoader(RowTranslation(from: source, to: table), on: context.node)
+        try await loader.load(block)
+        return RestoreStep(warnings: loader.needsRepair ? [AdminContext.repairWarning(for: table.keyspace)] : [])
     }
 
     private static func markedTable(
@@ -246,40 +240,36 @@ struct Restore: Sendable {
         _ mark: String?,
         isStaged: Bool,
         in schema: Schema
-    ) throws(RestoreError) -> TableSchema {
+    ) throws -> TableSchema {
         let name = isStaged ? TableSchema.stagingName(for: source.name) : source.name
         guard let table = schema.table(source.keyspace, name), table.options.extensions[TableSchema.restoreMark] == mark else {
-            throw .refused("\(source.keyspace).\(name) was dropped, or taken over by another restore")
+            throw RestoreError("\(source.keyspace).\(name) was dropped, or taken over by another restore")
         }
         return table
     }
 
-    func filledTable(for source: TableSchema, in schema: Schema) throws(RestoreError) -> TableSchema {
+    func filledTable(for source: TableSchema, in schema: Schema) throws -> TableSchema {
         try Self.markedTable(for: source, mark, isStaged: replacement != nil, in: schema)
     }
 
     /// The answer's warnings are unique indexes that had to be dropped.
-    func finish() async throws(AdminFailure) -> RestoreStep {
+    func finish() async throws -> RestoreStep {
         let sources = saved.baseTables
         var violations: [String] = []
         for source in sources {
-            let table: TableSchema
-            do throws(RestoreError) { table = try filledTable(for: source, in: node.schema) } catch { throw AdminFailure(error) }
-            violations += try await target.rebuildUniqueIndexes(of: [table], named: source.qualifiedName)
+            let table = try filledTable(for: source, in: node.schema)
+            violations += try await context.rebuildUniqueIndexes(of: [table], named: source.qualifiedName)
         }
-        try await target.changeSchema(notingRestores: { (schema) throws(RestoreError) in
-            if let replacement {
-                return try replacement.swap(in: schema, roles: grants(in: schema).remainingRoles) { (source) throws(RestoreError) in
-                    Self.marking(try filledTable(for: source, in: schema), with: nil)
-                }
-            }
-            let tables = try sources.map { (source) throws(RestoreError) in try filledTable(for: source, in: schema) }
+        try await context.restoreSchema(notingRestores: { schema in
+            let tables = try sources.map { try filledTable(for: $0, in: schema) }
+            let finished = tables.map { Self.marking($0, with: nil) }
+            if let replacement { return try replacement.swap(finished, in: schema, roles: grants(in: schema).remainingRoles) }
             let events = tables.compactMap { RestoreEvent($0, $0.options.extensions[Self.createdMark] == nil ? .merged : .created) }
-            return (tables.map { .putTable(Self.marking($0, with: nil)) }, events)
+            return (finished.map(SchemaEdit.putTable), events)
         })
         var step = RestoreStep(warnings: violations)
         let views = saved.tables.filter { $0.view != nil }.compactMap { node.schema.table($0.keyspace, $0.name) }
-        step.unbuilt = await target.awaitBuilds(of: views).map(\.qualifiedName)
+        step.unbuilt = await context.awaitBuilds(of: views).map(\.qualifiedName)
         return step
     }
 }

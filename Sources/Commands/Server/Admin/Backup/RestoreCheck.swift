@@ -29,7 +29,7 @@ struct RestoreCheck {
     var notes: [String] = []
 
     /// Throws the findings that the options do not accept. If there are none, returns the others as warnings, each once.
-    func verdict(canReplace: Bool = false) throws(AdminFailure) -> [String] {
+    func verdict(canReplace: Bool = false) throws -> [String] {
         let refusedChanges = acceptsChanges ? [] : changes
         let refusedRisks = acceptsRisks ? [] : risks.map { "\($0); pass --allow-inexact to accept that" }
         let refusals = conflicts + refusedRisks + refusedChanges
@@ -43,7 +43,7 @@ struct RestoreCheck {
     }
 
     /// - Parameter merged: the translations into tables that were there before the restore.
-    mutating func add(_ plan: RestorePlan, merged: [RowTranslation], _ target: RestoreTarget) {
+    mutating func add(_ plan: RestorePlan, merged: [RowTranslation], _ context: AdminContext) {
         conflicts += plan.conflicts
         notes += plan.warnings
         for translation in merged {
@@ -58,7 +58,7 @@ struct RestoreCheck {
             for column in translation.omittedColumns where !table.droppedColumns.contains(where: { $0.name == column.name }) {
                 conflicts.append("\(name) lacks the saved column \(column.name) \(column.type); add it, or drop the table")
             }
-            if target.endsHistory(table) { notes.append("below feature level 4, this restarts the history of \(table.keyspace)") }
+            if context.endsHistory(table) { notes.append("below feature level 4, this restarts the history of \(table.keyspace)") }
             for index in CollectionTables.indexes(of: table, with: "unique") where isDryRun && merges {
                 notes.append("the unique index \(index) of \(name) will be dropped if the merged documents violate it")
             }
@@ -103,16 +103,16 @@ struct RestoreCheck {
     }
 
     /// The node cannot compare the rows that the tool has yet to send.
-    mutating func requireEmpty(_ table: TableSchema, _ target: RestoreTarget) async {
-        let node = target.context.node
-        guard target.obstacles(toWriting: [table.keyspace], in: node.schema).isEmpty else { return }
+    mutating func requireEmpty(_ table: TableSchema, _ context: AdminContext) async {
+        let node = context.node
+        guard context.obstacles(toWriting: [table.keyspace], in: node.schema).isEmpty else { return }
         do throws(ProxyError) {
             if try await !RowExport(table, at: .all, on: node).isEmpty() {
                 conflicts.append(
                     "\(table.qualifiedName) already contains data or deletions; pass --as to restore beside it "
                         + "(without --at, --merge lets its newer writes and deletions win)"
                 )
-            } else if target.endsHistory(table) {
+            } else if context.endsHistory(table) {
                 conflicts.append(
                     "\(table.qualifiedName) exists, and below feature level 4 a restore into it deletes the history of its database; "
                         + "pass --as with a new name, or --merge"

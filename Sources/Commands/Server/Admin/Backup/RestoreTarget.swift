@@ -13,14 +13,11 @@ internal import Node
 internal import TextFormat
 
 /// The cluster that a backup or snapshot is restored into: the steps that both have in common.
-struct RestoreTarget: Sendable {
-    let context: AdminContext
-
-    private var node: Node { context.node }
+extension AdminContext {
     private var members: [NodeRecord] { node.coordinator?.view.nodes.filter { $0.state.ownsTokens } ?? [] }
 
-    var fit: ReplicationFit {
-        let dataCenters: [String] = members.isEmpty ? [context.system.dataCenter] : members.map(\.location.dataCenter)
+    var replicationFit: ReplicationFit {
+        let dataCenters: [String] = members.isEmpty ? [system.dataCenter] : members.map(\.location.dataCenter)
         let counts = Dictionary(dataCenters.map { ($0, 1) }, uniquingKeysWith: +)
         return ReplicationFit(nodes: counts, canColocate: node.proxy.isEnabled(.colocation))
     }
@@ -28,7 +25,7 @@ struct RestoreTarget: Sendable {
     func newID() -> UUID { UUID(random: node.environment.random.next(), node.environment.random.next()) }
 
     /// Plans with `add`, and adds the hidden tables that new collections need.
-    func plan(into schema: Schema, reusesIDs: Bool = true, _ add: (inout RestorePlan) -> Void) -> RestorePlan {
+    func restorePlan(into schema: Schema, reusesIDs: Bool = true, _ add: (inout RestorePlan) -> Void) -> RestorePlan {
         var plan: RestorePlan = RestorePlan(into: schema, reusesIDs: reusesIDs, newID: newID)
         add(&plan)
         for table in CollectionTables.missingTables(in: plan.schema, newID: newID) { plan.apply(.putTable(table)) }
@@ -91,13 +88,11 @@ struct RestoreTarget: Sendable {
     /// Why rows cannot be written to a majority of the replicas of these keyspaces.
     func obstacles(toWriting keyspaces: Set<String>, in schema: Schema) -> [String] {
         guard !keyspaces.isEmpty else { return [] }
-        var obstacles: [String] = []
-        if context.isDrained { obstacles.append("this node is drained; restart it") }
+        var obstacles = isDrained ? ["this node is drained; restart it"] : []
         for keyspace in keyspaces.sorted().compactMap({ schema.keyspaces[$0] }) {
-            if !fit.hasQuorum(keyspace.replication) {
-                obstacles.append(
-                    "\(keyspace.name) has too few nodes for its replication \(ReplicationFit.text(keyspace.replication)); alter it"
-                )
+            if !replicationFit.hasQuorum(keyspace.replication) {
+                let factors = ReplicationFit.text(keyspace.replication)
+                obstacles.append("\(keyspace.name) has too few nodes for its replication \(factors); alter it")
                 continue
             }
             obstacles += missingNodes(for: keyspace.replication).map {
@@ -128,46 +123,31 @@ struct RestoreTarget: Sendable {
     }
 
     /// Applies edits as one schema change, and tells clients of new objects.
-    func changeSchema(_ edits: @escaping @Sendable (Schema) throws(RestoreError) -> [SchemaEdit]) async throws(AdminFailure) {
+    func restoreSchema(_ edits: @escaping @Sendable (Schema) throws -> [SchemaEdit]) async throws {
         let old: Schema = node.schema
-        let result: Result<Schema, SchemaChangeError<RestoreError>> = await withCheckedContinuation { continuation in
-            node.changeSchema(edits) { continuation.resume(returning: $0) }
-        }
-        let new: Schema = try result.mapError { AdminFailure(RestoreError($0)) }.get()
-        for edit in old.edits(toBecome: new, keeping: SchemaText.systemKeyspaces) {
-            switch edit {
-            case .putKeyspace(let name, _, _): context.clients.tell(SchemaNotice(.created, keyspace: name, target: .keyspace))
-            case .putType(let type): context.clients.tell(SchemaNotice(.created, keyspace: type.keyspace, target: .type(type.name)))
-            case .putTable(let table) where !CollectionTables.isHidden(table):
-                let kind: SchemaNotice.Kind = old.table(table.keyspace, table.name) == nil ? .created : .updated
-                context.clients.tell(SchemaNotice(kind, keyspace: table.keyspace, target: .table(table.name)))
-            case .dropTable(let keyspace, let name) where old.table(keyspace, name).map(CollectionTables.isHidden) == false:
-                context.clients.tell(SchemaNotice(.dropped, keyspace: keyspace, target: .table(name)))
-            default: break
-            }
-        }
+        let new = try await completion { node.changeSchema(edits, done: $0) }.mapError { RestoreError.cause(of: $0) }.get()
+        let applied = old.edits(toBecome: new, keeping: SchemaText.systemKeyspaces)
+        for notice in SchemaNotice.notices(of: applied, after: old) { clients.tell(notice) }
     }
 
     /// Applies edits as one schema change, and puts its events and those of the restore into the histories.
-    func changeSchema(
-        notingRestores plan: @escaping @Sendable (Schema) throws(RestoreError) -> (edits: [SchemaEdit], events: [RestoreEvent])
-    ) async throws(AdminFailure) {
+    func restoreSchema(notingRestores plan: @escaping @Sendable (Schema) throws -> ([SchemaEdit], [RestoreEvent])) async throws {
         let hasEvents = node.proxy.isEnabled(.restoreEvents)
-        try await changeSchema { (schema) throws(RestoreError) in
+        try await restoreSchema { schema in
             let (edits, events) = try plan(schema)
             // Nodes of release 0.2.0 would let their streams pass the event, which is right only for a new table.
             guard hasEvents || events.allSatisfy({ $0.kind == .created }) else {
                 return edits + schema.restartingHistories(of: Set(events.map(\.keyspace)).sorted())
             }
-            return RestoreEvent.adding(events, to: edits, in: schema, of: context.documents)
+            return RestoreEvent.adding(events, to: edits, in: schema, of: self.documents)
         }
-        await context.documents.writeCatalogEvents()
+        await documents.writeCatalogEvents()
     }
 
     /// Makes change streams and snapshot reads of these tables fail: restored rows are in no history.
-    func noteMerge(into tables: [TableSchema]) async throws(AdminFailure) {
+    func noteMerge(into tables: [TableSchema]) async throws {
         let events = tables.filter { TrackedKeyspace($0.keyspace, in: node.schema) != nil }.compactMap { RestoreEvent($0, .merged) }
-        if !events.isEmpty { try await changeSchema(notingRestores: { _ in ([], events) }) }
+        if !events.isEmpty { try await restoreSchema(notingRestores: { _ in ([], events) }) }
     }
 
     /// Whether a restore into this existing table makes its database's history start anew.
@@ -184,18 +164,18 @@ struct RestoreTarget: Sendable {
             return members.filter { $0.id != coordinator.view.local && coordinator.peers.isReachable($0.id) }
                 .allSatisfy { coordinator.peers.hasBuilt(view, on: $0.id) == true }
         }
-        for _ in 0..<600 where !views.allSatisfy(isBuilt) { await context.wait(milliseconds: 50) }
+        for _ in 0..<600 where !views.allSatisfy(isBuilt) { await wait(milliseconds: 50) }
         return views.filter { !isBuilt($0) }
     }
 
     /// Rebuilds the unique indexes of restored collections, and returns those that had to be dropped.
     ///
     /// - Parameter name: what messages call a staging table.
-    func rebuildUniqueIndexes(of tables: [TableSchema], named name: String? = nil) async throws(AdminFailure) -> [String] {
+    func rebuildUniqueIndexes(of tables: [TableSchema], named name: String? = nil) async throws -> [String] {
         var violations: [String] = []
         for table in tables where table.collection != nil {
             do throws(DocumentError) {
-                try await context.documents.rebuildClaims(of: table.id, all: true)
+                try await documents.rebuildClaims(of: table.id, all: true)
             } catch {
                 let text: String = "\(name ?? table.qualifiedName): \(error.message)"
                 guard error.code == .duplicateKey else { throw AdminFailure(.failed, text) }
@@ -207,5 +187,5 @@ struct RestoreTarget: Sendable {
 }
 
 extension AdminFailure {
-    init(_ error: RestoreError) { self.init(.failed, error.description) }
+    init(_ error: any Error) { self = error as? AdminFailure ?? AdminFailure(.failed, "\(error)") }
 }

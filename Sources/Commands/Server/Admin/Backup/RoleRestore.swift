@@ -16,72 +16,63 @@ struct RoleRestore: Sendable {
     private let names: Set<String>
     /// The qualified names of the tables that the restore creates.
     private let created: Set<String>
-    private let isGrantsOnly: Bool
-    private let replaces: Bool
-    private let principal: Principal
-    private let isDryRun: Bool
+    private let arguments: AdminArguments
     private let context: AdminContext
 
     private var node: Node { context.node }
+    private var isDryRun: Bool { arguments.flag("dry_run") }
     private var saved: Roles { source.roles }
 
-    init(_ arguments: AdminArguments, _ context: AdminContext) throws(AdminFailure) {
+    init(_ arguments: AdminArguments, _ context: AdminContext) throws {
         source = try arguments.savedSchema()
         names = Set(arguments.texts("names"))
         created = Set(arguments.texts("created"))
-        isGrantsOnly = arguments.flag("grants_only", default: false)
-        replaces = arguments.flag("replace", default: false)
-        principal = arguments.principal
-        isDryRun = arguments.flag("dry_run", default: false)
+        self.arguments = arguments
         self.context = context
         if let problem = saved.all.lazy.compactMap({ Roles.problem(withName: $0.name) }).first {
             throw AdminFailure(.badRequest, "schema: \(problem)")
         }
     }
 
-    func run() async throws(AdminFailure) -> RestoreStep {
+    func run() async throws -> RestoreStep {
         // Anybody else could make a superuser from a backup of their own making.
-        guard node.privileges(of: principal).isSuperuser else {
+        guard node.privileges(of: arguments.principal).isSuperuser else {
             let text = "the backup's users, roles and grants are not restored; only a superuser can do that"
             guard names.isEmpty else { throw AdminFailure(.failed, text) }
             return RestoreStep(warnings: [text])
         }
         let step = plan(for: node.schema).step
         guard !isDryRun else { return step }
-        try await RestoreTarget(context: context).changeSchema { plan(for: $0).edits }
-        for name in step.roles ?? [] {
-            let resource: String = "\(Resource.role(name))"
-            node.audit.record(
-                AuditEvent(.roleChange, user: principal.name, client: nil, port: .admin, action: "restore role", resource: resource)
-            )
+        try await context.restoreSchema { plan(for: $0).edits }
+        let user = arguments.principal.name
+        for role in (step.roles ?? []).map(Resource.role) {
+            let event = AuditEvent(.roleChange, user: user, client: nil, port: .admin, action: "restore role", resource: "\(role)")
+            node.audit.record(event)
         }
         return step
     }
 
     private func plan(for schema: Schema) -> (edits: [SchemaEdit], step: RestoreStep) {
-        let own = Privileges(principal, in: schema).roles.map(\.name)
+        let own = Privileges(arguments.principal, in: schema).roles.map(\.name)
         var result = schema
         var step = RestoreStep()
         var restored: [RoleSchema] = []
         var kept: [String] = []
-        for role in saved.all where !isGrantsOnly && (names.isEmpty || names.contains(role.name)) {
+        for role in saved.all where !arguments.flag("grants_only") && (names.isEmpty || names.contains(role.name)) {
             let existing = result.roles.conflict(withNew: role.name)
             if let existing, existing == Self.copy(of: role, id: existing.id) { continue }
-            if let existing, !replaces || existing.name != role.name || own.contains(role.name) {
+            if let existing, !arguments.flag("replace") || existing.name != role.name || own.contains(role.name) {
                 kept.append(AdminService.quoted(role.name))
                 continue
             }
             // A new id keeps out the connections of a dropped role, and those that logged in with another password.
             let id = existing?.verifier == role.verifier ? existing?.id : nil
-            let copy = Self.copy(of: role, id: id ?? RestoreTarget(context: context).newID())
+            let copy = Self.copy(of: role, id: id ?? context.newID())
             restored.append(copy)
             result.apply(.putRole(copy), version: result.version)
         }
-        if !kept.isEmpty {
-            step.warnings = [
-                "existing roles keep their own passwords and grants, not the saved ones: \(kept.joined(separator: ", "))"
-            ]
-        }
+        let list = kept.joined(separator: ", ")
+        if !kept.isEmpty { step.warnings = ["existing roles keep their own passwords and grants, not the saved ones: \(list)"] }
         for var role in restored {
             // A grant on something that is missing would apply to whatever gets its name later. A dry run has not created the tables.
             let unused = role.grants.keys.filter { !Self.exists($0, in: result) && !(isDryRun && brings($0)) }
@@ -156,10 +147,8 @@ struct RoleRestore: Sendable {
     private func removeWiderMemberships(in result: inout Schema, before: Roles, restored: Set<String>) -> [String] {
         var warnings: [String] = []
         // A role comes before its members, which then need not leave it.
-        let ordered = result.roles.all.map { (role: $0, depth: result.roles.inherited(by: $0).count) }.sorted {
-            $0.depth < $1.depth
-        }
-        for var role in ordered.map(\.role) {
+        let depths = result.roles.all.map { (role: $0, depth: result.roles.inherited(by: $0).count) }
+        for var role in depths.sorted(by: { $0.depth < $1.depth }).map(\.role) {
             var had: Set<String> = []
             for roles in restored.contains(role.name) || isSaved(role) ? [before, saved] : [before] {
                 if roles[role.name]?.canLogin == true || !role.canLogin { had.formUnion(roles.rights(of: role.name)) }

@@ -27,7 +27,7 @@ struct SavedTable: Sendable {
         return missing.isEmpty ? 100 : min(Int(100 - missing.reduce(0, +) / 0x1p64 * 100), 99)
     }
 
-    static func all(for request: SnapshotRestore.Request, _ context: AdminContext) async throws(AdminFailure) -> [SavedTable] {
+    static func all(for request: SnapshotRestore.Request, _ context: AdminContext) async throws -> [SavedTable] {
         let listed = try await context.snapshots()
         let named = listed.filter(request.includes)
         // A table that was truncated since may have another of that name: the last one is meant.
@@ -36,18 +36,16 @@ struct SavedTable: Sendable {
         }
         var all: [SavedTable] = []
         for (_, facts) in latest.sorted(by: { $0.key < $1.key }) {
-            let contents = try await context.onSnapshots { (store) throws(SnapshotError) in try store.contents(of: facts) }
+            let contents = try await context.onSnapshots { store in try store.contents(of: facts) }
             // Release 0.4.0 saved these too, and a replacement needs their names.
             if latest.count > 1, TableSchema.isStaging(name: contents.table.name) { continue }
-            if contents.table.view != nil {
-                // A scrub may have kept it beside its table.
-                if latest.count > 1 { continue }
-                throw AdminFailure(.ofView(contents.table.qualifiedName))
-            }
+            // A scrub may have kept a view beside its table.
+            if latest.count > 1, contents.table.view != nil { continue }
+            if contents.table.view != nil { throw RestoreError.ofView(contents.table.qualifiedName) }
             do {
                 try await context.node.readingFiles { try SnapshotReader.verify(contents, fileSystem: $0) }
             } catch {
-                throw AdminFailure(.conflicts(["\(error); copy it again, or replace it with the output of tholos sstable salvage"]))
+                throw RestoreError.conflicts(["\(error); copy it again, or replace it with the output of tholos sstable salvage"])
             }
             let automatic = listed.last { $0.isAutomatic && $0.tableFolderName == facts.tableFolderName && $0 != facts }
             var saved = SavedTable(
@@ -85,16 +83,17 @@ struct SavedTable: Sendable {
     /// Snapshots from before release 0.4.0 do not tell whether rows of other nodes' ranges were this node's then, or stale leftovers.
     ///
     /// They can be left out if the snapshots of their present owners have the same partitions.
-    private mutating func judgeForeignRows(_ context: AdminContext) async throws(AdminFailure) {
+    private mutating func judgeForeignRows(_ context: AdminContext) async throws {
         let foreign = TokenRange.subtract([.all], tokens)
         let present = context.node.schema.table(table.keyspace, table.name)
         let isRecreated = present != nil && present?.id != table.id
         // This node's ranges say nothing about a snapshot of another cluster.
         let isCopied = isRecreated && context.isCopiedSinceStart(facts) && !context.node.remembers(table)
         var isSettled = true
-        try await context.scanTokens(of: contents, in: foreign) { [facts] tokens in
-            isSettled = await (try? ClusterSnapshots(context).ownersHave(tokens, inSnapshotLike: facts)) == true && !isCopied
-            return isSettled
+        let pages = try await context.pages(of: contents, in: foreign)
+        while isSettled, let found = try await pages().map(Self.tokens(in:)) {
+            if found.isEmpty { continue }
+            isSettled = await (try? ClusterSnapshots(context).ownersHave(found, inSnapshotLike: facts)) == true && !isCopied
         }
         if isSettled { return }
         if isRecreated { tokens = [.all] }
@@ -105,25 +104,20 @@ struct SavedTable: Sendable {
                 : "they may be stale, and are left out; to restore them too, drop the table and create it anew first")
         if isCopied { warnings.append(text) } else { risks.append(text) }
     }
+
+    /// Those of a page's rows and tombstones.
+    static func tokens(in page: [UInt8]) throws -> Set<Int64> {
+        var tokens: Set<Int64> = []
+        try MutationReader.forEachEntry(of: page) { _, key, _ in tokens.insert(Key.token(of: key).value) }
+        return tokens
+    }
 }
 
 extension AdminContext {
-    /// Passes the tokens of a snapshot's rows and tombstones in batches, until `body` returns false.
-    func scanTokens(
-        of contents: SnapshotContents,
-        in ranges: [TokenRange],
-        _ body: (Set<Int64>) async -> Bool
-    ) async throws(AdminFailure) {
-        do {
-            let reader = try await node.readingFiles { try SnapshotReader(contents, tokens: ranges, fileSystem: $0) }
-            while let page = try await node.readingFiles({ _ in try reader.next() }) {
-                var tokens: Set<Int64> = []
-                try MutationReader.forEachEntry(of: page) { _, key, _ in tokens.insert(Key.token(of: key).value) }
-                if !tokens.isEmpty, await !body(tokens) { return }
-            }
-        } catch {
-            throw AdminFailure(.failed, "cannot read the snapshot of \(contents.table.qualifiedName): \(error)")
-        }
+    /// Returns a function that reads the next mutation of a snapshot; nil after the last.
+    func pages(of contents: SnapshotContents, in ranges: [TokenRange]) async throws -> () async throws -> [UInt8]? {
+        let reader = try await node.readingFiles { try SnapshotReader(contents, tokens: ranges, fileSystem: $0) }
+        return { [node] in try await node.readingFiles { _ in try reader.next() } }
     }
 }
 

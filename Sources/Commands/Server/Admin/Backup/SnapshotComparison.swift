@@ -50,20 +50,18 @@ final class SnapshotComparison: @unchecked Sendable {  // Owner: the restore, on
     }
 
     private func page(from key: [UInt8]) async throws -> RowExport.Page {
-        while true {
-            var export = RowExport(table, at: levels[0], on: node)
-            export.includesPurgeable = true
-            do {
-                return try await export.page(from: key)
-            } catch {
-                guard levels.count > 1 else { throw error }
-                levels.removeFirst()
-            }
-        }
+        var export = RowExport(table, at: levels[0], on: node)
+        export.includesPurgeable = true
+        do { return try await export.page(from: key) } catch { if levels.count == 1 { throw error } }
+        levels.removeFirst()
+        return try await page(from: key)
     }
 
     private func compare(_ mutation: [UInt8], in bounds: KeyBounds, _ fileSystem: any FileSystem) throws {
-        try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in try noteTimestamps(key, value) }
+        try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
+            latest = max(latest, try EntryHeader.latestTimestamp(key: key, value: value))
+        }
+        earliest = min(earliest, try MutationReader.oldestTimestamp(in: mutation))
         if files.isEmpty { files = try snapshot.contents.files.map { try .open(fileSystem: fileSystem, path: $0.path) } }
         let present = try AnswerMerge.memtable(merge?.reversed.writes(of: mutation, sizeMax: .max).flatMap(\.mutation) ?? mutation)
         let old = cursor(in: bounds, of: files, adding: [])
@@ -86,16 +84,4 @@ final class SnapshotComparison: @unchecked Sendable {  // Owner: the restore, on
         return MergeCursor(sources: sources + others, lower: bounds.lower, upper: bounds.upper)
     }
 
-    private func noteTimestamps(_ key: ByteView, _ value: ByteView) throws(MalformedBytes) {
-        func note(_ timestamp: Int64?) {
-            earliest = min(earliest, timestamp ?? .max)
-            latest = max(latest, timestamp ?? .min)
-        }
-        if value[0] & EntryHeader.marker != 0 { return note(try RangeDeletion(start: key, value: value).deletion.timestamp) }
-        if value[0] & EntryHeader.partitionDeletion != 0 { return note(try EntryHeader.readPartitionDeletion(value).timestamp) }
-        var fragment = try RowFragment(value)
-        note(fragment.liveness?.timestamp)
-        note(fragment.deletion?.timestamp)
-        while let cell = try fragment.nextCell() { note(cell.timestamp) }
-    }
 }

@@ -66,17 +66,15 @@ final class SnapshotJobs: Sendable {
         if let known { return known }
         Task {
             var outcome = Outcome(isDone: true)
-            do throws(AdminFailure) { try await Self.run(job.step, into: &outcome, context) } catch { outcome.failure = error }
+            do { try await Self.run(job.step, into: &outcome, context) } catch { outcome.failure = AdminFailure(error) }
             jobs.withLock { [outcome] jobs in jobs = jobs.filter { $0.id != job.id } + [(job.id, outcome)] }
         }
         return Outcome()
     }
 
-    private static func run(_ step: Step, into outcome: inout Outcome, _ context: AdminContext) async throws(AdminFailure) {
+    private static func run(_ step: Step, into outcome: inout Outcome, _ context: AdminContext) async throws {
         // Another node may have created a table a moment ago.
-        do throws(ProxyError) { try await context.node.proxy.catchUpWithMajority() } catch {
-            throw AdminFailure(.failed, "\(error)")
-        }
+        try await context.node.proxy.catchUpWithMajority()
         switch step {
         case .find(let name):
             outcome.automatic = try await context.snapshots().filter { $0.name == name && $0.isAutomatic }.map(\.tableFolderName)
@@ -85,12 +83,10 @@ final class SnapshotJobs: Sendable {
                 $0.tableFolderName == folder && (name == nil ? $0.isAutomatic : $0.name == name)
             }
             guard let facts, let first = tokens.min(), let last = tokens.max() else { return }
-            let contents = try await context.onSnapshots { (store) throws(SnapshotError) in try store.contents(of: facts) }
+            let contents = try await context.onSnapshots { store in try store.contents(of: facts) }
             let owned = context.node.snapshotOrigin(of: facts.keyspace).owned.common(with: [TokenRange(Token(first), Token(last))])
-            try await context.scanTokens(of: contents, in: owned) {
-                outcome.found.formUnion($0.intersection(tokens))
-                return true
-            }
+            let pages = try await context.pages(of: contents, in: owned)
+            while let page = try await pages() { outcome.found.formUnion(try SavedTable.tokens(in: page).intersection(tokens)) }
         case .take(let name, let keyspaces, let tables):
             guard Snapshots.isName(name) else { throw AdminFailure(.badRequest, "the snapshot's name is not valid") }
             outcome.made = try await NodeCommand.takeSnapshot(name, keyspaces, tables, context)

@@ -43,7 +43,7 @@ struct SnapshotRestore: Sendable {
         }
 
         /// Refuses a named keyspace that has none of the saved tables, unless it exists and is empty.
-        func requireKeyspaces(among tables: [String], in schema: Schema) throws(AdminFailure) {
+        func requireKeyspaces(among tables: [String], in schema: Schema) throws {
             for keyspace in keyspaces.sorted() where !tables.contains(where: { $0.hasPrefix(keyspace + ".") }) {
                 if schema.visibleKeyspaces[keyspace]?.tables.keys.allSatisfy({ $0.hasPrefix("$") }) == true { continue }
                 throw AdminFailure(
@@ -56,17 +56,17 @@ struct SnapshotRestore: Sendable {
 
     let snapshots: [SavedTable]
     private let request: Request
-    private let target: RestoreTarget
+    private let context: AdminContext
 
-    private var node: Node { target.context.node }
+    private var node: Node { context.node }
 
-    init(_ request: Request, _ context: AdminContext) async throws(AdminFailure) {
+    init(_ request: Request, _ context: AdminContext) async throws {
         snapshots = try await SavedTable.all(for: request, context)
         self.request = request
-        target = RestoreTarget(context: context)
+        self.context = context
     }
 
-    func run() async throws(AdminFailure) -> SnapshotRestored {
+    func run() async throws -> SnapshotRestored {
         var restored = SnapshotRestored(tables: snapshots.map(\.table.qualifiedName), sstables: 0, milliseconds: 0)
         guard !snapshots.isEmpty else { return restored }
         if !request.isClusterWide { try request.requireKeyspaces(among: restored.tables, in: node.schema) }
@@ -74,7 +74,7 @@ struct SnapshotRestore: Sendable {
         check.notes = snapshots.flatMap(\.warnings)
         check.risks = snapshots.flatMap(\.risks)
         restored.warnings = try check.verdict()
-        let restore = try Restore(snapshots: snapshots.map(\.table), mark: request.stagingMark, target.context)
+        let restore = try Restore(snapshots: snapshots.map(\.table), mark: request.stagingMark, context)
         if request.stagingMark == nil {
             let step = try await restore.begin(check, snapshots: snapshots)
             restored.warnings = step.warnings
@@ -82,34 +82,30 @@ struct SnapshotRestore: Sendable {
             if !request.isDryRun { try await merge(restore, &restored) }
         } else if request.isDryRun {
             // `ClusterSnapshots` begins and finishes a replacement, with the tables of all nodes.
-            restored.plan = await lines(of: restore, restore.describe(restore.plan(into: node.schema)))
+            restored.plan = await lines(of: restore, restore.describe())
         } else {
-            do {
-                for saved in snapshots {
-                    let table = try restore.filledTable(for: saved.table, in: node.schema)
-                    try await write(saved, RowTranslation(from: saved.table, to: table), &restored)
-                }
-            } catch {
-                throw AdminFailure(.failed, "\(error)")
+            for saved in snapshots {
+                let table = try restore.filledTable(for: saved.table, in: node.schema)
+                try await write(saved, RowTranslation(from: saved.table, to: table), &restored)
             }
         }
         return restored
     }
 
-    static func requireNo(violations: [String]) throws(AdminFailure) {
+    static func requireNo(violations: [String]) throws {
         guard violations.isEmpty else {
             throw AdminFailure(.failed, "the snapshot was restored, but " + violations.joined(separator: "; "))
         }
     }
 
-    private func merge(_ restore: Restore, _ restored: inout SnapshotRestored) async throws(AdminFailure) {
+    private func merge(_ restore: Restore, _ restored: inout SnapshotRestored) async throws {
         // New tables have their final ids only now.
         let plan = restore.plan(into: node.schema)
         guard plan.conflicts.isEmpty, plan.edits.isEmpty else {
             throw AdminFailure(.failed, "the schema changed meanwhile; try again")
         }
         // Also before the rows, since the restore may stop halfway.
-        try await target.noteMerge(into: plan.translations.map(\.target))
+        try await context.noteMerge(into: plan.translations.map(\.target))
         let translations = Dictionary(plan.translations.map { ($0.source.qualifiedName, $0) }) { $1 }
         for saved in snapshots {
             // A plan without conflicts has them all.
@@ -126,16 +122,16 @@ struct SnapshotRestore: Sendable {
                 throw AdminFailure(.failed, "\(error); the restore is incomplete, and running it again with --merge completes it")
             }
         }
-        try await target.noteMerge(into: plan.translations.map(\.target))
-        try Self.requireNo(violations: await target.rebuildUniqueIndexes(of: plan.translations.map(\.target)))
+        try await context.noteMerge(into: plan.translations.map(\.target))
+        try Self.requireNo(violations: await context.rebuildUniqueIndexes(of: plan.translations.map(\.target)))
     }
 
     private func write(_ saved: SavedTable, _ translation: RowTranslation, _ restored: inout SnapshotRestored) async throws {
         var loader = RowLoader(translation, on: node)
-        let reader = try await node.readingFiles { try SnapshotReader(saved.contents, tokens: saved.tokens, fileSystem: $0) }
-        while let page = try await node.readingFiles({ _ in try reader.next() }) { try await loader.load(page) }
+        let pages = try await context.pages(of: saved.contents, in: saved.tokens)
+        while let page = try await pages() { try await loader.load(page) }
         restored.sstables += saved.contents.files.count
-        let warning = RestoreTarget.repairWarning(for: translation.target.keyspace)
+        let warning = AdminContext.repairWarning(for: translation.target.keyspace)
         if loader.needsRepair, restored.warnings?.contains(warning) == false { restored.warnings?.append(warning) }
     }
 
