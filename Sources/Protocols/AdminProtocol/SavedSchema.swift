@@ -49,39 +49,18 @@ extension [UInt8] {
 extension TableSchema {
     /// A copy under another name. `base` is the id of a materialized view's new table.
     package func moved(to keyspace: String, name newName: String, id: UUID, base: UUID? = nil) -> TableSchema {
-        TableSchema(
+        changing(
             id: id,
-            storageID: storageID,
             keyspace: keyspace,
             name: newName,
-            columns: columns.map {
-                let type: CQLType = $0.type.moved(to: keyspace)
-                return ColumnSchema(
-                    id: $0.id,
-                    name: $0.name,
-                    type: type,
-                    kind: $0.kind,
-                    position: $0.position,
-                    isDescending: $0.isDescending
-                )
-            },
-            nextColumnID: nextColumnID,
-            options: options,
+            columns: columns.map { $0.changing(type: $0.type.moved(to: keyspace)) },
             droppedColumns: droppedColumns.map {
-                DroppedColumn(
-                    name: $0.name,
-                    type: $0.type.moved(to: keyspace),
-                    kind: $0.kind,
-                    droppedTime: $0.droppedTime,
-                    id: $0.id
-                )
+                let type = $0.type.moved(to: keyspace)
+                return DroppedColumn(name: $0.name, type: type, kind: $0.kind, droppedTime: $0.droppedTime, id: $0.id)
             },
             indexes: indexes.map { collection == nil && newName != name ? $0.renamed("\(newName)_\($0.name)") : $0 },
-            nextIndexID: nextIndexID,
             view: view.map { ViewDefinition(base: base ?? $0.base, hasAllColumns: $0.hasAllColumns, conditions: $0.conditions) },
-            isCompact: isCompact,
-            collection: collection,
-            masks: masks
+            folderName: newName
         )
     }
 }
@@ -94,15 +73,7 @@ extension UserType {
 
 extension CQLType {
     fileprivate func moved(to keyspace: String) -> CQLType {
-        switch self {
-        case .userDefined(let type, let frozen): .userDefined(type.moved(to: keyspace), frozen: frozen)
-        case .list(let element, let frozen): .list(element.moved(to: keyspace), frozen: frozen)
-        case .set(let element, let frozen): .set(element.moved(to: keyspace), frozen: frozen)
-        case .map(let key, let value, let frozen): .map(key.moved(to: keyspace), value.moved(to: keyspace), frozen: frozen)
-        case .tuple(let types): .tuple(types.map { $0.moved(to: keyspace) })
-        case .vector(let element, let dimension): .vector(element.moved(to: keyspace), dimension: dimension)
-        default: self
-        }
+        replacingUserTypes { .userDefined($0.moved(to: keyspace), frozen: $1) }
     }
 }
 

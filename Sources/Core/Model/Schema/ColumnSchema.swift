@@ -48,6 +48,17 @@ package struct ColumnSchema: Hashable, Sendable {
         self.isDescending = isDescending
     }
 
+    package func changing(id: UInt32? = nil, name: String? = nil, type: CQLType? = nil) -> ColumnSchema {
+        ColumnSchema(
+            id: id ?? self.id,
+            name: name ?? self.name,
+            type: type ?? self.type,
+            kind: kind,
+            position: position,
+            isDescending: isDescending
+        )
+    }
+
     /// Whether the column is a part of the primary key.
     package var isInKey: Bool { kind == .partitionKey || kind == .clustering }
 }

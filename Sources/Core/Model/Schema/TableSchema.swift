@@ -134,6 +134,8 @@ package final class TableSchema: Sendable {
     ///
     /// To rename a table, drop its old name and put the renamed one in one change: its ids stay, and so do its rows.
     package func changing(
+        id: UUID? = nil,
+        keyspace: String? = nil,
         name: String? = nil,
         storageID: UUID? = nil,
         columns: [ColumnSchema]? = nil,
@@ -144,12 +146,14 @@ package final class TableSchema: Sendable {
         nextIndexID: UInt32? = nil,
         isCompact: Bool? = nil,
         collection: [UInt8]? = nil,
-        masks: ColumnMasks? = nil
+        masks: ColumnMasks? = nil,
+        view: ViewDefinition? = nil,
+        folderName: String? = nil
     ) -> TableSchema {
         TableSchema(
-            id: id,
+            id: id ?? self.id,
             storageID: storageID ?? self.storageID,
-            keyspace: keyspace,
+            keyspace: keyspace ?? self.keyspace,
             name: name ?? self.name,
             columns: columns ?? self.columns,
             nextColumnID: nextColumnID ?? self.nextColumnID,
@@ -157,10 +161,10 @@ package final class TableSchema: Sendable {
             droppedColumns: droppedColumns ?? self.droppedColumns,
             indexes: indexes ?? self.indexes,
             nextIndexID: nextIndexID ?? self.nextIndexID,
-            view: view,
+            view: view ?? self.view,
             isCompact: isCompact ?? self.isCompact,
             collection: collection ?? self.collection,
-            folderName: folderName,
+            folderName: folderName ?? self.folderName,
             masks: masks ?? self.masks
         )
     }

@@ -161,7 +161,7 @@ extension CQLType {
     }
 
     /// The same with other types in the place of the user-defined ones that it names itself, not those inside of them.
-    private func replacingUserTypes(_ other: (_ type: UserType, _ frozen: Bool) -> CQLType) -> CQLType {
+    package func replacingUserTypes(_ other: (_ type: UserType, _ frozen: Bool) -> CQLType) -> CQLType {
         switch self {
         case .list(let element, let frozen): .list(element.replacingUserTypes(other), frozen: frozen)
         case .set(let element, let frozen): .set(element.replacingUserTypes(other), frozen: frozen)
@@ -186,18 +186,7 @@ extension TableSchema {
 
     /// The same table with new definitions of user-defined types.
     package func replacing(_ types: [UserType]) -> TableSchema {
-        changing(
-            columns: columns.map { column in
-                ColumnSchema(
-                    id: column.id,
-                    name: column.name,
-                    type: types.reduce(column.type) { $0.replacing($1) },
-                    kind: column.kind,
-                    position: column.position,
-                    isDescending: column.isDescending
-                )
-            }
-        )
+        changing(columns: columns.map { $0.changing(type: types.reduce($0.type) { $0.replacing($1) }) })
     }
 }
 

@@ -80,16 +80,7 @@ extension Schema {
 extension TableSchema {
     /// A view after a change of its base table: with its new names of columns, and with its new columns if it has all.
     package func following(_ base: TableSchema) -> TableSchema {
-        var columns = self.columns.map { column in
-            ColumnSchema(
-                id: column.id,
-                name: base.column(id: column.id)?.name ?? column.name,
-                type: column.type,
-                kind: column.kind,
-                position: column.position,
-                isDescending: column.isDescending
-            )
-        }
+        var columns = self.columns.map { $0.changing(name: base.column(id: $0.id)?.name) }
         if view?.hasAllColumns == true {
             columns += base.regulars.filter { column(id: $0.id) == nil }
         }

@@ -165,7 +165,7 @@ package struct RestorePlan {
                 }
             } else {
                 for index in saved.indexes { try requireFreeName(of: index, in: saved) }
-                table = copy(of: saved, columns: saved.columns, view: nil)
+                table = copy(of: saved)
                 apply(.putTable(table))
             }
             let translation: RowTranslation = try RowTranslation(from: saved, to: table, byID: isLater)
@@ -227,23 +227,9 @@ package struct RestorePlan {
         let conditions: [ViewCondition] = definition.conditions.compactMap { condition in
             base.columnIDs[condition.column].map { ViewCondition(column: $0, test: condition.test, values: condition.values) }
         }
-        let columns: [ColumnSchema] = saved.columns.compactMap { column in
-            base.columnIDs[column.id].map {
-                ColumnSchema(
-                    id: $0,
-                    name: column.name,
-                    type: column.type,
-                    kind: column.kind,
-                    position: column.position,
-                    isDescending: column.isDescending
-                )
-            }
-        }
-        let view: TableSchema = copy(
-            of: saved,
-            columns: columns,
-            view: ViewDefinition(base: base.target.id, hasAllColumns: definition.hasAllColumns, conditions: conditions)
-        ).following(base.target)
+        let columns = saved.columns.compactMap { column in base.columnIDs[column.id].map { column.changing(id: $0) } }
+        let query = ViewDefinition(base: base.target.id, hasAllColumns: definition.hasAllColumns, conditions: conditions)
+        let view = copy(of: saved.changing(columns: columns, view: query)).following(base.target)
         guard let existing = schema.table(saved.keyspace, saved.name) else { return apply(.putTable(view)) }
         if existing.view?.base != base.target.id || existing.columns != view.columns
             || Set(existing.view?.conditions ?? []) != Set(conditions)
@@ -255,23 +241,8 @@ package struct RestorePlan {
     /// A new table with a saved definition.
     ///
     /// Its storage id is new, so that no commit log brings older writes back.
-    private func copy(of saved: TableSchema, columns: [ColumnSchema], view: ViewDefinition?) -> TableSchema {
-        TableSchema(
-            id: reusesIDs && schema.table(id: saved.id) == nil ? saved.id : newID(),
-            storageID: newID(),
-            keyspace: saved.keyspace,
-            name: saved.name,
-            columns: columns,
-            nextColumnID: saved.nextColumnID,
-            options: saved.options,
-            droppedColumns: saved.droppedColumns,
-            indexes: saved.indexes,
-            nextIndexID: saved.nextIndexID,
-            view: view,
-            isCompact: saved.isCompact,
-            collection: saved.collection,
-            folderName: saved.folderName,
-            masks: saved.masks
-        ).replacing(saved.userTypes.compactMap { schema.keyspaces[saved.keyspace]?.types[$0.name] })
+    private func copy(of saved: TableSchema) -> TableSchema {
+        saved.changing(id: reusesIDs && schema.table(id: saved.id) == nil ? saved.id : newID(), storageID: newID())
+            .replacing(saved.userTypes.compactMap { schema.keyspaces[saved.keyspace]?.types[$0.name] })
     }
 }
