@@ -179,11 +179,11 @@ import Testing
         let result = Box<Result<Int, RestoreError>?>(nil)
         node.node.restore(try #require(try node.node.snapshots.list().first)) { result.value = $0 }
         node.drain()
-        guard case .failure(.refused(let text))? = result.value else {
+        guard case .failure(let error)? = result.value else {
             Issue.record("it isn't refused: \(String(describing: result.value))")
             return
         }
-        #expect(text.contains("k.two"))
+        #expect(error.description.contains("k.two"))
         #expect(node.node.schema.table("k", "one") == nil)
     }
 

@@ -10,7 +10,7 @@ from command_line import Tools
 from nodes import BINARY
 from object_storage import fill
 from pymongo.errors import DuplicateKeyError, OperationFailure
-from recovery import admin, contents, covered_until, following, intercepting, kill_after, now
+from recovery import admin, contents, covered_until, follow_until_now, following, intercepting, kill_after, now
 
 TABLE = """CREATE TABLE t (p int, c int, v int, l list<int>, s text static, PRIMARY KEY (p, c))
     WITH cdc = true AND transactional_mode = 'full'"""
@@ -296,3 +296,18 @@ def test_slow_writes_are_logged_with_their_kind_and_user(new_node):
     node.wait_for_output('Slow delete on "shop.orders"')
     assert 'Slow insert on "shop.orders"' in node.read_log() and "user anonymous, client 127.0.0.1" in node.read_log()
     assert "1234567" not in node.read_log()
+
+
+def test_changes_that_exceed_the_memory_of_a_restore_keep_their_order(node, db, tmp_path):
+    def write(letter, ids):
+        for n in ids:
+            db.a.replace_one({"_id": n}, {"letter": letter, "text": letter * (1 << 20)}, upsert=True)
+
+    write("a", range(20))
+    start = follow_until_now(node, db, tmp_path / "b")
+    write("b", range(18))
+    write("c", range(5))
+    end = follow_until_now(node, db, tmp_path / "b")
+    for name, source, letters in ("back", [start], "a" * 20), ("forward", [end, tmp_path / "b"], "c" * 5 + "b" * 13 + "aa"):
+        admin(node, "restore", "--at", *source, f"{db.name}.a", "--as", f"{db.name}.{name}")
+        assert "".join(each["letter"] for each in db[name].find({}, {"letter": 1}).sort("_id")) == letters

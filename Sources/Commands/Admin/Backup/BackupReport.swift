@@ -38,18 +38,18 @@ struct BackupReport: Encodable {
 
     var wholePlan: [PlannedRestore] { (plan ?? []) + (accounts ?? []) }
 
-    init(_ schema: Schema, folder: String, created: String) {
+    /// `manifest` is nil for the history in the cluster.
+    init(_ manifest: BackupManifest?, _ saved: Schema, restoredAs renamed: Schema? = nil, folder: String, at time: Int64? = nil) {
+        let schema = renamed ?? saved
         self.folder = folder
-        self.created = created
+        self.time = time.map(ClusterTime.text)
+        created = manifest?.created ?? ClusterTime.text(time ?? 0)
         keyspaces = schema.keyspaceNames
         tables = schema.baseTables.map(\.title)
         views = schema.tables.filter { $0.view != nil }.map(\.title)
         roles = schema.roles.all.map(\.name)
-    }
-
-    init(_ manifest: BackupManifest, _ saved: Schema, restoredAs renamed: Schema? = nil, folder: String) {
-        self.init(renamed ?? saved, folder: folder, created: manifest.created)
-        let entries: [BackupManifest.Table] = saved.baseTables.compactMap { manifest.tables[$0.fileName] }
+        guard let manifest else { return }
+        let entries = saved.baseTables.compactMap { manifest.tables[$0.fileName] }
         warnings = manifest.warnings ?? ["the backup has format 1, which holds no users, roles or grants"]
         rows = entries.reduce(0) { $0 + $1.rows }
         bytes = entries.reduce(manifest.changes?.bytes ?? 0) { $0 + $1.data.bytes }

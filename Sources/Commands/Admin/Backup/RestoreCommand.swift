@@ -145,7 +145,13 @@ struct RestoreCommand: ConnectedCommand {
         var selection = try RestoreSelection(names, from: source.schema, source: kind)
         if let newName { selection.rename(to: newName) { UUID(random: SystemRandom().next(), SystemRandom().next()) } }
         let tables = selection.saved.baseTables
-        var report = newReport(of: selection, from: backup, at: time)
+        var report = BackupReport(
+            backup?.manifest,
+            selection.saved,
+            restoredAs: selection.restored,
+            folder: folder ?? kind,
+            at: time
+        )
         var common: [String: AdminRequest.Value] = ["id": .text(mark(of: backup, at: cut))]
         if replace { common["replace"] = .flag(true) }
         let identity = common.merging(["schema": .base64(sentSchema(of: selection, from: source).encoded)]) { $1 }
@@ -205,9 +211,8 @@ struct RestoreCommand: ConnectedCommand {
             roles = try await restoreRoles(with: rows, created: created, isDryRun: false)
             // Grants on views may end because of the roles that were just restored.
             if replace, roles.roles?.isEmpty == false, let latest = try? await begin(isDryRun: true) {
-                warnings += outline.lines(for: selection, latest, changes).filter {
-                    $0.losesGrants && !report.wholePlan.contains($0)
-                }.map(\.changeWarning)
+                let ended = outline.lines(for: selection, latest, changes).filter(\.losesGrants)
+                warnings += ended.filter { !report.wholePlan.contains($0) }.map(\.changeWarning)
             }
             progress.value = "Building unique indexes"
             state = "The restore may be incomplete. \(again) to complete it."
@@ -226,14 +231,6 @@ struct RestoreCommand: ConnectedCommand {
         report.warnings += warnings + violations
         report.milliseconds = progress.milliseconds
         return (report, violations.isEmpty)
-    }
-
-    private func newReport(of selection: RestoreSelection, from backup: Backup?, at time: Int64?) -> BackupReport {
-        var report =
-            backup.map { BackupReport($0.manifest, selection.saved, restoredAs: selection.restored, folder: folder ?? "") }
-            ?? BackupReport(selection.restored, folder: "the history", created: ClusterTime.text(time ?? 0))
-        report.time = time.map(ClusterTime.text)
-        return report
     }
 
     /// The node needs the saved roles too, to tell which grants on a view existed with its saved definition.

@@ -69,7 +69,12 @@ extension NodeCommand {
         return try await ClusterSnapshots(context).take(name, keyspaces, names)
     }
 
-    static func takeSnapshot(_ name: String, _ keyspaces: [String], _ names: [String], _ context: AdminContext) async throws -> SnapshotMade {
+    static func takeSnapshot(
+        _ name: String,
+        _ keyspaces: [String],
+        _ names: [String],
+        _ context: AdminContext
+    ) async throws -> SnapshotMade {
         let chosen: [String?] = keyspaces.isEmpty ? [nil] : Set(keyspaces).sorted()
         var tables = try chosen.flatMap { try context.tables(keyspace: $0, names: names) }
         if !names.isEmpty, let view = tables.first(where: { $0.view != nil }) {
@@ -112,7 +117,9 @@ extension NodeCommand {
 
     private static func clear(_ arguments: AdminArguments, _ context: AdminContext) async throws -> SnapshotList {
         let name = arguments.text("name")
-        if (name == nil) != arguments.flag("all") { throw AdminFailure(.badRequest, "clearsnapshot needs either name or all: true") }
+        guard (name == nil) == arguments.flag("all") else {
+            throw AdminFailure(.badRequest, "clearsnapshot needs either name or all: true")
+        }
         if let name { try check(name) }
         let keyspaces = Set(arguments.texts("keyspaces"))
         let cleared =

@@ -31,18 +31,7 @@ package struct RestoreEvent: Sendable {
 
     package var keyspace: String { table.keyspace }
 
-    /// The edits of a restore with those that list these events and the edits' own. Call `writeCatalogEvents` after the change.
-    package static func adding(
-        _ events: [RestoreEvent],
-        to edits: [SchemaEdit],
-        in schema: Schema,
-        of service: DocumentService
-    ) -> [SchemaEdit] {
-        let byDatabase = Dictionary(grouping: events, by: \.keyspace).mapValues { $0.map(\.fields) }
-        return CatalogEvents.adding(to: edits, events: byDatabase, in: schema, service.catalog)
-    }
-
-    private var fields: Value {
+    fileprivate var fields: Value {
         [
             "operationType": .string(Self.type), "collectionUUID": table.uuid,
             "ns": ["db": .string(table.keyspace), "coll": .string(table.name)],
@@ -66,6 +55,12 @@ extension DocumentService {
             return
         }
         try await catalog.trackFromCreation(database)
+    }
+
+    /// The edits of a restore with those that list these events and the edits' own. Call `writeCatalogEvents` after the change.
+    package func adding(_ events: [RestoreEvent], to edits: [SchemaEdit], in schema: Schema) -> [SchemaEdit] {
+        let byDatabase = Dictionary(grouping: events, by: \.keyspace).mapValues { $0.map(\.fields) }
+        return CatalogEvents.adding(to: edits, events: byDatabase, in: schema, catalog)
     }
 
     /// Writes the events that schema changes have listed. If that fails, the next writer or `CatalogMaintenance` does it.

@@ -108,12 +108,9 @@ extension AdminContext {
         let view = coordinator.view
         let down = members.filter { $0.id != view.local && !coordinator.peers.isReachable($0.id) }
         guard !down.isEmpty else { return [] }
-        var missing: Set<NodeID> = []
-        for range in ReplicaMap(strategy, nodes: view.nodes, local: view.local).ranges {
-            let absent = range.replicas.natural.filter { id in down.contains { $0.id == id } }
-            if range.replicas.natural.count - absent.count <= strategy.factor / 2 { missing.formUnion(absent) }
-        }
-        return down.filter { missing.contains($0.id) }
+        let lost = ReplicaMap(strategy, nodes: view.nodes, local: view.local).ranges.map(\.replicas.natural)
+            .filter { Set($0).subtracting(down.map(\.id)).count <= strategy.factor / 2 }
+        return down.filter { lost.joined().contains($0.id) }
     }
 
     /// The warning for a keyspace whose rows only a majority of the replicas has confirmed.
@@ -139,7 +136,7 @@ extension AdminContext {
             guard hasEvents || events.allSatisfy({ $0.kind == .created }) else {
                 return edits + schema.restartingHistories(of: Set(events.map(\.keyspace)).sorted())
             }
-            return RestoreEvent.adding(events, to: edits, in: schema, of: self.documents)
+            return self.documents.adding(events, to: edits, in: schema)
         }
         await documents.writeCatalogEvents()
     }
