@@ -176,10 +176,7 @@ struct RestoreCommand: ConnectedCommand {
         let replaced = tables.filter { replace && step.existing?.contains(selection.source(of: $0).title) != false }
         if let backup, !allowOlder { warnings += try outline.checkLaterChanges(in: backup, replacing: replaced.map(\.title)) }
         let changes = try await rows.compare(dryRun && (replace || at != nil) ? tables : replaced, isStrict: dryRun)
-        // Each table of a backup is read once, which verifies its checksums.
-        let compared = Set(changes.map(\.table))
-        let unread = tables.filter { backup != nil && !compared.contains(selection.source(of: $0).title) }
-        try await source.forEachBlock(of: unread, progress: { progress.value = "Verifying \($0)" })
+        if backup != nil { try await rows.verify(except: Set(changes.map(\.table))) }
         report.plan = outline.lines(for: selection, step, changes)
         report.accounts = roles.roleLines(in: RestoreSelection.accounts, from: origin)
         if !allowOlder {

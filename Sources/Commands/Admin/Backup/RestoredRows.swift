@@ -35,6 +35,12 @@ struct RestoredRows {
         return warnings
     }
 
+    /// Reads the tables of a backup that no comparison has read, which verifies their checksums.
+    func verify(except compared: Set<String>) async throws {
+        let unread = selection.saved.baseTables.filter { !compared.contains(selection.source(of: $0).title) }
+        try await source.forEachBlock(of: unread, progress: { progress.value = "Verifying \($0)" })
+    }
+
     /// Compares some tables with the present ones.
     func compare(_ tables: [TableSchema], isStrict: Bool) async throws -> [RowComparison] {
         var changes: [RowComparison] = []
