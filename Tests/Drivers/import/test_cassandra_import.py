@@ -349,6 +349,18 @@ def test_a_snapshot_is_refused_only_if_it_is_older_than_purgeable_deletions(sess
         load("counters", folder, "--dry-run", code=code)
 
 
+def test_backups_that_reach_the_deletions_of_a_snapshot_are_not_refused(node, session, load, tmp_path):
+    create(session, "counters")
+    snapshot = backups(tmp_path, "counters", "23").rename(tmp_path / "snapshot")
+    # Compaction gives a snapshot other files than the backups have.
+    for file in list(snapshot.iterdir()):
+        file.rename(snapshot / file.name.replace("me-", "me-1"))
+    load("counters", snapshot)
+    purge(node, session, "counters")
+    load("counters", backups(tmp_path, "counters", "123"))
+    assert rows(session, "counters") == EXPECTED["counters"]["rows"]
+
+
 def test_a_truncated_or_recreated_table_loads_its_files_again(session, load):
     create(session, "deletions")
     load("deletions", FIXTURES / "deletions")

@@ -118,10 +118,10 @@ struct CassandraImport {
             checkpoint = saved
             output.line("Resuming after \(Text.count(saved.counts.rows, "row")); --fresh starts over")
         } else {
-            if !options.fresh {
-                try catchUp.refuseOutdated(scanners, for: destination.table, now: environment.clock.secondsSinceEpoch())
-            }
-            catchUp.note(try verify(finder.sstables, destination, size: size))
+            let (deletions, latest) = try verify(finder.sstables, destination, size: size)
+            let second = environment.clock.secondsSinceEpoch()
+            if !options.fresh { try catchUp.refuseOutdated(scanners, latest: latest, for: destination.table, now: second) }
+            catchUp.note(deletions)
             checkpoint.warnings = Set(keyWarnings.compactMap(\.self)).sorted() + catchUp.warnings
         }
         checkpoint.warnings.forEach(output.warn)
@@ -183,7 +183,8 @@ struct CassandraImport {
         _ sstables: [SSTableDescriptor],
         _ destination: LoadDestination,
         size: Int
-    ) throws(ImportError) -> DeletionTimes {
+    ) throws(ImportError) -> (deletions: DeletionTimes, latestTimestamp: Int64) {
+        var latest = Int64.min
         var deletions = DeletionTimes()
         var progress = Progress(output, now: now, totalBytes: size, unit: "rows verified")
         defer { progress.clear() }
@@ -194,7 +195,7 @@ struct CassandraImport {
         for sstable in sstables {
             let scanner = try scanner(sstable, destination)
             let verifier = SSTableVerifier(scanner, table: destination.table)
-            verifier.observe = { if let times = try? DeletionTimes(key: $0, value: $1) { deletions.formUnion(times) } }
+            verifier.observe = { latest = max(latest, (try? deletions.note(key: $0, value: $1)) ?? .min) }
             func step() throws(CassandraError) -> Bool {
                 try verifier.step { refusal in
                     refusedCount += 1
@@ -230,7 +231,7 @@ struct CassandraImport {
                     + "dropping and adding \(column)"
             )
         }
-        return deletions
+        return (deletions, latest)
     }
 
     private func write(

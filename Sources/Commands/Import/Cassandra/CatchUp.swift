@@ -4,7 +4,6 @@ internal import Bytes
 internal import CassandraSSTable
 internal import Environment
 internal import Model
-internal import Storage
 internal import TextFormat
 internal import ToolSupport
 
@@ -75,14 +74,15 @@ struct CatchUp {
     /// Refuses new files that are older than tombstones which the table has loaded, and no longer has to keep.
     ///
     /// They are safe beside all files that were loaded before, since the merge then applies those tombstones.
-    func refuseOutdated(_ scanners: [SSTableScanner], for table: TableSchema, now: Int64) throws(ImportError) {
+    /// Backups have every flushed tombstone, so they also pass if `latest`, the files' largest timestamp, reaches those.
+    func refuseOutdated(_ scanners: [SSTableScanner], latest: Int64, for table: TableSchema, now: Int64) throws(ImportError) {
         let horizon = table.purging.graceHorizon(now: now)
         guard let deleted = begun.deletedThrough, begun.graceStart ?? .max < horizon,
             !Set(begun.files).isSubset(of: scanners.compactMap(\.fingerprint))
         else { return }
         for scanner in scanners where !scanner.isLoaded {
             // Old timestamps do not date a snapshot, whose files may come from a recent compaction.
-            guard let folder = folders.first(where: { $0.path == scanner.sstable.folder }),
+            guard let folder = folders.first(where: { $0.path == scanner.sstable.folder }), !folder.isBackups || latest < deleted,
                 let time = folder.isBackups ? scanner.minTimestamp : folder.time, time <= deleted, time / 1_000_000 < horizon
             else { continue }
             throw .failure(

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Model
-internal import Storage
 
 /// What a table remembers of the snapshots that it has taken, in its option `extensions`.
 ///

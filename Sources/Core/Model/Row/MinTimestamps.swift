@@ -35,23 +35,39 @@ package struct MinTimestamps: Equatable, Sendable {
     /// - Returns: the entry's latest timestamp.
     @discardableResult
     package mutating func note(allOf value: ByteView) throws(MalformedBytes) -> Int64 {
+        var deletions = DeletionTimes()
+        return try note(allOf: value, deletions: &deletions)
+    }
+
+    /// The same, and adds its tombstones and expiring values to `deletions` in the same pass.
+    @inline(__always)
+    package mutating func note(allOf value: ByteView, deletions: inout DeletionTimes) throws(MalformedBytes) -> Int64 {
         var latest = Int64.min
         func add(_ timestamp: Int64) {
             note(timestamp)
             latest = Swift.max(latest, timestamp)
         }
         if value[0] & EntryHeader.partitionDeletion != 0 {
-            add(try EntryHeader.readPartitionDeletion(value).timestamp)
+            let deletion = try EntryHeader.readPartitionDeletion(value)
+            add(deletion.timestamp)
+            deletions.note(deletion)
             return latest
         }
         var fragment = try RowFragment(value)
-        if let timestamp = fragment.liveness?.timestamp {
-            add(timestamp)
-            if fragment.isStrict { liveness = Swift.min(liveness, timestamp) }
+        if let own = fragment.liveness {
+            add(own.timestamp)
+            deletions.note(own)
+            if fragment.isStrict { liveness = Swift.min(liveness, own.timestamp) }
         }
-        if let deletion = fragment.deletion { add(deletion.timestamp) }
+        if let deletion = fragment.deletion {
+            add(deletion.timestamp)
+            deletions.note(deletion)
+        }
         if fragment.skipPlainCells() { add(fragment.base) }
-        while let cell = try fragment.nextCell() { add(cell.timestamp) }
+        while let cell = try fragment.nextCell() {
+            add(cell.timestamp)
+            deletions.note(cell)
+        }
         return latest
     }
 }

@@ -64,6 +64,8 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     var sharedSegments: [SharedSegment] = []
     /// Set while snapshots read an earlier state of it.
     var undo: UndoLog?
+    /// Nil unless its table keeps tombstones for absent replicas.
+    var arrivals: DeletionArrivals?
 
     /// An empty memtable that can hold up to `capacity` bytes, of which only the used are taken; with
     /// postings for the indexes of `table`.
@@ -164,6 +166,9 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
             guard passedMarkerCount <= passedMarkersMax, makeRoom(for: size) else { return false }
             minTimestamps.note(range.deletion.timestamp)
             maxTimestamp = max(maxTimestamp, range.deletion.timestamp)
+            var deletions = DeletionTimes()
+            deletions.note(range.deletion)
+            arrivals?.note(deletions)
             apply(range)
             return true
         }
@@ -173,7 +178,9 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
             minTimestamps.note(plain.timestamp)
             maxTimestamp = max(maxTimestamp, plain.timestamp)
         } else {
-            maxTimestamp = max(maxTimestamp, try minTimestamps.note(allOf: value))
+            var deletions = DeletionTimes()
+            maxTimestamp = max(maxTimestamp, try minTimestamps.note(allOf: value, deletions: &deletions))
+            if !deletions.isEmpty { arrivals?.note(deletions) }
         }
         try postings?.add(key: key, value: value)
         try vectors?.add(key: key, value: value)

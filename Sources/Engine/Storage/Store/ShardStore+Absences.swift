@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
 internal import Environment
 package import Model
-internal import Synchronization
 
 extension TableStore {
     /// Whether a replica may have missed a tombstone of a file, or a value that expires, with a time before `horizon`.
@@ -66,19 +64,14 @@ extension LiveSSTable {
 
 extension ShardStore {
     /// The times of the deletions that have arrived since the last call, which any thread may make.
-    package func takeArrivals() -> DeletionTimes { arrivals.withLock { exchange(&$0, with: DeletionTimes()) } }
-
-    func noteArrival(_ key: ByteView, _ value: ByteView, in table: TableSchema) throws(MalformedBytes) {
-        let times = try DeletionTimes(key: key, value: value)
-        guard !times.isEmpty, table.purging.heedsAbsences, table.keyspace != "system" else { return }
-        arrivals.withLock { $0.formUnion(times) }
-    }
+    package func takeArrivals() -> DeletionTimes { arrivals.take() }
 
     /// Only its files show that an earlier run had a fast clock.
     func noteOpening(of files: [LiveSSTable]) {
         for file in files {
-            let written = min(file.reader.statistics.createdAt / 1_000_000, file.reader.statistics.maxLocalTime)
-            arrivals.withLock { $0.latestWrite = max($0.latestWrite, written) }
+            var times = DeletionTimes()
+            times.latestWrite = min(file.reader.statistics.createdAt / 1_000_000, file.reader.statistics.maxLocalTime)
+            arrivals.note(times)
         }
     }
 

@@ -3,7 +3,6 @@
 package import Bytes
 package import Environment
 package import Model
-internal import Synchronization
 
 /// The engine of one shard: its commit log, its tables, their flushes and compactions.
 ///
@@ -228,7 +227,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         table.eras = CounterEras(eras, of: schema)
         table.awaitedCount = awaitedTables.removeValue(forKey: schema.storageID) ?? 0
         table.repairHorizon = repairHorizons.map { $0[schema.storageID] ?? .never }
-        if schema.keyspace == "system" { table.absenceHorizon = PurgeHorizon(.max) }
+        if schema.keyspace == "system" { table.absenceHorizon = PurgeHorizon(.max) } else { table.arrivals = arrivals }
         noteOpening(of: sstables)
         tables.add(table)
         publishIndexes(table)
@@ -367,5 +366,5 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     }
 
     /// See `takeArrivals`.
-    let arrivals: Mutex<DeletionTimes> = Mutex(DeletionTimes())
+    let arrivals: DeletionArrivals = DeletionArrivals()
 }

@@ -68,6 +68,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
             firstTerms.removeAll()
             deadTerms.removeAll()
             active?.postings?.alter(schema)
+            active?.arrivals = heededArrivals
         }
     }
     /// What its options say of compaction; worked out when it is first asked for, since most tables of a node have no files.
@@ -208,6 +209,10 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     @ShardOwned private(set) var past: TableSnapshot.Sources?
     /// The shard's; nil in a view.
     @ShardOwned var clock: (any Clock)?
+    /// The shard's; nil in a table without replicas.
+    var arrivals: DeletionArrivals?
+
+    private var heededArrivals: DeletionArrivals? { schema.purging.heedsAbsences ? arrivals : nil }
 
     init(
         schema: TableSchema,
@@ -389,6 +394,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         fresh.postings?.deadTerms = deadTerms
         fresh.postings?.firstTerms = firstTerms
         fresh.postings?.backlog = postingBacklog.map { ($0, schema.storageID) }
+        fresh.arrivals = heededArrivals
         active = fresh
         return fresh
     }

@@ -70,8 +70,6 @@ extension ShardStore {
         at position: CommitLogPosition?
     ) throws(MalformedBytes) {
         table.segmentCounts?.noteWrite(Key.token(of: key))
-        // A replay comes before the node knows whether it has peers.
-        if table.repairHorizon != nil || position == nil { try noteArrival(key, value, in: table.schema) }
         let (added, isDone) = try table.apply(key, value, at: position)
         activeBytes += added
         unflushedBytes += added
