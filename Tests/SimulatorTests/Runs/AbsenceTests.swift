@@ -136,7 +136,7 @@ import Testing
         #expect(try rows(cluster).isEmpty)
     }
 
-    enum Ending: CaseIterable { case jump, stop, crash }
+    enum Ending: CaseIterable { case jump, stop, crash, flushAndCrash }
 
     /// The clock is wrong only for one statement, or for one run without peers.
     @Test(arguments: [25, -200], Ending.allCases)
@@ -145,7 +145,7 @@ import Testing
         let coordinator = cluster.machines[0]
         try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0) USING TIMESTAMP 1")
         run(seconds: 5)
-        try cluster.stop(cluster.machines[1])
+        if ending == .flushAndCrash { cluster.machines[1].crash(.none) } else { try cluster.stop(cluster.machines[1]) }
         if ending == .stop { try cluster.stop(coordinator) }
         coordinator.clock.jump(microseconds: seconds * 1_000_000)
         if ending == .stop { try cluster.start(coordinator) }
@@ -153,6 +153,11 @@ import Testing
         if ending == .stop { try cluster.stop(coordinator) }
         if ending == .crash { coordinator.crash(.none) }
         coordinator.clock.jump(microseconds: -seconds * 1_000_000)
+        if ending == .flushAndCrash {
+            run(seconds: 2)
+            try cluster.perform("a flush") { done in try cluster.member(coordinator).node.cleanUp([]) { done($0?.description) } }
+            coordinator.crash(.none)
+        }
         if ending != .jump { try cluster.start(coordinator) }
         run(seconds: 3)
         try cluster.start(cluster.machines[1])
@@ -163,6 +168,31 @@ import Testing
         try cluster.repair()
         run(seconds: 3)
         #expect(try cluster.member(coordinator).absences.absences.gaps.isEmpty)
+    }
+
+    /// A decimal key has a cell that looks like a tombstone of 2106, and a replay brings tombstones from before the hint window.
+    @Test(arguments: [("INSERT INTO k.d (id, s) VALUES (1, {19.90})", 0), ("DELETE FROM k.d WHERE id = 1", 1)])
+    func aShortAbsenceMakesNoRepairUrgent(statement: String, days: Int64) throws {
+        let cluster = try makeCluster(east: 1, west: 1, options: "gc_grace_seconds = 864000")
+        try cluster.execute("CREATE TABLE k.d (id int PRIMARY KEY, s set<decimal>)")
+        try cluster.execute(statement)
+        if days > 0 {
+            cluster.skip(days: days)
+            run(seconds: 130)
+        }
+        try cluster.repair()
+        run(seconds: 3)
+        cluster.machines[1].crash(.none)
+        try cluster.start(cluster.machines[1])
+        try cluster.settle()
+        run(seconds: 3)
+        for member in try cluster.machines.map(cluster.member) {
+            let table = try #require(member.node.schema.table("k", "t"))
+            #expect(!member.absences.repairableRanges(of: table).isEmpty)
+            #expect(member.absences.urgentRanges(of: table, member).isEmpty)
+        }
+        let restarted = try cluster.member(cluster.machines[1])
+        #expect(restarted.absences.absences.gaps.values.map { ($0.end - $0.start) / 86_400_000_000 } == [days])
     }
 
     @Test(arguments: [(90, 10), (110, 110)]) func onlyALaterRepairCoversASlowDeletion(begun: Int64, proven: Int64) {

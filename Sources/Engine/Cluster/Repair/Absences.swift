@@ -15,6 +15,8 @@ package struct Absences: Sendable, Equatable {
         package var end: Int64 = .max
         /// Since when this node has run without the peer.
         package var missedSince: Int64 = .max
+        /// The `start` before old tombstones moved it back, which has cost the peer no hints. It is not stored.
+        package var awaySince: Int64?
 
         package var isOpen: Bool { end == .max }
 
@@ -23,7 +25,7 @@ package struct Absences: Sendable, Equatable {
     }
 
     /// A write may have been on its way before the last sign of life, or have its time from a slower clock.
-    private static let margin: Int64 = 60_000_000
+    package static let margin: Int64 = 60_000_000
 
     package private(set) var lastHeard: [NodeID: Int64] = [:]
     package private(set) var gaps: [NodeID: Gap] = [:]
@@ -43,7 +45,8 @@ package struct Absences: Sendable, Equatable {
     package mutating func noteAway(_ peer: NodeID, startedAt: Int64) {
         guard gaps[peer]?.isOpen != true else { return }
         let heard = lastHeard[peer] ?? 0
-        gaps[peer] = Gap(start: min(gaps[peer]?.start ?? .max, heard - Self.margin), missedSince: max(heard, startedAt))
+        let start = min(gaps[peer]?.start ?? .max, heard - Self.margin)
+        gaps[peer] = Gap(start: start, missedSince: max(heard, startedAt), awaySince: gaps[peer]?.awaySince)
     }
 
     /// Takes over that any of some peers may have been away since `start`.
@@ -51,20 +54,27 @@ package struct Absences: Sendable, Equatable {
         for peer in peers {
             var gap = gaps[peer] ?? Gap(start: start, end: now)
             gap.start = min(gap.start, start)
+            gap.awaySince = gap.awaySince.map { min($0, start) }
             gaps[peer] = gap
         }
     }
 
     /// Makes the gaps that had not ended by `time` cover all tombstones.
     package mutating func noteClockSkew(since time: Int64) {
-        for (peer, gap) in gaps where gap.end >= time { gaps[peer]?.start = Gap.undated }
+        for (peer, gap) in gaps where gap.end >= time {
+            gaps[peer]?.start = Gap.undated
+            gaps[peer]?.awaySince = nil
+        }
     }
 
     /// Makes the gaps that had not ended by `time` cover a tombstone that has just arrived, and returns whether that changed any.
     package mutating func cover(deletedAt: Int64, since time: Int64) -> Bool {
         var hasChanged = false
         for (peer, gap) in gaps where gap.end >= time {
-            gaps[peer]?.start = min(gap.start, deletedAt)
+            if deletedAt < gap.start {
+                gaps[peer]?.start = deletedAt
+                gaps[peer]?.awaySince = gap.awaySince ?? gap.start
+            }
             // A repair from before the absence has not seen it, whatever its time.
             let hasBackdated = repairs.backdate(to: deletedAt, through: min(gap.missedSince, gap.end - 1))
             hasChanged = hasChanged || hasBackdated || deletedAt < gap.start
@@ -83,7 +93,9 @@ package struct Absences: Sendable, Equatable {
     package mutating func keepOnly(_ peers: Set<NodeID>, now: Int64) {
         lastHeard = lastHeard.filter { peers.contains($0.key) }.mapValues { min($0, now) }
         gaps = gaps.filter { peers.contains($0.key) }.mapValues { gap in
-            Gap(start: min(gap.start, now), end: gap.isOpen ? .max : min(gap.end, now), missedSince: min(gap.missedSince, now))
+            let end = gap.isOpen ? .max : min(gap.end, now)
+            let awaySince = gap.awaySince.map { min($0, now) }
+            return Gap(start: min(gap.start, now), end: end, missedSince: min(gap.missedSince, now), awaySince: awaySince)
         }
     }
 

@@ -20,8 +20,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         /// The end of the last gap, in microseconds.
         var end: Int64 = .max
         var peers: Set<NodeID> = []
-        /// The ranges whose replicas are all back, with the time that a repair has to cover.
-        var repairable: [(part: ReplicatedRange, start: Int64, end: Int64)] = []
+        /// The ranges whose replicas are all back, with the time from which they are held, and how long a replica was away.
+        var repairable: [(part: ReplicatedRange, start: Int64, duration: Int64)] = []
     }
 
     private static let second: Int64 = 1_000_000
@@ -64,6 +64,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     @MemberOwned private var arrivals: [Int64: Int64] = [:]
     /// Whether the last tick has announced a failing disk as a loss of rows.
     @MemberOwned private var isDiskLoss: Bool = false
+    /// After a crash, the file would hold the tombstones from this time on.
+    @MemberOwned private var savedStart: Int64 = .min
 
     init(_ node: Node, notice: (String) -> Void) {
         file = CheckedFile("\(node.options.dataDirectory)/cluster/absences", node.environment.fileSystem)
@@ -82,17 +84,18 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
 
     func save(_ member: ClusterMember) {
         guard member.identity != nil else { return }
-        if member.isStopped {
-            coverArrivals(member)
-            // A peer may be down unnoticed. The next start opens a gap for each anyway.
-            if let start = arrivals.values.min() {
-                absences.adopt(start: start, of: Array(absences.lastHeard.keys), now: member.wallTime)
-            }
-            checkClocks(member)
+        if member.isStopped { checkClocks(member) }
+        var saved = absences
+        // A peer may be down unnoticed. The next start opens a gap for each anyway.
+        if let start = arrivals.values.min() ?? (isSkewed(member) ? member.wallTime : nil) {
+            saved.adopt(start: start, of: Array(saved.lastHeard.keys), now: member.wallTime)
+            _ = saved.repairs.backdate(to: start, through: .max)
+            if isSkewed(member) { saved.noteClockSkew(since: .min) }
         }
+        savedStart = min(arrivals.values.min() ?? .max, member.wallTime - Absences.margin)
         var contents = ByteWriter(capacity: 256)
         contents.append(UInt8(1))
-        absences.encode(to: &contents)
+        saved.encode(to: &contents)
         purges.encode(to: &contents)
         // After a failure the next tick tries again.
         savedAt = file.write(contents.view) == nil ? member.wallTime : 0
@@ -130,9 +133,14 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         let times = member.node.shards.reduce(into: DeletionTimes()) { $0.formUnion($1.store.takeArrivals()) }
         let now = member.wallTime
         let slot = member.now / Self.second
-        if times.latestWrite > (now + Self.skewMax) / Self.second { skewedAt = member.now }
+        if times.latestWrite > (now + Self.skewMax) / Self.second {
+            if !isSkewed(member) { savedAt = 0 }
+            skewedAt = member.now
+        }
         if times.earliest <= now / Self.second {
             arrivals[slot] = min(arrivals[slot] ?? .max, max(times.earliest, 0) * Self.second)
+            // Once it is flushed, no replay would tell the next start of it.
+            if arrivals[slot] ?? .max < savedStart { savedAt = 0 }
         }
         if let earliest = arrivals.values.min(), absences.cover(deletedAt: earliest, since: now - Self.returnMargin) {
             holds = [:]
@@ -145,10 +153,11 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     private func checkClocks(_ member: ClusterMember) {
         coverArrivals(member)
         if member.clocks.skew > Self.skewMax { skewedAt = member.now }
-        let isSkewed = skewedAt.map { member.now - $0 < Self.skewMemory } == true
-        guard isSkewed || earliestGapOfPeers(member) == Absences.Gap.undated else { return }
+        guard isSkewed(member) || earliestGapOfPeers(member) == Absences.Gap.undated else { return }
         absences.noteClockSkew(since: member.wallTime - Self.skewMemory)
     }
+
+    private func isSkewed(_ member: ClusterMember) -> Bool { skewedAt.map { member.now - $0 < Self.skewMemory } == true }
 
     private func observe(_ peer: NodeID, now: Int64, _ member: ClusterMember) {
         // A peer with a bad disk misses deletions although its heartbeats go on.
@@ -240,7 +249,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         let now = member.wallTime
         let urgent = holds[table.id]?.repairable.filter {
             table.purging.heedsAbsences && now - $0.start > table.purging.grace * Self.second / 2
-                || $0.end - $0.start > member.hints.window * Self.second
+                || $0.duration > member.hints.window * Self.second
                 || !droppedHints.nodes.isDisjoint(with: $0.part.replicas.natural)
         }
         return urgent?.map(\.part.range) ?? []
@@ -309,7 +318,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             hold.earliest = min(hold.earliest, start / Self.second)
             hold.end = hold.peers.isEmpty ? end : max(hold.end, end)
             hold.peers.formUnion(unrepaired.map(\.peer))
-            if end < .max { hold.repairable.append((part, start, end)) }
+            let away = unrepaired.map { max($0.gap.start, $0.gap.awaySince ?? .min) }.min() ?? start
+            if end < .max { hold.repairable.append((part, start, end - away)) }
         }
         if isShared { shared[map.strategy] = hold }
         return hold
