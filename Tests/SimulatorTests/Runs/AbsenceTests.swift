@@ -136,7 +136,7 @@ import Testing
         #expect(try rows(cluster).isEmpty)
     }
 
-    enum Ending: CaseIterable { case jump, stop, crash, flushAndCrash }
+    enum Ending: CaseIterable { case jump, stop, crash }
 
     /// The clock is wrong only for one statement, or for one run without peers.
     @Test(arguments: [25, -200], Ending.allCases)
@@ -145,7 +145,7 @@ import Testing
         let coordinator = cluster.machines[0]
         try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0) USING TIMESTAMP 1")
         run(seconds: 5)
-        if ending == .flushAndCrash { cluster.machines[1].crash(.none) } else { try cluster.stop(cluster.machines[1]) }
+        try cluster.stop(cluster.machines[1])
         if ending == .stop { try cluster.stop(coordinator) }
         coordinator.clock.jump(microseconds: seconds * 1_000_000)
         if ending == .stop { try cluster.start(coordinator) }
@@ -153,11 +153,6 @@ import Testing
         if ending == .stop { try cluster.stop(coordinator) }
         if ending == .crash { coordinator.crash(.none) }
         coordinator.clock.jump(microseconds: -seconds * 1_000_000)
-        if ending == .flushAndCrash {
-            run(seconds: 2)
-            try cluster.perform("a flush") { done in try cluster.member(coordinator).node.cleanUp([]) { done($0?.description) } }
-            coordinator.crash(.none)
-        }
         if ending != .jump { try cluster.start(coordinator) }
         run(seconds: 3)
         try cluster.start(cluster.machines[1])
@@ -168,6 +163,28 @@ import Testing
         try cluster.repair()
         run(seconds: 3)
         #expect(try cluster.member(coordinator).absences.absences.gaps.isEmpty)
+    }
+
+    @Test func aSlowDeletionIsHeldAfterAFlushAndACrashInAnUnnoticedPartition() throws {
+        let cluster = try makeCluster(east: 1, west: 1, options: "gc_grace_seconds = 0")
+        let coordinator = cluster.machines[0]
+        try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0) USING TIMESTAMP 1")
+        run(seconds: 15)
+        try partition(cluster) {
+            let member = try cluster.member(coordinator)
+            coordinator.clock.jump(microseconds: -200_000_000)
+            try cluster.execute("DELETE FROM k.t WHERE id = 0", at: .one)
+            coordinator.clock.jump(microseconds: 200_000_000)
+            run(seconds: 2)
+            try cluster.perform("a flush") { done in member.node.cleanUp([]) { done($0?.description) } }
+            #expect(member.absences.absences.gaps.isEmpty)
+            coordinator.crash(.none)
+            try cluster.start(coordinator)
+            run(seconds: 3)
+        }
+        try cluster.settle()
+        try cluster.compact()
+        #expect(try rows(cluster).isEmpty)
     }
 
     /// A decimal key has a cell that looks like a tombstone of 2106, and a replay brings tombstones from before the hint window.
