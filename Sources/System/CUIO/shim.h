@@ -11,6 +11,7 @@
 #include <sys/syscall.h>
 #include <sys/types.h>
 #include <sys/uio.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 // Which <sys/uio.h> declares with _GNU_SOURCE alone.
@@ -91,4 +92,12 @@ static inline void tholos_report_crash_on(int number) {
     backtrace(&frame, 1);
     struct sigaction action = {.sa_handler = tholos_report_crash, .sa_flags = SA_ONSTACK | SA_RESETHAND | SA_NODEFER};
     sigaction(number, &action, NULL);
+}
+
+static inline long tholos_sync_volume(int descriptor) { return syscall(SYS_syncfs, descriptor); }
+
+// The magic number of a file's file system, or 0 if it is unknown.
+static inline long tholos_volume_type(int descriptor) {
+    struct statfs status;
+    return fstatfs(descriptor, &status) == 0 ? status.f_type : 0;
 }

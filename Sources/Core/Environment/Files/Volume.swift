@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CUIO
 import Glibc
 
 /// A mounted file system, all of whose files and folders one call makes durable.
@@ -31,9 +32,6 @@ extension POSIXFileSystem: VolumeSyncing {
 }
 
 private final class POSIXVolume: Volume {
-    private typealias Sync = @convention(c) (Int32) -> Int32
-    private typealias Describe = @convention(c) (Int32, UnsafeMutablePointer<Int>) -> Int32
-
     /// The magic numbers of ext4 and XFS. Others, such as FUSE, may ignore `syncfs`.
     private static let trustedTypes: [Int] = [0xEF53, 0x5846_5342]
 
@@ -48,26 +46,19 @@ private final class POSIXVolume: Volume {
     private let folder: String
     private let descriptor: Int32
     private let device: dev_t
-    private let syncAll: Sync
 
     init?(_ folder: String) {
-        // The module Glibc declares neither function.
-        guard Self.reportsErrors, let sync = dlsym(nil, "syncfs"), let describe = dlsym(nil, "fstatfs") else { return nil }
+        guard Self.reportsErrors else { return nil }
         let descriptor = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }
         var status = stat()
-        // A `struct statfs` has 15 words, and begins with the type.
-        var words = [Int](repeating: 0, count: 32)
-        guard fstat(descriptor, &status) == 0, unsafeBitCast(describe, to: Describe.self)(descriptor, &words) == 0,
-            Self.trustedTypes.contains(words[0])
-        else {
+        guard fstat(descriptor, &status) == 0, Self.trustedTypes.contains(tholos_volume_type(descriptor)) else {
             close(descriptor)
             return nil
         }
         self.folder = folder
         self.descriptor = descriptor
         device = status.st_dev
-        syncAll = unsafeBitCast(sync, to: Sync.self)
     }
 
     deinit { close(descriptor) }
@@ -80,7 +71,7 @@ private final class POSIXVolume: Volume {
 
     func sync() throws(FileError) {
         // Without a journal, ext4 writes its last blocks after it has flushed the disk's cache. `fsync` flushes that again.
-        guard syncAll(descriptor) == 0, fsync(descriptor) == 0 else { throw FileError(.sync, folder, errno: errno) }
+        guard tholos_sync_volume(descriptor) == 0, fsync(descriptor) == 0 else { throw FileError(.sync, folder, errno: errno) }
     }
 }
 
