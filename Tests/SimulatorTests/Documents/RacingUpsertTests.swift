@@ -4,12 +4,23 @@ import BSON
 import Bytes
 import Cluster
 import Environment
+import Model
 import Testing
 
+@testable import Documents
 @testable import Node
 @testable import Simulator
 
 @Suite struct RacingUpsertTests {
+    private static func upserts(_ jobs: Range<Int>) -> Document {
+        ["update": "c", "updates": .array(jobs.map { ["q": ["job": .integer($0)], "u": ["$inc": ["n": 1]], "upsert": true] })]
+    }
+
+    private static func isPaxos(_ message: [UInt8]) -> Bool {
+        let kind = try? message.withView { try InternodeMessage(decoding: $0).kind }
+        return kind == .paxos || kind == .paxosBatch
+    }
+
     /// The first upsert's node freezes at each of its messages in turn, until a rival has finished.
     @Test(arguments: [false, true]) func aFrozenUpsertGetsNoTwin(isRetryable: Bool) throws {
         let cluster = try SmallCluster(seed: 1, shardCount: 1)
@@ -24,10 +35,7 @@ import Testing
             var upsert: Document = ["update": "c", "updates": [update]]
             if isRetryable { upsert = upsert.appending(["txnNumber": .int64(Int64(step))]) }
             var count = 0
-            world.network.routeObserver = { sender, _, bytes in
-                let kind = try? bytes.withView { try InternodeMessage(decoding: $0).kind }
-                if sender == 0, kind == .paxos || kind == .paxosBatch { count += 1 }
-            }
+            world.network.routeObserver = { sender, _, bytes in if sender == 0, Self.isPaxos(bytes) { count += 1 } }
             let answer = try first.start(upsert, in: "k", on: 0)
             _ = world.run(for: SimulatedTime.second) { count >= step }
             world.network.routeObserver = nil
@@ -43,6 +51,71 @@ import Testing
         }
     }
 
+    @Test func anUpsertGetsNoTwinInARecreatedCollection() throws {
+        let cluster = try SmallCluster(seed: 3, shardCount: 1)
+        let world = cluster.world
+        defer { world.end() }
+        let rival = CausalSession(cluster, number: 2)
+        try rival.run(["create": "c"], on: 0)
+        var isClaiming = false
+        world.network.routeObserver = { sender, _, bytes in if sender == 0, Self.isPaxos(bytes) { isClaiming = true } }
+        let answer = try CausalSession(cluster).start(Self.upserts(0..<1), in: "k", on: 0)
+        try #require(world.run(for: SimulatedTime.second) { isClaiming })
+        world.machines[0].hang()
+        world.run(for: 12 * SimulatedTime.second)
+        try rival.run(["drop": "c"], on: 1)
+        try rival.run(Self.upserts(0..<1), on: 1)
+        world.machines[0].resume()
+        try #require(world.run(for: SimulatedTime.minute) { answer.value != nil })
+        let counts = try rival.run(["find": "c"], on: 1).batch.map { $0.integer("n") }
+        #expect(counts == [2], "\(answer.value?.json ?? "")")
+    }
+
+    @Test func claimsOfDeletedDocumentsDoNotSplitABatch() throws {
+        let cluster = try SmallCluster(seed: 4, shardCount: 1)
+        defer { cluster.world.end() }
+        let session = CausalSession(cluster)
+        try session.run(["create": "c"], on: 0)
+        let counts = try [0..<16, 0..<16, 15..<31].map { jobs in
+            var count = 0
+            cluster.world.network.routeObserver = { _, _, bytes in if Self.isPaxos(bytes) { count += 1 } }
+            try session.run(Self.upserts(jobs), on: 0)
+            cluster.world.network.routeObserver = nil
+            #expect(try session.run(["delete": "c", "deletes": [["q": [:], "limit": 0]]], on: 0).integer("n") == 16)
+            return count
+        }
+        #expect(max(counts[1], counts[2]) < 5 * counts[0] / 2, "\(counts)")
+    }
+
+    /// Nodes of different releases must find and understand each other's claims.
+    @Test func aClaimKeepsItsFormat() throws {
+        let cluster = try SmallCluster(seed: 5, shardCount: 1)
+        defer { cluster.world.end() }
+        let update: Value = ["q": ["b": true, "a": false], "u": ["$set": ["_id": true]], "upsert": true]
+        try CausalSession(cluster).run(["update": "c", "updates": [update], "txnNumber": .int64(7)], on: 0)
+        let node = try cluster.database(0).node
+        let table = try #require(node.schema.table("k", "c")).id
+        let receipts = try #require(node.schema.table("k", "$receipts"))
+        let filter: [UInt8] = [0x61, 90, 0, 0x62, 90, 1]
+        let hash = filter.withView { Checksum.xxh3($0, seed: table.low) }
+        let partition = DocumentRow.key([0xFF] + withUnsafeBytes(of: hash.bigEndian) { Array($0) })
+        let key = Attempt(RetryID(session: table, number: 0), statement: 0).receiptKey(besides: partition)
+        let row = Collected<[UInt8]?>(nil)
+        Task(executorPreference: node.shards[0].executor) {
+            let rows = try? await node.proxy.read([key], of: receipts, at: .quorum, durable: false)
+            row.change { $0 = rows?[0] }
+        }
+        _ = cluster.world.run(for: SimulatedTime.second) { row.value != nil }
+        let stored = try #require(try DocumentRow(row.value).document)
+        let expected = """
+            0x4a000000\
+            05617474656d7074001c0000000001010101010101010101010101010101000000000000000000000007\
+            1067656e65726174696f6e0001000000\
+            0569640002000000005a0100
+            """
+        #expect(stored.array.withView { CQLType.hex($0) } == expected)
+    }
+
     /// The first upsert is cut off after each of its Paxos messages in turn. A unique index then finishes what is left of them.
     @Test(arguments: [(false, 6), (true, 6), (false, 5)]) func anInsertInDoubtGetsNoTwin(losesNode: Bool, level: Int) throws {
         let cluster = try SmallCluster(seed: 2, shardCount: 1, featureLevel: level)
@@ -55,8 +128,7 @@ import Testing
             let upsert: Document = ["update": "c", "updates": [update]]
             var count = 0
             world.network.routeObserver = { sender, _, bytes in
-                let kind = try? bytes.withView { try InternodeMessage(decoding: $0).kind }
-                guard sender == 0, kind == .paxos || kind == .paxosBatch else { return }
+                guard sender == 0, Self.isPaxos(bytes) else { return }
                 count += 1
                 if count == step { cluster.isolate(0) }
             }

@@ -240,6 +240,7 @@ struct ChangeUpdate: Sendable {
                 if attempt.generation <= receipt.stoppedGeneration { return .stopped }
             }
         }
+        if let table = target.change.lockedTable, table != target.collection.table.id { return .stopped }
         if let expiry = target.change.expiry, target.operation.service.node.wallTime >= expiry {
             throw DocumentError(.exceededTimeLimit, "the upsert's query began over two hours ago; send it again")
         }

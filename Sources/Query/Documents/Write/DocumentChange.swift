@@ -44,6 +44,8 @@ struct DocumentChange: Sendable {
     var statement: WriteStatement?
     /// The wall time from which it must not be applied, because its `FilterClaim` may be forgotten.
     var expiry: Int64?
+    /// The id of the table in which its upsert has locked the filter. A new table of that name needs a new query.
+    var lockedTable: UUID?
     /// Gets the current document.
     ///
     /// It may be called more than once, on any shard.

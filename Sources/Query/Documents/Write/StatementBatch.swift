@@ -72,7 +72,7 @@ final class StatementBatch {
                 let chosen = try await upserts.admit(choose(open.count > size ? Array(open[..<size]) : open, first: matches))
                 if chosen.count == 1, try await writeWithPin(first, matches) { return }
                 let pinned = try await pin(chosen)
-                round = try await upserts.claim(pinned)
+                round = try await upserts.claim(pinned, countUnmatched: countUnmatched)
                 roundSizeMax = min(Self.countMax, 2 * (round.count < pinned.count ? round.count : roundSizeMax) + 1)
             } else if first.isMulti {
                 return first.record(total: try await MultiWrite(first.statement, writer, operation).run())
@@ -138,6 +138,23 @@ final class StatementBatch {
         }
     }
 
+    private func countUnmatched(_ statements: [PendingStatement]) async -> Int {
+        var count = 0
+        var size = 1
+        while count < statements.count {
+            let wave = await lookUp(statements[count...].prefix(size))
+            if let offset = wave.firstIndex(where: { $0?.documents.isEmpty != true }) { return count + offset }
+            count += wave.count
+            size = Self.waveSize(after: wave, total: count)
+        }
+        return count
+    }
+
+    /// Waves grow with the round, so at most half of the lookups are in vain.
+    private static func waveSize(after wave: [Matches?], total: Int) -> Int {
+        wave.allSatisfy { $0?.isCheap == true } ? min(total, concurrentLookupsMax) : 1
+    }
+
     /// Lets the leading statements choose their changes, as long as they are independent.
     private func choose(_ open: [PendingStatement], first: Matches) async throws(DocumentError) -> [PendingStatement] {
         var footprint: Footprint = Footprint(collection, operation)
@@ -156,8 +173,7 @@ final class StatementBatch {
                 if isOrdered, next.changes.isEmpty, next.ending.isFailure { break choosing }
             }
             guard count < open.count, cost < Self.costMax else { break }
-            // Waves grow with the round, so at most half of the lookups are in vain.
-            let size: Int = wave.allSatisfy { $0?.isCheap == true } ? min(count, Self.concurrentLookupsMax) : 1
+            let size = Self.waveSize(after: wave, total: count)
             // No pin tells that another attempt has applied a direct statement, so later ones are not looked up before it.
             let isDirect: Bool = open[count].direct != nil
             wave = await lookUp(open[count...].prefix(size).prefix { ($0.direct != nil) == isDirect })

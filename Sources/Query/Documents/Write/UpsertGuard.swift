@@ -50,6 +50,7 @@ struct UpsertGuard {
                 pending.lockWaitCount += 1
                 return Array(round[..<position])
             }
+            pending.changes[0].lockedTable = table.id
             guard isStale else { continue }
             var query = pending.statement.selection
             query.limit = 1
@@ -62,9 +63,14 @@ struct UpsertGuard {
     }
 
     /// Claims the filters of admitted and pinned inserts, and returns the statements before the first that must query again.
-    func claim(_ round: [PendingStatement]) async throws(DocumentError) -> [PendingStatement] {
+    ///
+    /// - Parameter countUnmatched: repeats the queries of some statements, and counts the leading ones that still have no match.
+    func claim(
+        _ round: [PendingStatement],
+        countUnmatched: ([PendingStatement]) async -> Int
+    ) async throws(DocumentError) -> [PendingStatement] {
         guard !held.isEmpty, usesClaims, let retry = operation.newInternalRetry() else { return round }
-        var claims: [(position: Int, claim: FilterClaim)] = []
+        var claims: [(position: Int, key: UInt64, claim: FilterClaim)] = []
         var steps: [RowUpdate<FilterClaim?>] = []
         // An insert with a longer `_id` fails.
         for (position, key) in held where position < round.count && round[position].changes[0].id.count <= DocumentRow.idSizeMax {
@@ -73,16 +79,25 @@ struct UpsertGuard {
             pending.changes[0].attempt = attempt
             pending.changes[0].expiry = start.wall + FilterClaim.validity
             let claim = FilterClaim(attempt, inserting: pending.changes[0].id)
-            claims.append((position, claim))
+            claims.append((position, key, claim))
             steps.append(claim.taking(key, after: pending.lastClaim, in: collection))
         }
-        let rivals = try await operation.perform(steps, needsSync: true)
+        var rivals = try await perform(steps)
+        // A claim outlasts its document. Replacing such claims at once keeps the round whole.
+        let contested = rivals.indices.filter { rivals[$0] != nil }
+        let probes = rivals.compactMap { $0?.settling(stops: false, in: collection) }
+        let hasEnded = try await perform(probes)
+        let ended = contested.prefix(hasEnded.prefix { $0 }.count)
+        let free = ended.prefix(await countUnmatched(ended.map { round[claims[$0].position] }))
+        steps = free.map { claims[$0].claim.taking(claims[$0].key, after: rivals[$0], in: collection) }
+        for (index, rival) in zip(free, try await perform(steps)) { rivals[index] = rival }
+        let open = free.compactMap { rivals[$0] } + zip(contested, hasEnded).compactMap { $1 ? nil : rivals[$0] }
         let count = rivals.prefix { $0 == nil }.count
         // Rivals need not wait for the inserts that this round leaves out.
         let unused = zip(claims, rivals).dropFirst(count).compactMap { $1 == nil ? $0.claim : nil }
         try await settle(unused, waitCount: 0)
         // The patience grows, so that slow rivals do not stop each other forever.
-        try await settle(rivals.compactMap { $0 }, waitCount: 3 + (round.first?.roundCount ?? 0))
+        try await settle(open, waitCount: 3 + (round.first?.roundCount ?? 0))
         for (own, rival) in zip(claims, rivals) { round[own.position].lastClaim = rival ?? own.claim }
         return count == claims.count ? round : Array(round[..<claims[count].position])
     }
@@ -90,11 +105,25 @@ struct UpsertGuard {
     /// Waits for the attempts of some claims to end, and then stops the rest.
     private func settle(_ claims: [FilterClaim], waitCount: Int) async throws(DocumentError) {
         var open = claims
-        for step in 0...waitCount where !open.isEmpty {
+        for step in min(1, waitCount)...waitCount where !open.isEmpty {
             if step > 0 { try await operation.backOff(attempt: step + 2) }
             let updates = open.map { $0.settling(stops: step == waitCount, in: collection) }
-            open = zip(open, try await operation.perform(updates, needsSync: true)).compactMap { $1 ? nil : $0 }
+            open = zip(open, try await perform(updates)).compactMap { $1 ? nil : $0 }
         }
+    }
+
+    /// An update that writes nothing leaves its Paxos batch for rounds of its own. Writing a small row again costs less.
+    private func perform<Output>(_ updates: [RowUpdate<Output>]) async throws(DocumentError) -> [Output] {
+        guard updates.count > 1 else { return try await operation.perform(updates, needsSync: true) }
+        let writes = updates.map { update in
+            RowUpdate<Output>(row: update.row, orderedBy: update.orderedBy, lifetime: update.lifetime) {
+                (row, version) throws(DocumentError) in
+                let (effect, value) = try update.decide(row, version)
+                guard case .keep = effect, let stored = row.document, stored.size <= 1024 else { return (effect, value) }
+                return (.put(stored), value)
+            }
+        }
+        return try await operation.perform(writes, needsSync: true)
     }
 
     /// - Parameter isInDoubt: whether an insert may appear that queries do not see yet.
