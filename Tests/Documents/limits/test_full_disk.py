@@ -198,17 +198,14 @@ def test_collections_and_databases_are_dropped(shop):
     assert "other" not in shop.client.list_database_names()
 
 
-def test_a_node_that_is_cut_off_reports_its_full_journal_and_refuses_writes(full):
+def test_a_node_that_is_cut_off_reports_its_full_journal_and_keeps_serving(full):
     node, others = full[0], full[1:]
     cql(node, "CREATE TABLE shop.names (k int, c text, PRIMARY KEY (k, c))")
     deletion = f"DELETE FROM shop.names WHERE k = 0 AND c IN {tuple(str(n) * 50_000 for n in range(10))}"
 
-    def refusal():
-        try:
-            cql(node, deletion, deletion, deletion, level=ConsistencyLevel.ONE)
-        except WriteFailure as error:
-            return str(error)
-        return None
+    def overflows():
+        cql(node, deletion, deletion, deletion, level=ConsistencyLevel.ONE)
+        return list(node.folder.rglob("cluster/journal-gaps"))
 
     def doctor():
         command = [node.binary, "admin", "--host", "127.0.0.1", "--port", str(node.admin_port), "doctor"]
@@ -221,15 +218,14 @@ def test_a_node_that_is_cut_off_reports_its_full_journal_and_refuses_writes(full
         each.kill()
     if others:
         wait_for(lambda: cql(node, "DELETE FROM shop.names WHERE k = 1", level=ConsistencyLevel.ONE) or journals(), "a journal")
-        assert "cut off from the cluster's voters is full" in wait_for(refusal, "a refusal")
-        assert "keeps a journal" in doctor()
-        node.wait_for_output("Writes are refused, because the journal")
+        wait_for(overflows, "an overflow")
+        wait_for(lambda: overflows() and "keeps a journal" in doctor(), "the report")
     for each in others:
         each.launch()
     for each in others:
         each.wait_until_ready()
     wait_for(lambda: not journals() and "keeps a journal" not in doctor(), "the journal's deletion")
-    assert refusal() is None
+    assert not overflows()
 
 
 def test_interrupted_commits_are_whole_on_a_full_disk(new_node):

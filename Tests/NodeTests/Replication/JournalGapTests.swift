@@ -27,6 +27,8 @@ import struct Foundation.URL
     @Test(arguments: Truncation.allCases) func incrementsCountOnce(truncation: Truncation) throws {
         let outage = try Outage(Self.counters)
         let increment = TestValue.row(base: 1, cells: [.init(column: 3, flags: .path, timestamp: 1, value: ValueCoding.int64(1))])
+        try outage.write([(1, increment), (2, increment)], through: outage.stranger)
+        outage.cluster.run(seconds: truncation == .never ? 0 : 70)
         let late = try outage.run(truncation) { _ in
             try outage.write(Array(repeating: (1, increment), count: 15), through: outage.stranger)
             // This journal stays whole, and must not be added to the totals.
@@ -40,7 +42,8 @@ import struct Foundation.URL
         let rounds = truncation == .inside ? late.upperBound : late.count
         for rows in try outage.rows() {
             let totals = rows[outage.key(1)]?.cells.values.compactMap { $0.bytes.withView { Int64(cql: $0) } }
-            #expect(totals?.reduce(0, +) == Int64(rounds * 16 + 2))
+            #expect(totals?.reduce(0, +) == Int64(rounds * 16 + (truncation == .never ? 3 : 2)))
+            #expect((rows[outage.key(2)] != nil) == (truncation == .never))
         }
     }
 
@@ -57,6 +60,133 @@ import struct Foundation.URL
         }
         try outage.end(truncation)
         for rows in try outage.rows() { #expect(Set(rows.keys) == Set(late.map(outage.key))) }
+    }
+
+    @Test func writesThatReachedNoReplicaAreKept() throws {
+        let outage = try Outage(Self.plain)
+        try outage.truncate()
+        try outage.stop([outage.stranger])
+        let node = outage.cluster.members[outage.stranger]
+        node.member.hints.change({ $0.isPaused = true }, done: { _ in })
+        try outage.write([(1, TestValue.insert([1], at: outage.now))], through: outage.stranger, at: .any)
+        try outage.stop([])
+        try outage.overflow()
+        // Once such writes fill their own journal, they need a replica.
+        try outage.overflow(at: .any)
+        #expect(try #require(node.member.journalStatus).size < 16 << 20)
+        try outage.end(.before)
+        for rows in try outage.rows() { #expect(rows[outage.key(1)] != nil) }
+    }
+
+    @Test func aPurgedRowStaysDeletedWhileItsDeleterIsDown() throws {
+        var options = Self.plain.options
+        options.tombstoneGC = ["mode": "immediate"]
+        let table = Self.plain.changing(options: options)
+        let outage = try Outage(table)
+        try outage.truncate()
+        try outage.write([1, 2].map { ($0, TestValue.insert([1], at: outage.now)) }, through: outage.replicas[0])
+        // No neighbor gets a copy of the deletion.
+        outage.cluster.network.isLost = { kind, _ in kind == .lease }
+        let deletion = Deletion(timestamp: outage.now + 1, localTime: outage.now / 1_000_000)
+        try outage.write([(1, TestValue.row(deletion: deletion))], through: outage.stranger)
+        outage.cluster.network.isLost = { _, _ in false }
+        try outage.overflow()
+        for index in outage.replicas {
+            try outage.cluster.members[index].node.flush()
+            // The commit log would keep the tombstone.
+            try outage.cluster.restart(index)
+            outage.cluster.run(seconds: 3)
+            try outage.cluster.members[index].node.flush()
+            try outage.cluster.members[index].node.compact(table)
+        }
+        outage.cluster.network.cutOff = []
+        try outage.stop([outage.stranger])
+        for rows in try outage.rows() { #expect(rows[outage.key(1)] == nil && rows[outage.key(2)] != nil) }
+        try outage.stop([])
+        try outage.cluster.run("the replay") { outage.cluster.members.allSatisfy(\.member.journal.isEmpty) }
+        for rows in try outage.rows() { #expect(rows[outage.key(1)] == nil && rows[outage.key(2)] != nil) }
+    }
+
+    @Test(arguments: [false, true]) func aFailingSnapshotHoldsANodeOnlyAfterAnOverflow(overflows: Bool) throws {
+        let outage = try Outage(Self.plain)
+        try outage.truncate()
+        try outage.write([(1, TestValue.insert([1], at: outage.now))], through: outage.stranger)
+        if overflows { try outage.overflow() }
+        let replica = outage.cluster.members[outage.replicas[0]]
+        try replica.node.flush()
+        let obstacle = replica.node.node.files.folder(Self.plain) + "/snapshots"
+        try replica.disk.setContents(obstacle, [])
+        outage.cluster.network.cutOff = []
+        outage.cluster.run(seconds: 10)
+        try #require((replica.node.node.schema.table(storageID: Self.plain.storageID) != nil) == overflows)
+        if overflows { try replica.disk.remove(obstacle) }
+        try outage.cluster.run("the replay") { outage.cluster.members.allSatisfy(\.member.journal.isEmpty) }
+        outage.cluster.run(seconds: 11)
+        for rows in try outage.rows() { #expect(rows[outage.key(1)] != nil) }
+    }
+
+    @Test(arguments: [false, true]) func aSnapshotGivesWayUnlessAJournalOverflowed(overflows: Bool) throws {
+        let outage = try Outage(Self.plain, copies: 3)
+        try outage.truncate()
+        let node = outage.cluster.members[outage.stranger].member
+        let id = Self.plain.storageID
+        let gap = JournalGap(host: node.id.uuid, storageID: id, keyspace: "k", table: "queue", start: 1, end: outage.now, lag: 0)
+        if overflows { node.control.execute { _ = node.journal.gaps.add([gap], node) } }
+        outage.cluster.run(seconds: 2)
+        outage.cluster.network.cutOff = []
+        try outage.stop([outage.stranger])
+        let full = outage.cluster.members[outage.replicas[0]]
+        try #require(full.node.node.snapshots.list().count == 1)
+        full.disk.capacity = full.disk.usedBytes + 1 << 20
+        outage.cluster.run(seconds: 3)
+        #expect(try full.node.node.snapshots.list().isEmpty != overflows)
+        full.disk.capacity = .max
+
+        let leaver = outage.cluster.members[outage.replicas[1]].member
+        leaver.decommission(force: true) { #expect($0 == nil) }
+        outage.cluster.run(seconds: 80)
+        #expect(leaver.membership.hasLeft != overflows)
+        outage.cluster.network.lost = []
+        try outage.cluster.run("the decommission") { leaver.membership.hasLeft }
+    }
+
+    @Test func aFullDiskAdoptsAMissedTruncation() throws {
+        let outage = try Outage(Self.plain)
+        let noise = (0..<50_000).flatMap { ValueCoding.int64(Int64($0) &* 0x5851_F42D_4C95_7F2D) }
+        try outage.write([(1, TestValue.insert(noise, at: outage.now))], through: outage.stranger)
+        try outage.truncate()
+        let full = outage.cluster.members[outage.replicas[0]]
+        full.disk.capacity = full.disk.usedBytes + 100_000
+        outage.cluster.network.cutOff = []
+        try outage.cluster.run("the adoption") { full.node.node.schema.table(storageID: Self.plain.storageID) == nil }
+    }
+
+    @Test(arguments: [4, 5]) func aNodeLeavesPromptlyAtAnOlderLevel(level: Int) throws {
+        let cluster = try TestCluster(count: 0)
+        cluster.featureLevelLimit = level
+        for _ in 0..<2 { try cluster.join() }
+        let leaver = cluster.members[1].member
+        leaver.decommission(force: true) { #expect($0 == nil) }
+        try cluster.run("the decommission") { leaver.membership.hasLeft }
+    }
+
+    @Test func hintsLeaveTheDiskToRows() throws {
+        let cluster = try TestCluster(count: 2)
+        let node = cluster.members[0]
+        let peer = cluster.members[1].member.id
+        node.member.hints.change({ $0.isPaused = true }, done: { _ in })
+        let kept = Box(0)
+        for (space, count) in [(10_000_000, 4), (20_000_000, 8)] {
+            node.disk.capacity = node.disk.usedBytes + space
+            for _ in 0..<12 {
+                node.member.hints.keep([UInt8](repeating: 0, count: 600_000), for: peer, since: nil) {
+                    if $0 == .kept { kept.value += 1 }
+                }
+                cluster.settle()
+            }
+            #expect(kept.value == count)
+        }
+        #expect(node.member.hints.takeIncomplete() == [peer])
     }
 
     @Test func aTombstoneComesEitherFromTheRowsOrFromAJournal() throws {
@@ -106,14 +236,14 @@ private final class Outage {
     private static let space: Int = 20 << 20
 
     let cluster: TestCluster
-    /// The western replicas of the partition, and the node that is none.
+    /// Two western replicas of the partition, and the third node, which by default is none.
     let replicas: [Int]
     let stranger: Int
     private let table: TableSchema
     private let partition: [UInt8]
     private let token: Token
 
-    init(_ table: TableSchema) throws {
+    init(_ table: TableSchema, copies: Int = 2) throws {
         let cluster = try TestCluster(
             count: 0,
             options: {
@@ -127,14 +257,15 @@ private final class Outage {
                 $0.repairsBySchedule = false
             }
         }
-        let replication = ["class": "org.apache.cassandra.locator.NetworkTopologyStrategy", "east": "1", "west": "2"]
+        let replication = ["class": "org.apache.cassandra.locator.NetworkTopologyStrategy", "east": "1", "west": "\(copies)"]
         try cluster.change(.putKeyspace(name: "k", replication: replication, durableWrites: true), .putTable(table))
         // A long key makes increments large.
         partition = TestTables.partition(String(repeating: "k", count: table.isCounter ? 60_000 : 1))
         token = partition.withView { Key.token(of: $0) }
         let owners = try #require(cluster.members[0].member.coordinator.view.placement(of: "k")).map.replicas(of: token).natural
-        replicas = Self.west.filter { owners.contains(cluster.members[$0].member.id) }
-        stranger = try #require(Self.west.first { !owners.contains(cluster.members[$0].member.id) })
+        let pair = Self.west.filter { owners.contains(cluster.members[$0].member.id) }.prefix(2)
+        replicas = Array(pair)
+        stranger = try #require(Self.west.first { !pair.contains($0) })
         self.cluster = cluster
         self.table = table
         cluster.run(seconds: 2)
@@ -152,7 +283,7 @@ private final class Outage {
 
     func rows() throws -> [[[UInt8]: VisibleRow]] { try replicas.map { try cluster.members[$0].node.scan(table(on: $0)) } }
 
-    func write(_ rows: [(Int, [UInt8])], through index: Int) throws {
+    func write(_ rows: [(Int, [UInt8])], through index: Int, at level: Consistency = .localQuorum) throws {
         var mutation = TestMutation(partition)
         mutation.begin(try table(on: index))
         for (row, value) in rows { mutation.add(key(row), value) }
@@ -160,12 +291,33 @@ private final class Outage {
         let results = Box<[ProxyError?]>([])
         let target = WriteTarget(shard: 0, keyspace: "k", token: token)
         if table.isCounter {
-            proxy.increment(mutation.bytes, to: target, at: .localQuorum) { results.value.append($0) }
+            proxy.increment(mutation.bytes, to: target, at: level) { results.value.append($0) }
         } else {
-            proxy.write(mutation.bytes, to: target, at: .localQuorum) { results.value.append($0) }
+            proxy.write(mutation.bytes, to: target, at: level) { results.value.append($0) }
         }
         try cluster.run("a write") { !results.value.isEmpty }
         if let error = results.value[0] { throw error }
+    }
+
+    /// Makes just these nodes unreachable, and waits until that is noticed.
+    func stop(_ indices: [Int]) throws {
+        cluster.network.lost = Set(indices.map { cluster.members[$0].address })
+        let peers = replicas.map { cluster.members[$0].member.coordinator.peers }
+        let ids = indices.map { cluster.members[$0].member.id }
+        try cluster.run("the silence") { peers.allSatisfy { !ids.contains(where: $0.isReachable) } }
+        cluster.run(seconds: 8)
+    }
+
+    /// Writes more rows through `stranger` than its journal has room for.
+    func overflow(at level: Consistency = .localQuorum) throws {
+        let node = cluster.members[stranger]
+        node.member.hints.change({ $0.sizeMax = 1 }, done: { _ in })
+        node.disk.capacity = node.disk.usedBytes + 14 << 20
+        let payload = [UInt8](repeating: 7, count: 900_000)
+        for row in 100..<116 { try write([(row, TestValue.insert(payload, at: now))], through: stranger, at: level) }
+        cluster.run(seconds: 2)
+        node.disk.capacity = .max
+        try #require(node.member.journal.gaps.all.count == 1)
     }
 
     /// Runs rounds of 0.9 MB with a power cut among them, and returns those after the truncation.
@@ -176,10 +328,7 @@ private final class Outage {
         for round in 0..<count {
             if round == first, truncation != .never { try truncate() }
             if round == 16 { try restart(Self.west) }
-            for index in Self.west {
-                cluster.members[index].disk.capacity = capacities[index]
-                cluster.members[index].member.hints.change({ $0.sizeMax = 1 }, done: { _ in })
-            }
+            for index in Self.west { cluster.members[index].disk.capacity = capacities[index] }
             try body(round)
             cluster.clock.advance(nanoseconds: 200_000_000)
             for index in replicas {
@@ -187,12 +336,14 @@ private final class Outage {
                 try cluster.members[index].node.compact(table)
             }
         }
-        try #require(cluster.members[stranger].member.journal.gaps.all.count == 1)
+        try #require(
+            cluster.members[stranger].member.journal.gaps.all.contains { $0.host == cluster.members[stranger].member.id.uuid }
+        )
         return first..<count
     }
 
     /// Proposed directly, since a statement truncates counters only if their replicas drop out after its check.
-    private func truncate() throws {
+    func truncate() throws {
         let east = cluster.members[0].member
         let schema = east.group.metadata.schema
         let edit = SchemaEdit.putTable(table.changing(storageID: UUID(random: 7, 7)))

@@ -44,6 +44,8 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
     /// With so many files that wait for others to be mended, the one that takes new hints isn't tried before it is full: each
     /// try begins another.
     private static let passedMax = 64
+    /// So many bytes of hints are kept however full the disk is.
+    private static let sizeMin: Int = 1 << 20
 
     private let environment: Environment
     private let folder: String
@@ -72,6 +74,8 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
     private(set) var acceptsAnyOwner: Bool = false
     /// The nodes for which hints were dropped since `takeIncomplete`.
     private var incomplete: Set<NodeID> = []
+    private let diskReserve: Int
+    private var isShortOfSpace: Bool = false
 
     /// Opens the folder of a node's hints.
     package init(
@@ -79,11 +83,13 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
         dataDirectory: String,
         executor: any Executor,
         options: HintOptions = HintOptions(),
+        diskReserve: Int = 0,
         notice: @escaping @Sendable (String) -> Void
     ) throws(StorageError) {
         self.environment = environment
         self.executor = executor
         self.options = options
+        self.diskReserve = diskReserve
         queueSizeMax = options.queueSizeMax
         self.notice = notice
         folder = "\(dataDirectory)/hints"
@@ -149,6 +155,7 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
         let now = environment.clock.secondsSinceEpoch()
         var written: [NodeID] = []
         torn = []
+        checkSpace()
         var outcomes = hints.map { _ in HintOutcome.failed }
         let isPlanted = environment.planted.contains(.dropHint)
         for (index, hint) in hints.enumerated() {
@@ -167,9 +174,17 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
         }
     }
 
+    /// Hints get a fifth of the space that rows could use. Stored ones stay, since they may be the only copy of a write.
+    private func checkSpace() {
+        let size = targets.values.reduce(0) { $0 + $1.bytes }
+        let isShort = size > Self.sizeMin && size > (((try? environment.fileSystem.freeSpace(folder)) ?? .max) - diskReserve) / 4
+        if isShort, !isShortOfSpace { notice("Disk space is short, so no more hints are stored; a repair will bring those writes") }
+        isShortOfSpace = isShort
+    }
+
     private func append(_ hint: Hint, _ now: Int64) -> HintOutcome {
         guard !isClosed else { return .failed }
-        guard !isRefusing, options.isEnabled else { return .refused }
+        guard !isRefusing, !isShortOfSpace, options.isEnabled else { return .refused }
         var target = targets[hint.node] ?? Target()
         // Without a file nothing waits for the node.
         defer { targets[hint.node] = target.files.isEmpty ? nil : target }

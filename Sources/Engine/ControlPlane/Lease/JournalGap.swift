@@ -19,7 +19,7 @@ struct JournalGap: Sendable, Equatable {
     var lag: Int64
 
     /// The gaps that the deletion of a journal file leaves.
-    static func all(in records: [KeptHint], host: UUID) throws -> [Self] {
+    static func all(in records: [KeptHint], host: UUID, counterLag: Int64) throws -> [Self] {
         var tables: [UUID: TableSchema] = [:]
         var gaps: [Self] = []
         for record in records {
@@ -40,8 +40,7 @@ struct JournalGap: Sendable, Equatable {
                     table: table.name,
                     start: record.since,
                     end: record.since,
-                    // The timestamp of a counter's total does not tell when it was incremented.
-                    lag: overflows || table.isCounter ? .max : max(lag, 0)
+                    lag: table.isCounter ? counterLag : overflows ? .max : max(lag, 0)
                 ).merge(into: &gaps)
             }
         }

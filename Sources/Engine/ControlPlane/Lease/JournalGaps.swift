@@ -90,14 +90,23 @@ final class JournalGaps: @unchecked Sendable {  // Owner: the member's control e
         }
     }
 
+    /// Tells the peers of this node's gaps during the outage, since it may be down when they need to know.
+    func announce(_ member: ClusterMember) {
+        guard all.contains(where: { $0.host == member.id.uuid }) else { return }
+        for peer in member.activePeers where member.coordinator.peers.isReachable(peer) { tell(peer, member) }
+    }
+
+    func tell(_ peer: NodeID, _ member: ClusterMember) {
+        member.post(LeaseMessage(.gaps, time: 0, mutation: JournalGap.encode(all)), to: peer)
+    }
+
     func note(answer: [UInt8], epoch: UInt64, from peer: NodeID, _ member: ClusterMember) {
         let gaps = try? answer.withView { view in
             var reader = ByteReader(view)
             return try JournalGap.decode(from: &reader)
         }
-        guard epoch == member.adoption.epoch, let gaps,
-            add(gaps.filter { $0.oldestLateTimestamp(in: member.node.schema) != nil }, member)
-        else { return }
+        let relevant = gaps?.filter { member.coordinator.lacksLease || $0.oldestLateTimestamp(in: member.node.schema) != nil }
+        guard let relevant, add(relevant, member), epoch == member.adoption.epoch else { return }
         answers[peer] = epoch
         firstAsked[peer] = nil
     }

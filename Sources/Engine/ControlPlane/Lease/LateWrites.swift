@@ -43,6 +43,8 @@ struct LateWrites: Sendable {
     let coordinator: Coordinator
     let schema: Schema
     let survey: JournalGaps.Survey
+    /// Whether the writes may have reached no replica.
+    var areHinted: Bool = false
 
     private var node: NodeContext { coordinator.node }
 
@@ -96,19 +98,22 @@ struct LateWrites: Sendable {
         var changes: [MissedChange] = []
         var writes: [Write] = []
         var outcome = Outcome.finished
+        let now = node.environment.clock.secondsSinceEpoch()
         for record in records {
             if let table = try record.definition() {
                 changes.removeAll { $0.translation.source.storageID == table.storageID }
                 guard let change = missedChange(of: table) else { continue }
-                // Only increments wait for a node that is down, because they would count twice if it has a gap.
-                let waits = change.names(anyOf: table.isCounter ? survey.unanswered : survey.expected)
+                // A node that is down may have a gap, in which increments would count twice, or a longer one than it has announced.
+                let waits = change.names(anyOf: table.isCounter || change.gap != nil ? survey.unanswered : survey.expected)
                 if waits { outcome = .deferred } else { changes.append(change) }
                 continue
             }
             for change in changes where record.since > change.time {
                 let translation = change.translation
                 var part = try MutationReader.entries(of: record.mutation, for: translation.source.storageID)
-                if try change.isCovered(part, arrival: record.since) { continue }
+                // A write that no replica may have counts for as long as its hint would.
+                let isHint = areHinted && !translation.source.purging.mayHaveForgotten(record.since / 1_000_000, now: now)
+                if !isHint, try change.isCovered(part, arrival: record.since) { continue }
                 if translation.source.isCounter { part = try increments.counted(part, arrival: record.since) }
                 writes += try self.writes(of: part, translation)
             }

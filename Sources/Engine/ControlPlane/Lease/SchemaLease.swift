@@ -60,7 +60,7 @@ extension ClusterMember {
             lease.noteGrant(by: sender, requestedAt: message.time)
             coordinator.leaseEnd.store(lease.end(voters: group.metadata.voters), ordering: .relaxed)
             journal.replay(self)
-        case .askGaps: post(LeaseMessage(.gaps, time: 0, mutation: JournalGap.encode(journal.gaps.all)), to: sender)
+        case .askGaps: journal.gaps.tell(sender, self)
         case .gaps:
             journal.gaps.note(answer: message.mutation, epoch: epoch, from: sender, self)
             journal.replay(self)

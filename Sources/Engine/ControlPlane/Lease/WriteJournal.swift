@@ -25,9 +25,10 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
 
     /// A record with this time holds a table's definition.
     static let definitionTime: Int64 = 0
-    private static let prefix: String = "writes-"
     private static let segmentSize: Int = 4 << 20
     static let retryDelay: UInt64 = 5_000_000_000
+    /// Microseconds for replicas with a longer write timeout, or a clock error that was not measured.
+    private static let counterMargin: Int64 = 60_000_000
     /// A start or a short pause leaves a journal for fewer seconds than these, which is not reported.
     private static let quietSeconds: Int = 10
     /// A full journal does not grow, but rows expire. So it is compacted after a pause of these seconds.
@@ -36,8 +37,11 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     /// Nil while there is nothing to report. On any thread.
     let status: Mutex<WriteJournalStatus?> = Mutex(nil)
     let gaps: JournalGaps
-    let replacedRows: ReplacedRows = ReplacedRows()
+    let replacedRows: ReplacedRows
+    /// A second journal, for writes at `ANY`. It discards nothing, since no replica may have them. Nil in that journal itself.
+    let hinted: WriteJournal?
 
+    private let prefix: String
     private let environment: Environment
     private let folder: String
     private let diskReserve: Int
@@ -61,20 +65,29 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     @MemberOwned private var deferred: Set<UInt64> = []
     @MemberOwned private var lastSurvey: JournalGaps.Survey?
 
-    init(_ node: Node, folder: String) throws(FileError) {
+    init(_ node: Node, folder: String, sharing shared: (gaps: JournalGaps, rows: ReplacedRows)? = nil) throws(FileError) {
         environment = node.environment
         diskReserve = node.options.store.diskReserve
         self.folder = folder
-        gaps = JournalGaps(node, folder: folder)
-        let names = try node.environment.fileSystem.list(folder).filter { $0.hasPrefix(Self.prefix) }
+        gaps = shared?.gaps ?? JournalGaps(node, folder: folder)
+        replacedRows = shared?.rows ?? ReplacedRows()
+        hinted = shared == nil ? try WriteJournal(node, folder: folder, sharing: (gaps, replacedRows)) : nil
+        let prefix = shared == nil ? "writes-" : "hinted-writes-"
+        self.prefix = prefix
+        let names = try node.environment.fileSystem.list(folder).filter { $0.hasPrefix(prefix) }
         for name in names where name.hasSuffix(".tmp") { try? node.environment.fileSystem.remove("\(folder)/\(name)") }
-        let numbers = names.compactMap { UInt64($0.dropFirst(Self.prefix.count)) }.sorted()
+        let numbers = names.compactMap { UInt64($0.dropFirst(prefix.count)) }.sorted()
         files = numbers
         lastNumber = numbers.last ?? 0
         for number in numbers { closedSize += size(of: number) }
     }
 
-    var isEmpty: Bool { files.isEmpty && queue.isEmpty && replacedRows.isEmpty }
+    var isEmpty: Bool { files.isEmpty && queue.isEmpty && replacedRows.isEmpty && hinted?.isEmpty != false }
+
+    /// On any thread.
+    var refuses: Bool { status.withLock { $0?.refusal != nil } }
+
+    private var isHinted: Bool { hinted == nil }
 
     private var size: Int { closedSize + (writer?.size ?? 0) }
 
@@ -83,11 +96,13 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
 
     private var closedFiles: [UInt64] { files.dropLast(writer == nil ? 0 : 1).filter { !deferred.contains($0) } }
 
-    private func mustDiscard(_ member: ClusterMember) -> Bool { member.coordinator.view.featureLevel >= .exactAnswers && isFull }
+    private func mayDiscard(_ member: ClusterMember) -> Bool { !isHinted && member.coordinator.view.featureLevel >= .exactAnswers }
+
+    private func mustDiscard(_ member: ClusterMember) -> Bool { mayDiscard(member) && isFull }
 
     private var room: Int { ((try? environment.fileSystem.freeSpace(folder)) ?? .max) - diskReserve }
 
-    private func path(_ number: UInt64) -> String { "\(folder)/\(Self.prefix)\(number)" }
+    private func path(_ number: UInt64) -> String { "\(folder)/\(prefix)\(number)" }
 
     private func size(of number: UInt64) -> Int {
         guard case .file(let size)? = try? environment.fileSystem.kind(path(number)) else { return 0 }
@@ -98,8 +113,10 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     func tick(_ member: ClusterMember) {
         secondsWithoutLease = member.coordinator.lacksLease ? secondsWithoutLease + 1 : 0
         idleSeconds = isBusy ? 0 : idleSeconds + 1
-        if !isEmpty, !member.coordinator.lacksLease { gaps.ask(member) }
         updateStatus(member)
+        guard let hinted else { return }
+        hinted.tick(member)
+        if member.coordinator.lacksLease { gaps.announce(member) } else if !isEmpty { gaps.ask(member) }
     }
 
     private func updateStatus(_ member: ClusterMember) {
@@ -109,19 +126,22 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
             return status.withLock { $0 = nil }
         }
         if mustDiscard(member) { discardOldestFile(member) } else { compactIfDue(member) }
-        let refuses = member.coordinator.view.featureLevel < .exactAnswers && isFull
+        let refuses = !mayDiscard(member) && isFull
         guard old != nil || refuses || secondsWithoutLease >= Self.quietSeconds else { return }
         let refusal =
             "the journal of writes that this node keeps while it is cut off from the cluster's voters is full: its \(size >> 20) MiB"
             + " exceed the free space above disk_reserve; use another node, reconnect this one, or free disk space"
             + "; see 'The write journal' in docs/troubleshooting.md"
         if old == nil { member.notice("Writes are kept in a journal in \(folder) until this node reaches the cluster's voters") }
-        if refuses, old?.refusal == nil { member.notice("Writes are refused, because \(refusal)") }
+        if refuses, old?.refusal == nil {
+            member.notice("\(isHinted ? "Writes at ANY need a live replica" : "Writes are refused"), because \(refusal)")
+        }
         status.withLock { $0 = WriteJournalStatus(size: size, refusal: refuses ? refusal : nil) }
     }
 
     /// `done` is told whether the entry is durable. Entries that come together share a sync.
     func append(_ entry: JournalEntry, _ member: ClusterMember, done: @escaping @Sendable (Bool) -> Void) {
+        if entry.mayBeHinted, let hinted { return hinted.append(entry, member, done: done) }
         queue.append((entry, done))
         if queue.count == 1 { member.control.execute { [self] in writeQueue(member) } }
     }
@@ -168,7 +188,12 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         return log
     }
 
-    func closeFile() {
+    func close() {
+        closeFile()
+        hinted?.close()
+    }
+
+    private func closeFile() {
         guard let log = writer.take() else { return }
         log.close()
         closedSize += files.last.map(size(of:)) ?? 0
@@ -180,11 +205,16 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         guard !member.coordinator.lacksLease, member.adoption.epoch == member.group.metadata.epoch else { return }
         gaps.review(member)
         guard !isEmpty else { return }
-        let late = LateWrites(coordinator: member.coordinator, schema: member.node.schema, survey: gaps.survey(member))
-        replacedRows.handOn(by: late, member)
+        let survey = gaps.survey(member)
+        let late = LateWrites(coordinator: member.coordinator, schema: member.node.schema, survey: survey, areHinted: isHinted)
+        if let hinted {
+            let isLeaving = member.group.metadata.node(member.id)?.state == .leaving
+            replacedRows.handOn(by: late, givingWay: isLeaving || room <= diskReserve, member)
+            hinted.replay(member)
+        }
         guard !isBusy else { return }
-        if lastSurvey != late.survey { deferred = [] }
-        lastSurvey = late.survey
+        if lastSurvey != survey { deferred = [] }
+        lastSurvey = survey
         if closedFiles.isEmpty { closeFile() }
         guard let number = closedFiles.first else { return }
         isBusy = true
@@ -195,7 +225,12 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
                 case .failed(let failure):
                     member.notice("Cannot hand on the writes in \(path(number)); will retry: \(failure)")
                     return pause(member)
-                case .deferred: deferred.insert(number)
+                case .deferred:
+                    if deferred.isEmpty, survey.expected.isEmpty {
+                        let hosts = survey.unanswered.sorted().map(\.description).joined(separator: ", ")
+                        member.notice("Writes that followed a missed TRUNCATE wait until these nodes are back or removed: \(hosts)")
+                    }
+                    deferred.insert(number)
                 // A file that stays is replayed after the next start, with the same timestamps.
                 case .finished: replace([number], with: [])
                 }
@@ -212,10 +247,13 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     private func discardOldestFile(_ member: ClusterMember) {
         guard !isBusy, member.coordinator.lacksLease, let number = closedFiles.first else { return }
         isBusy = true
+        // A total has its timestamp from a replica's clock, and `CounterFence` holds it back by up to two write timeouts.
+        let counterLag = 2 * Int64(member.coordinator.options.writeTimeout / 1000) + member.clocks.skew + Self.counterMargin
         environment.reading.execute { [self] in
             let node = member.coordinator.node
             let result = Result {
-                try JournalGap.all(in: LateWrites.read(path(number), number: number, on: node), host: node.hostID)
+                let records = try LateWrites.read(path(number), number: number, on: node)
+                return try JournalGap.all(in: records, host: node.hostID, counterLag: counterLag)
             }
             member.control.execute { [self] in
                 // `ReplacedRows` has gone by the present gaps.
@@ -224,6 +262,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
                 // Other nodes rely on it that no gap follows a change that this node knows.
                 if case .success(let new) = result, new.allSatisfy({ $0.oldestLateTimestamp(in: node.schema) == nil }) {
                     guard gaps.add(new, member) else { return pause(member) }
+                    gaps.announce(member)
                     replace([number], with: [])
                 } else {
                     deferred.insert(number)
@@ -243,7 +282,7 @@ extension WriteJournal {
     private func compactIfDue(_ member: ClusterMember) {
         guard !isBusy, closedSize > Self.segmentSize, member.coordinator.lacksLease, case let room = room, room > 0 else { return }
         let hasGrown = closedSize - compactedSize > max(Self.segmentSize, min(compactedSize, room / 4))
-        guard hasGrown || member.journalRefusal != nil && idleSeconds >= Self.fullPauseSeconds else { return }
+        guard hasGrown || refuses && idleSeconds >= Self.fullPauseSeconds else { return }
         isBusy = true
         idleSeconds = 0
         compactedSize = closedSize
@@ -325,5 +364,9 @@ extension RecordLogWriter {
 
 extension ClusterMember {
     /// On any thread.
-    package var journalStatus: WriteJournalStatus? { journal.status.withLock { $0 } }
+    package var journalStatus: WriteJournalStatus? {
+        let main = journal.status.withLock { $0 }
+        guard let size = journal.hinted?.status.withLock({ $0?.size }) else { return main }
+        return WriteJournalStatus(size: size + (main?.size ?? 0), refusal: main?.refusal)
+    }
 }

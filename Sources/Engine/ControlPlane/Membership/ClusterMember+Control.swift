@@ -6,6 +6,7 @@ package import Node
 
 extension ClusterMember: ClusterControl {
     package var journalRefusal: String? { journalStatus?.refusal }
+    package var isHintedJournalFull: Bool { journal.hinted?.refuses == true }
 
     package func store(_ entry: JournalEntry, neighbor: @escaping @Sendable () -> NodeID?, done: @escaping @Sendable (Bool) -> Void)
     {

@@ -257,7 +257,9 @@ extension ClusterMember {
     /// Whether a node that leaves has given away the hints that it kept: nobody else has
     /// what it acknowledged at ANY for them.
     private func hasDeliveredHints() -> Bool {
-        guard !hints.isEmpty || !journal.isEmpty else { return true }
+        // Without leases there is no journal, nor a replay that would find it empty.
+        let hasJournal = node.proxy.isEnabled(.tableLineage) && !journal.isEmpty
+        guard !hints.isEmpty || hasJournal else { return true }
         let since = membership.hintsSince ?? now
         membership.hintsSince = since
         if now - since < Self.hintsMax {
@@ -265,7 +267,7 @@ extension ClusterMember {
             tell(ofWaiting: "this node is delivering its hints before it leaves, for up to a minute")
             return false
         }
-        guard journal.replacedRows.isEmpty else {
+        guard !hasJournal else {
             tell(ofWaiting: "this node is handing on writes that followed a missed TRUNCATE; start or remove the nodes that are down")
             return false
         }

@@ -180,6 +180,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
                 dataDirectory: node.options.dataDirectory,
                 executor: control,
                 options: hintOptions,
+                diskReserve: node.options.store.diskReserve,
                 notice: notice
             ),
             discovery,
@@ -262,7 +263,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
             absences.save(self)
             gossip.stop(self)
             hints.close()
-            journal.closeFile()
+            journal.close()
             log.close()
             for (_, finish) in waiting { finish(.failure(.stopped)) }
             waiting = [:]

@@ -11,6 +11,8 @@ package protocol ClusterControl: AnyObject, Sendable {
     var control: any Executor { get }
     /// Why the journal takes no more writes; nil if it does.
     var journalRefusal: String? { get }
+    /// Whether the journal has no room for writes that may reach no replica.
+    var isHintedJournalFull: Bool { get }
 
     /// Stores an entry, and sends a copy to the node that `neighbor` then names. `done` gets whether it is durable.
     func store(_ entry: JournalEntry, neighbor: @escaping @Sendable () -> NodeID?, done: @escaping @Sendable (Bool) -> Void)
@@ -43,6 +45,8 @@ package struct JournalEntry: Sendable {
     /// In microseconds since 1970.
     package let arrival: Int64
     package let tables: [TableSchema]
+    /// Whether a hint is enough to acknowledge it.
+    package var mayBeHinted: Bool = false
 
     /// Nil if no table of the mutation takes late writes.
     package init?(_ mutation: [UInt8], arrival: Int64, in schema: Schema) {

@@ -110,8 +110,14 @@ extension Coordinator {
         if let refusal = refusal(owner) ?? route.replicas.unavailable ?? refusal(ofSize: mutation, over: route, owner: owner) {
             return completion(refusal)
         }
-        let entry = request.isOfClient && request.restarts == 0 ? journalEntry(for: mutation, owner: owner) : nil
+        var entry = request.isOfClient && request.restarts == 0 ? journalEntry(for: mutation, owner: owner) : nil
         if entry != nil, let refusal = journalRefusal { return completion(refusal) }
+        if entry != nil, route.replicas.rule.level == .any, route.view.featureLevel >= .exactAnswers {
+            guard node.control?.isHintedJournalFull != true else {
+                return write(mutation.array, token: request.token, in: request.keyspace, .one, owner: owner, completion: completion)
+            }
+            entry?.mayBeHinted = true
+        }
         let finish = journaling(entry, owner: owner, completion)
         WriteDriver(request, over: route, coordinator: self, owner: owner, completion: finish).start(mutation)
     }
