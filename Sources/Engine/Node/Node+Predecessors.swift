@@ -12,12 +12,16 @@ extension Node {
     /// Records the definitions that clients or absent nodes may still use after a change. One call at a time.
     func notePredecessors(from old: Schema, to new: Schema, epoch: UInt64) {
         let gone = new.changes(since: old).old.filter { table in
-            guard table.collection == nil else { return false }
-            guard let next = new.table(table.keyspace, table.name) else { return true }
-            return table.columns.contains { next.column(id: $0.id) == nil }
+            guard let next = new.table(table.keyspace, table.name) else {
+                // Privileges outlast a view, so a restore must know what last had its name.
+                return table.collection == nil || table.isDocumentView
+                    || predecessors.all(namedAs: table).last?.isDocumentView == true
+            }
+            return table.collection == nil && table.columns.contains { next.column(id: $0.id) == nil }
         }
         predecessors.note(gone, epoch: epoch)
-        guard !gone.isEmpty, !options.isEmbedded else { return }
+        let hasForgotten = predecessors.forgetViews(grantedIn: new.roles, after: old.roles)
+        guard hasForgotten || !gone.isEmpty, !options.isEmbedded else { return }
         var contents = ByteWriter()
         predecessors.encode(to: &contents)
         if let failure = predecessorsFile.write(contents.view) { tasks.tell(failure) }

@@ -157,7 +157,7 @@ def test_a_view_with_another_pipeline_keeps_only_the_known_grants_of_its_time(ne
 
 
 @pytest.mark.parametrize("source", ["followed", "one view", "no time", "no roles", "snapshot"])
-def test_later_grants_on_dropped_views_and_on_readers_of_a_widened_one_end(new_shop, source):
+def test_later_grants_on_widened_views_and_their_readers_end(new_shop, source):
     shop = new_shop()
     db = shop.client.shop
     db.cards.insert_one({"number": "4111"})
@@ -195,10 +195,41 @@ def test_later_grants_on_dropped_views_and_on_readers_of_a_widened_one_end(new_s
     db.dropped.drop()
     db.plain.drop()
     report = shop.admin(*restore, *(["shop.dropped"] if source == "one view" else ["shop", "--replace"]))
-    assert list(exposing(late)) == []
-    assert list(exposing(early)) == {"followed": names, "no time": names, "one view": ["dropped"]}.get(source, [])
+    assert list(exposing(late)) == ([] if source == "one view" else ["plain"])
+    assert list(exposing(early)) == {"followed": names, "no time": names, "one view": ["dropped"]}.get(source, ["plain"])
     ended = re.findall(r"loses a grant to shop.role:late on shop.(\w+)", str(report["plan"]))
-    assert set(ended) == ({"dropped"} if source == "one view" else set(names))
+    assert set(ended) == ({"dropped"} if source == "one view" else set(names) - {"plain"})
+
+
+@pytest.mark.parametrize("source", ["history", "backup"])
+def test_an_undone_drop_keeps_the_readers_of_a_view_unless_its_input_has_widened(new_shop, source):
+    shop = new_shop()
+    db = shop.client.shop
+    db.cards.insert_one({"number": "4111"})
+    db.command("create", "inner", viewOn="cards", pipeline=[])
+    db.command("create", "outer", viewOn="inner", pipeline=[])
+    if source == "history":
+        restore = ["restore", "--cluster-time", "--at", shop.follow()]
+    else:
+        shop.admin("backup", shop.backup, "shop")
+        restore = ["restore", shop.backup]
+    db.command("collMod", "inner", viewOn="cards", pipeline=[{"$unset": "number"}])
+    db.command("createRole", "app", privileges=[{"resource": {"db": "shop", "collection": "outer"}, "actions": ["find"]}], roles=[])
+    db.command("createUser", "app", pwd=PASSWORD, roles=["app"])
+    app = shop.stack.enter_context(shop.node.connect(username="app", password=PASSWORD, authSource="shop")).shop
+    for options in [], ["--replace"]:
+        db.outer.drop()
+        shop.admin(*restore, "shop.outer", *options)
+        assert list(app.outer.find_one()) == ["_id"]
+    db.outer.drop()
+    for name in "shop.inner", "shop.outer":
+        shop.admin(*restore, name, "--replace")
+    with pytest.raises(OperationFailure) as refusal:
+        app.outer.find_one()
+    assert refusal.value.code == 13
+    db.outer.drop()
+    db.command("updateRole", "app", privileges=[{"resource": {"db": "shop", "collection": "outer"}, "actions": ["find"]}])
+    assert "loses a grant to shop.role:app" in str(shop.admin(*restore, "shop.outer")["plan"])
 
 
 def test_read_write_cannot_uncover_a_masked_column(new_shop):

@@ -22,7 +22,33 @@ package final class Predecessors: Sendable {
         }
     }
 
-    package func last(where isWanted: (TableSchema) -> Bool) -> Dropped? { dropped.withLock { $0 }.last { isWanted($0.table) } }
+    /// Forgets each dropped view on which somebody gains a privilege, and returns whether there was one.
+    ///
+    /// A node that was away gets many changes as one, so the privilege may be meant for a definition that it never saw.
+    func forgetViews(grantedIn new: Roles, after old: Roles) -> Bool {
+        guard new.all != old.all, !views.isEmpty else { return false }
+        var names: Set<String> = []
+        for role in new.all {
+            let earlier = old[role.name].flatMap { $0.id == role.id && $0.canLogin == role.canLogin ? $0 : nil }
+            let had = earlier.map(old.inherited)?.flatMap(\.actionGrants) ?? []
+            for grant in new.inherited(by: role).flatMap(\.actionGrants) where !had.contains(grant) {
+                if case .collections(let database, let name) = grant.scope { names.insert("\(database).\(name)") }
+            }
+        }
+        names.formIntersection(views.keys)
+        dropped.withLock { $0.removeAll { $0.table.isDocumentView && names.contains($0.table.qualifiedName) } }
+        return !names.isEmpty
+    }
+
+    /// Among the CQL tables.
+    package func last(where isWanted: (TableSchema) -> Bool) -> Dropped? {
+        dropped.withLock { $0 }.last { $0.table.collection == nil && isWanted($0.table) }
+    }
+
+    /// The last definitions of dropped views of documents, by qualified name.
+    package var views: [String: TableSchema] {
+        Dictionary(dropped.withLock { $0 }.map { ($0.table.qualifiedName, $0.table) }) { $1 }.filter(\.value.isDocumentView)
+    }
 
     package func lastDropped(namedAs table: TableSchema) -> Dropped? {
         last { $0.keyspace == table.keyspace && $0.name == table.name }

@@ -150,7 +150,9 @@ struct Restore: Sendable {
         return step
     }
 
-    private func grants(in schema: Schema) -> ViewGrants { ViewGrants(saved: saved, present: schema, replaces: replacement != nil) }
+    private func grants(in schema: Schema) -> ViewGrants {
+        ViewGrants(saved: saved, present: schema, replaces: replacement != nil, dropped: node.predecessors.views)
+    }
 
     /// What the lines of a plan say about the present tables.
     func describe() -> RestoreStep {

@@ -6,12 +6,14 @@ import Model
 
 /// A view that may show more after a restore keeps only the grants that are known to have existed at the saved time.
 ///
-/// That is one that returns from a drop or to a wider definition, and each view that reads it.
+/// That is one that may return to a wider definition than its last one, and each view that reads it.
 struct ViewGrants {
     /// Has no roles if the source does not know them.
     let saved: Schema
     let present: Schema
     let replaces: Bool
+    /// The last definitions of the dropped views that this node remembers, by qualified name.
+    let dropped: [String: TableSchema]
 
     /// The present roles without the grants that end.
     var remainingRoles: [RoleSchema] { saved.tables.reduce(into: present.roles.all) { endLater(on: $1, of: &$0) } }
@@ -28,8 +30,8 @@ struct ViewGrants {
 
     /// The views of documents that will read one at any depth, whether they are restored or not.
     private func readers(of view: TableSchema) -> [TableSchema] {
-        let (winner, loser) = replaces ? (saved, present) : (present, saved)
-        var others = (winner.tables + loser.tables.filter { winner.table($0.keyspace, $0.name) == nil })
+        let all = Array(dropped.values) + (replaces ? present.tables + saved.tables : saved.tables + present.tables)
+        var others = Dictionary(all.map { ($0.qualifiedName, $0) }) { $1 }.values
             .filter { $0.isDocumentView && $0 !== view }
             .map { (view: $0, inputs: $0.viewInputs) }
         var found: [TableSchema] = []
@@ -86,8 +88,10 @@ struct ViewGrants {
     }
 
     private func mayShowMore(_ view: TableSchema) -> Bool {
-        // Privileges on a view of documents outlast its drop, and its last definition is unknown.
-        guard let current = present.table(view.keyspace, view.name) else { return view.isDocumentView }
+        // Privileges on a view of documents outlast its drop.
+        guard let current = present.table(view.keyspace, view.name) else {
+            return view.isDocumentView && view.collection != dropped[view.qualifiedName]?.collection
+        }
         guard replaces else { return false }
         if view.isDocumentView || current.isDocumentView { return view.collection != current.collection }
         // A materialized view gets another query only by being created again.
