@@ -76,7 +76,6 @@ extension Node {
         let error: FileError? = await completion { member.forgetProofs(of: table, pause: 7 * 86_400_000_000, done: $0) }
         if let error { throw RestoreError(StorageError.file(error)) }
     }
-
 }
 
 /// Repeats the idempotent requests of backups and restores. A timeout or an overload must not end a job of hours.

@@ -47,10 +47,7 @@ extension Node {
         into table: TableSchema,
         done: @escaping @Sendable (Result<Int, RestoreError>) -> Void
     ) {
-        onEachShard({ shard, finish in
-            shard.store.awaitSSTables(of: table.storageID)
-            finish(nil)
-        }, done: { [self] _ in
+        mapShards({ $0.store.awaitSSTables(of: table.storageID) }, done: { [self] _ in
             environment.reading.execute { [self] in
                 var received: [ReceivedSSTable] = []
                 // The snapshots of other replicas may have later counts of this node.
@@ -65,9 +62,8 @@ extension Node {
                     eras = CounterEras()
                     failure = error
                 }
-                onEachShard({ [received, eras] shard, finish in
+                mapShards({ [received, eras] shard in
                     shard.store.take(received, of: table, beginning: eras)
-                    finish(nil)
                 }, done: { [received, failure] _ in
                     if let failure { return done(.failure(RestoreError(failure))) }
                     done(.success(received.count))
@@ -77,10 +73,7 @@ extension Node {
     }
 
     /// Gives the files of a snapshot names among the table's, for those tokens that this node gets the writes of.
-    private func link(
-        _ contents: SnapshotContents,
-        into table: TableSchema
-    ) throws(StorageError) -> [ReceivedSSTable] {
+    private func link(_ contents: SnapshotContents, into table: TableSchema) throws(StorageError) -> [ReceivedSSTable] {
         let owned = coordinator?.view.rangesWritten(of: table.keyspace) ?? [.all]
         var received: [ReceivedSSTable] = []
         do throws(StorageError) {

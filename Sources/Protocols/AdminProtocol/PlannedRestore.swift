@@ -95,14 +95,8 @@ extension RestoreStep {
     package func roleLines(in keyspace: String, from source: String) -> [PlannedRestore] {
         (roles ?? []).map { name in
             let action: PlannedRestore.Action = existing?.contains(name) == true ? .merge : lost?[name] == nil ? .create : .replace
-            return PlannedRestore(
-                "\(keyspace).\(name)",
-                action,
-                data: nil,
-                from: source,
-                details?[name],
-                (lost?[name], revived?[name])
-            )
+            let counts = (lost?[name], revived?[name])
+            return PlannedRestore("\(keyspace).\(name)", action, data: nil, from: source, details?[name], counts)
         }
     }
 }

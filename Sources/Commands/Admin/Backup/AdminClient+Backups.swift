@@ -82,15 +82,12 @@ extension AdminClient {
     /// The present rows of a table, from a majority of the replicas. `afterPage` runs before a page's rows are returned.
     func rows(of table: TableSchema, afterPage: @escaping () async throws -> Void = {}) -> EntryReader {
         var arguments: [String: AdminRequest.Value]? = ["table": .base64(.encoded(table.encode)), "consistency": .text("quorum")]
-        var blocks: ArraySlice<String> = []
         return EntryReader(blocks: {
-            while blocks.isEmpty, let next = arguments {
-                let page: BackupRows = try await call("backuprows", next)
-                try await afterPage()
-                blocks = page.blocks[...]
-                arguments = page.next.map { next.merging(["from": .text($0)]) { $1 } }
-            }
-            return try blocks.popFirst().map(Self.bytes)
+            guard let next = arguments else { return nil }
+            let page: BackupRows = try await call("backuprows", next)
+            try await afterPage()
+            arguments = page.next.map { next.merging(["from": .text($0)]) { $1 } }
+            return try page.blocks.flatMap(Self.bytes)
         })
     }
 

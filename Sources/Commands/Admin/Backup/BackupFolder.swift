@@ -94,9 +94,7 @@ struct BackupFolder {
 
     let store: any BackupStore
 
-    private var path: String { store.path }
-
-    func refusal(_ text: String) -> AdminFailure { AdminFailure(.failed, "the backup in \(path) \(text)") }
+    func refusal(_ text: String) -> AdminFailure { AdminFailure(.failed, "the backup in \(store.path) \(text)") }
 
     private static func checksum(of bytes: [UInt8]) -> String { String(bytes.withView { Checksum.xxh3($0) }, radix: 16) }
 
@@ -106,7 +104,7 @@ struct BackupFolder {
     func prepare() throws -> BackupCheckpoint? {
         let names: [String] = try list() ?? []
         guard names.isEmpty || names.contains(Self.incomplete) && names.allSatisfy(Self.isOwn) else {
-            throw BackupError.wrongFolder("\(path) is not empty; name a new or empty folder")
+            throw BackupError.wrongFolder("\(store.path) is not empty; name a new or empty folder")
         }
         return try store.begin()
     }
@@ -154,7 +152,7 @@ struct BackupFolder {
 
     /// Writes the schema, and returns a manifest without tables.
     func write(schema: [UInt8], statements: String, id: Model.UUID, created: String) throws -> BackupManifest {
-        var writer: BlockFile.Writer = try BlockFile.Writer(store.create(Self.schema))
+        var writer: BlockFile.Writer = try BlockFile.Writer(file: store.create(Self.schema))
         try writer.append(schema)
         let checksum = try write(Array(statements.utf8), to: Self.statements)
         return BackupManifest(id: id.description, created: created, schema: try writer.finish(), statements: checksum)
@@ -191,7 +189,7 @@ struct BackupFolder {
     func isComplete() throws -> Bool { try list().map { Self.isBackup($0) && !$0.contains(Self.incomplete) } ?? false }
 
     func names() throws -> [String] {
-        guard let names = try list() else { throw BackupError.wrongFolder("there is no folder \(path)") }
+        guard let names = try list() else { throw BackupError.wrongFolder("there is no folder \(store.path)") }
         return names
     }
 
@@ -202,7 +200,7 @@ struct BackupFolder {
             throw refusal("is incomplete: it was interrupted or is still running; use another one")
         }
         guard Self.isBackup(names) else {
-            throw BackupError.wrongFolder("\(path) holds no backup; name the folder that tholos admin backup wrote")
+            throw BackupError.wrongFolder("\(store.path) holds no backup; name the folder that tholos admin backup wrote")
         }
         let checksum = String(decoding: try read(Self.checksum), as: UTF8.self).trimmingCharacters(in: .whitespacesAndNewlines)
         let json: Data = Data(try read(Self.manifest, checksum: checksum))

@@ -21,20 +21,16 @@ struct BackupHistory {
     /// The time from which the writes are saved.
     private(set) var start: BackupTime?
 
-    private let client: AdminClient
-    private let output: BackupFolder
+    let client: AdminClient
+    let output: BackupFolder
     /// Empty for all.
-    private let keyspaces: [String]
+    let keyspaces: [String]
     /// The result of the last call.
     private(set) var last: BackupTime = BackupTime(time: 0, databases: [])
     /// The tables that were ever saved, by id. The last saved write of a row counts, so none may be left out after the first.
-    private var tables: [Model.UUID: TableSchema] = [:]
+    private(set) var tables: [Model.UUID: TableSchema] = [:]
     /// Nil while nothing was written.
     private(set) var writer: BlockFile.Writer?
-
-    init(_ keyspaces: [String], from client: AdminClient, to output: BackupFolder) {
-        (self.keyspaces, self.client, self.output) = (keyspaces, client, output)
-    }
 
     /// Saves the writes since the `start` of an interrupted backup again.
     ///
@@ -76,7 +72,7 @@ struct BackupHistory {
             skipped.insert(id)
             return false
         }
-        if writer == nil { writer = try BlockFile.Writer(output.store.create(BackupFolder.changes)) }
+        if writer == nil { writer = try BlockFile.Writer(file: output.store.create(BackupFolder.changes)) }
         for block in part.blocks { try writer?.append(table.storageID.bytes + AdminClient.bytes(block)) }
         try writer?.file.flushIfFull { nil }
         return true

@@ -39,7 +39,7 @@ struct BackupReport: Encodable {
     var wholePlan: [PlannedRestore] { (plan ?? []) + (accounts ?? []) }
 
     /// `manifest` is nil for the history in the cluster.
-    init(_ manifest: BackupManifest?, _ saved: Schema, restoredAs renamed: Schema? = nil, folder: String, at time: Int64? = nil) {
+    init(_ manifest: BackupManifest?, _ saved: Schema, as renamed: Schema? = nil, folder: String, at time: Int64? = nil) {
         let schema = renamed ?? saved
         self.folder = folder
         self.time = time.map(ClusterTime.text)

@@ -56,7 +56,7 @@ struct BackupScan {
         self.base = base
         latest = try await client.schema(of: keyspaces)
         if latest.answer.histories != nil, ["all", "quorum"].contains(run.consistency) {
-            history = BackupHistory(keyspaces, from: client, to: output)
+            history = BackupHistory(client: client, output: output, keyspaces: keyspaces)
             // A follower starts at that time, and must see each change of the catalog that the schema lacks.
             let closed = try await client.closedTime(of: keyspaces)
             startTime = closed.horizons == nil ? nil : closed.time
@@ -102,7 +102,7 @@ struct BackupScan {
 
     /// Continues a table's file; nil if what was written is gone.
     private func writer(after copy: Saved) throws -> BlockFile.Writer? {
-        try output.store.resume(copy.table.fileName, size: copy.data.bytes).map { BlockFile.Writer($0, after: copy.data) }
+        try output.store.resume(copy.table.fileName, size: copy.data.bytes).map { BlockFile.Writer(file: $0, summary: copy.data) }
     }
 
     mutating func saveTables(_ progress: ProgressText) async throws {
@@ -133,7 +133,10 @@ struct BackupScan {
             }
             try output.store.save(checkpoint())
             let started: Set<String> = try await history?.catchUp(saved.mapValues(\.table)) ?? []
-            unfinished = started.union(try await databasesWithSkippedWrites())
+            // A new collection may hold a part of a saved transaction.
+            let skipped = history?.skipped.filter { saved[$0] == nil } ?? []
+            let current = skipped.isEmpty ? latest.schema : try await currentSchema().schema
+            unfinished = started.union(skipped.compactMap { current.table(id: $0)?.keyspace })
             if isComplete, unfinished.isEmpty { return }
             if round < Self.roundsMax { forgetCollections(of: started) }
         }
@@ -146,24 +149,15 @@ struct BackupScan {
         }
     }
 
-    /// The databases with a new collection that may hold a part of a saved transaction.
-    private func databasesWithSkippedWrites() async throws -> [String] {
-        guard let ids = history?.skipped.filter({ saved[$0] == nil }), !ids.isEmpty else { return [] }
-        let current: Schema = try await currentSchema().schema
-        return ids.compactMap { current.table(id: $0)?.keyspace }
-    }
-
     private var atomicityWarnings: [String] {
         func warnings(_ databases: some Sequence<String>, _ reason: String) -> [String] {
             databases.sorted().map { "the backup of \($0) is not atomic, and may hold parts of transactions: \(reason)" }
         }
         guard let history else { return warnings(latest.answer.histories ?? [], "use --consistency all or quorum") }
+        let broken = latest.schema.baseTables.filter { history.broken.contains($0.id) }.map(\.title)
         return warnings(history.incomplete, "its history was trimmed or dropped meanwhile; see document_history_retention")
             + warnings(unfinished.subtracting(history.incomplete), "it got new collections each time it was read")
-            + warnings(
-                latest.schema.baseTables.filter { history.broken.contains($0.id) }.map(\.title),
-                "it was truncated or restored meanwhile, or got writes that its history lacks"
-            )
+            + warnings(broken, "it was truncated or restored meanwhile, or got writes that its history lacks")
     }
 
     /// Writes the schema of the saved tables and the manifest.
@@ -173,9 +167,10 @@ struct BackupScan {
         for table in first.baseTables where schema.table(id: table.id) == nil && schema.table(table.keyspace, table.name) == nil {
             warnings.append("\(table.title) is not in the backup: it was dropped or moved to another database meanwhile")
         }
+        let replaced = saved.values.map(\.table).filter { $0.collection != nil && latest.schema.table(id: $0.id) == nil }
         for table in schema.baseTables where copy(of: table) == nil {
             // A collection that is replaced again and again may have been saved in an earlier round.
-            if table.collection != nil, let earlier = replacedCopy(named: table.title) {
+            if table.collection != nil, let earlier = replaced.first(where: { $0.title == table.title }) {
                 schema.apply(.putTable(earlier), version: schema.version)
                 continue
             }
@@ -222,10 +217,6 @@ struct BackupScan {
         saved[table.id].flatMap { $0.fits(table) && $0.next == nil ? $0 : nil }
     }
 
-    private func replacedCopy(named title: String) -> TableSchema? {
-        saved.values.map(\.table).first { $0.title == title && $0.collection != nil && latest.schema.table(id: $0.id) == nil }
-    }
-
     /// With a `base`, it saves only how the table differs from that, and an interruption starts it over.
     private mutating func save(
         _ table: TableSchema,
@@ -236,7 +227,7 @@ struct BackupScan {
         let baseFile = (base?.schema.table(id: table.id) ?? base?.schema.table(table.keyspace, table.name))?.fileName
         let delta = try baseFile.flatMap { try base?.entries(in: $0) }.map(Delta.Encoder.init)
         let resumed = try partial.flatMap { $0.table.fileName == table.fileName ? try self.writer(after: $0) : nil }
-        var writer = try resumed ?? BlockFile.Writer(output.store.create(table.fileName))
+        var writer = try resumed ?? BlockFile.Writer(file: output.store.create(table.fileName))
         var arguments: [String: AdminRequest.Value] = ["table": .base64(.encoded(table.encode))]
         var rows: Int = 0
         if resumed != nil, let partial { (rows, arguments["from"]) = (partial.rows, partial.next.map { .text($0) }) }

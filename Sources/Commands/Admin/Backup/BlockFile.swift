@@ -20,28 +20,20 @@ enum BlockFile {
 
     struct Writer {
         let file: BackupOutput
-        private var size: Int
-        private var checksum: UInt64
-
-        /// `written` is what a resumed file already holds.
-        init(_ file: BackupOutput, after written: Summary? = nil) {
-            self.file = file
-            size = written?.bytes ?? 0
-            checksum = written.flatMap { UInt64($0.checksum, radix: 16) } ?? 0
-        }
-
-        var summary: Summary { Summary(bytes: size, checksum: String(checksum, radix: 16)) }
+        /// What the file holds so far.
+        private(set) var summary: Summary = Summary(bytes: 0, checksum: "0")
 
         mutating func append(_ block: [UInt8]) throws {
             var bytes: ByteWriter = ByteWriter()
             bytes.append([UInt8](repeating: 0, count: headerSize))
             let storedSize: Int = block.withView { Codec.zstd.compress($0, into: &bytes) }
-            checksum = BlockFile.checksum(bytes.view.dropFirst(headerSize), size: block.count, after: checksum)
+            let previous = UInt64(summary.checksum, radix: 16) ?? 0
+            let checksum = BlockFile.checksum(bytes.view.dropFirst(headerSize), size: block.count, after: previous)
             bytes.putLittleEndian(UInt32(storedSize), at: 0)
             bytes.putLittleEndian(UInt32(block.count), at: 4)
             bytes.putLittleEndian(checksum, at: 8)
             try file.append(bytes.view)
-            size += bytes.count
+            summary = Summary(bytes: summary.bytes + bytes.count, checksum: String(checksum, radix: 16))
         }
 
         /// Makes the file durable and closes it.

@@ -140,18 +140,12 @@ struct RestoreCommand: ConnectedCommand {
         let again = "Run the command again" + (cut.map { " with \(option) \(ClusterTime.text($0))" } ?? "")
         let kind = backup == nil ? "the history" : "the backup"
         let origin = "\(kind) as of \(time.map(ClusterTime.text) ?? backup?.manifest.created ?? "")"
-        let outline = try RestoreOutline(names, at: time, from: origin, replaces: replace, problems: source.problems)
-        var warnings = outline.warnings
+        let outline = RestoreOutline(names: names, time: time, source: origin, replaces: replace, problems: source.problems)
+        var warnings = try outline.checkProblems()
         var selection = try RestoreSelection(names, from: source.schema, source: kind)
         if let newName { selection.rename(to: newName) { UUID(random: SystemRandom().next(), SystemRandom().next()) } }
         let tables = selection.saved.baseTables
-        var report = BackupReport(
-            backup?.manifest,
-            selection.saved,
-            restoredAs: selection.restored,
-            folder: folder ?? kind,
-            at: time
-        )
+        var report = BackupReport(backup?.manifest, selection.saved, as: selection.restored, folder: folder ?? kind, at: time)
         var common: [String: AdminRequest.Value] = ["id": .text(mark(of: backup, at: cut))]
         if replace { common["replace"] = .flag(true) }
         let identity = common.merging(["schema": .base64(sentSchema(of: selection, from: source).encoded)]) { $1 }

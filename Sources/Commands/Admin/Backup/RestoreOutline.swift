@@ -9,30 +9,19 @@ import Model
 struct RestoreOutline {
     private static let otherTime: String = "another time"
 
-    private(set) var warnings: [String] = []
-
-    private let names: [String]
+    let names: [String]
     /// The wanted time; nil for that of the backup.
-    private let time: Int64?
+    let time: Int64?
     /// Where rows come from unless they have a problem, with its time.
-    private let source: String
-    private let replaces: Bool
-    /// Those of the chosen tables.
-    private var problems: [RestoreProblem] = []
+    let source: String
+    let replaces: Bool
+    /// Of all tables of the source, chosen or not.
+    let problems: [RestoreProblem]
 
-    /// Throws if a chosen table cannot be restored.
-    init(
-        _ names: [String],
-        at time: Int64?,
-        from source: String,
-        replaces: Bool,
-        problems all: [RestoreProblem]
-    ) throws(AdminFailure) {
-        self.names = names
-        self.time = time
-        self.source = source
-        self.replaces = replaces
-        problems = all.filter { isChosen($0.title) }.sorted { $0.title < $1.title }
+    /// Returns warnings, and throws if a chosen table cannot be restored.
+    func checkProblems() throws(AdminFailure) -> [String] {
+        let problems = problems.filter { isChosen($0.title) }.sorted { $0.title < $1.title }
+        var warnings: [String] = []
         var refusals: [String] = []
         for problem in problems {
             switch problem.effect {
@@ -46,23 +35,20 @@ struct RestoreOutline {
             refusals.append("To restore the other tables, name each as KEYSPACE.TABLE. A backup of another time may have these.")
         }
         try refuse(refusals)
+        return warnings
     }
 
     /// `step` is the node's answer to a dry run.
     func lines(for selection: RestoreSelection, _ step: RestoreStep, _ changes: [RowComparison]) -> [PlannedRestore] {
         selection.saved.baseTables.flatMap { saved -> [PlannedRestore] in
-            let effects = problems.filter { $0.title == saved.title }.map(\.effect)
-            var data = source
-            for case .olderRows(let time) in effects { data = "the backup as of \(time)" }
+            let own = problems.filter { $0.title == saved.title }
+            let data = own.compactMap(\.rowTime).last.map { "the backup as of \($0)" } ?? source
+            let definition = own.contains { $0.effect == .otherDefinition } ? Self.otherTime : nil
             let name = selection.source(of: saved)
             guard let table = selection.restored.table(name.keyspace, name.name) else { return [] }
-            return step.lines(
-                for: [table] + selection.restored.views(of: table),
-                data: data,
-                definition: effects.contains(.otherDefinition) ? Self.otherTime : nil,
-                replaces: replaces,
-                rows: changes.first { $0.table == table.title }
-            )
+            let tables = [table] + selection.restored.views(of: table)
+            let rows = changes.first { $0.table == table.title }
+            return step.lines(for: tables, data: data, definition: definition, replaces: replaces, rows: rows)
         }
     }
 
@@ -91,10 +77,8 @@ struct RestoreOutline {
     /// Writes after `liveSince` are an application's, and not from an earlier restore.
     func requireNoLoss(in rows: RestoredRows, compared: [RowComparison], liveSince: Int64) async throws {
         var refusals: [String] = []
-        for problem in problems {
-            guard case .olderRows = problem.effect,
-                let table = rows.selection.saved.tables.first(where: { $0.title == problem.title })
-            else { continue }
+        for table in rows.selection.saved.tables {
+            guard let problem = problems.first(where: { $0.title == table.title && $0.rowTime != nil }) else { continue }
             var found = compared.first { $0.table == rows.selection.source(of: table).title }
             if replaces, found == nil { found = try await rows.compare(table) }
             // A copy beside the table destroys nothing, so it needs no permission to read the table.
@@ -116,12 +100,9 @@ struct RestoreOutline {
 
     /// Refuses a TTL index that may be newer than the documents, since it would delete them again.
     func requireNoLaterExpiry(in lines: [PlannedRestore], expiring: [String]) throws(AdminFailure) {
-        try refuse(
-            lines.filter { $0.definition == Self.otherTime && expiring.contains($0.table) }.map {
-                "\($0.table) would get a TTL index that may be newer than its documents, and delete them again; drop that index, "
-                    + "or pass --allow-older"
-            }
-        )
+        let names = lines.filter { $0.definition == Self.otherTime }.map(\.table).filter(expiring.contains)
+        let risk = "would get a TTL index that may be newer than its documents, and delete them again"
+        try refuse(names.map { "\($0) \(risk); drop that index, or pass --allow-older" })
     }
 
     private func isChosen(_ title: String) -> Bool {

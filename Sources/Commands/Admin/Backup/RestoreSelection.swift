@@ -17,13 +17,13 @@ struct RestoreSelection {
 
     /// `names` are keyspaces or `KEYSPACE.TABLE`; none stands for all. `source` is what errors call the schema's origin.
     init(_ names: [String], from whole: Schema, source: String) throws(BackupError) {
-        var chosen: [String: KeyspaceSchema] = names.isEmpty ? whole.keyspaces.dictionary : [:]
+        var edits = names.isEmpty ? whole.keyspaces.dictionary.values.flatMap(\.edits) : []
         for (name, tableName) in names.map(Self.split) where name != Self.accounts {
             guard let keyspace = whole.keyspaces[name] else {
                 throw .wrongFolder("\(source) has no keyspace \"\(name)\"; it has: \(AnswerText.list(whole.keyspaceNames))")
             }
             guard let tableName else {
-                chosen[name] = keyspace
+                edits += keyspace.edits
                 continue
             }
             guard let table = keyspace.tables[tableName] else {
@@ -33,13 +33,11 @@ struct RestoreSelection {
             if let base = table.view.flatMap({ whole.table(id: $0.base) }) {
                 throw .wrongFolder("\(table.title) is a materialized view; it is restored with its table, so name \(base.title)")
             }
-            var part: KeyspaceSchema =
-                chosen[name] ?? KeyspaceSchema(name: name, replication: keyspace.replication, durableWrites: keyspace.durableWrites)
-            for each in [table] + keyspace.views(of: table) { part.tables[each.name] = each }
-            for type in table.userTypes { part.types[type.name] = keyspace.types[type.name] }
-            chosen[name] = part
+            edits.append(.putKeyspace(name: name, replication: keyspace.replication, durableWrites: keyspace.durableWrites))
+            edits += table.userTypes.compactMap { keyspace.types[$0.name] }.map(SchemaEdit.putType)
+            edits += ([table] + keyspace.views(of: table)).map(SchemaEdit.putTable)
         }
-        saved = Schema(edits: chosen.values.flatMap(\.edits), epoch: 0, version: whole.version)
+        saved = Schema(edits)
         restored = saved
     }
 

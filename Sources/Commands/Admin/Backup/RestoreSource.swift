@@ -53,6 +53,8 @@ struct RestoreProblem {
     let title: String
     /// What follows the title in a sentence.
     let text: String
+
+    var rowTime: String? { if case .olderRows(let time) = effect { time } else { nil } }
 }
 
 extension [RestoreProblem] {
@@ -63,12 +65,8 @@ extension [RestoreProblem] {
     /// Adds the views whose change near or after the wanted time is in the history without its definition.
     mutating func addViews(changedBy events: [BackupRecord]) {
         for event in events where event.kind == .view {
-            let time = ClusterTime.text(event.time)
-            add(
-                .otherDefinition,
-                event.name,
-                "is a view that was created, changed or dropped at \(time), below feature level 5; check it"
-            )
+            let text = "is a view that was created, changed or dropped at \(ClusterTime.text(event.time))"
+            add(.otherDefinition, event.name, "\(text), below feature level 5; check it")
         }
     }
 }

@@ -4,7 +4,6 @@ import AdminProtocol
 import CQL
 internal import Documents
 internal import Environment
-import Foundation
 import Model
 internal import Node
 import Storage
@@ -60,41 +59,10 @@ extension NodeCommand {
         try check(name)
         let (keyspaces, names) = (arguments.texts("keyspaces"), arguments.texts("tables"))
         if !names.isEmpty, keyspaces.count != 1 {
-            throw AdminFailure(
-                .badRequest,
-                "--table needs exactly one keyspace, got \(keyspaces.count)"
-            )
+            throw AdminFailure(.badRequest, "--table needs exactly one keyspace, got \(keyspaces.count)")
         }
-        guard arguments.flag("cluster") else { return try await takeSnapshot(name, keyspaces, names, context) }
+        guard arguments.flag("cluster") else { return try await context.takeSnapshot(name, keyspaces, names) }
         return try await ClusterSnapshots(context).take(name, keyspaces, names)
-    }
-
-    static func takeSnapshot(
-        _ name: String,
-        _ keyspaces: [String],
-        _ names: [String],
-        _ context: AdminContext
-    ) async throws -> SnapshotMade {
-        let chosen: [String?] = keyspaces.isEmpty ? [nil] : Set(keyspaces).sorted()
-        var tables = try chosen.flatMap { try context.tables(keyspace: $0, names: names) }
-        if !names.isEmpty, let view = tables.first(where: { $0.view != nil }) {
-            throw AdminFailure(.badRequest, "\(view.qualifiedName) is a materialized view; take a snapshot of its base table")
-        }
-        // They are made of the others.
-        tables.removeAll { $0.view != nil || CollectionTables.isHidden($0) }
-        if names.isEmpty { tables.removeAll { CollectionTables.isTemporary($0) || TableSchema.isStaging(name: $0.name) } }
-        let parts = tables.map { Snapshots.Table(schema: $0, statements: statements(of: $0)) }
-        let error = await completion { done in context.node.takeSnapshot(name, of: parts) { done($0) } }
-        if case .snapshot(.exists) = error { throw AdminFailure(.badRequest, "\(error.map { "\($0)" } ?? "")") }
-        if let error { throw AdminFailure(.failed, error.description) }
-        var made = SnapshotMade(name: name, tables: tables.map { "\($0.keyspace).\($0.name)" })
-        let ids = Set(tables.map(\.storageID))
-        made.warnings = try await context.onSnapshots { store in
-            try store.list().filter { $0.name == name }.compactMap { try? store.contents(of: $0) }
-                .filter { ids.contains($0.table.storageID) }
-                .flatMap { [$0.missingFilesWarning, $0.unfinishedRestoreWarning].compactMap { $0 } }
-        }
-        return made
     }
 
     /// What makes a table that can take the files.
@@ -106,7 +74,7 @@ extension NodeCommand {
         return all.joined(separator: "\n") + "\n"
     }
 
-    private static func check(_ name: String) throws {
+    fileprivate static func check(_ name: String) throws {
         guard !Snapshots.isName(name) else { return }
         throw AdminFailure(
             .badRequest,
@@ -159,17 +127,14 @@ extension NodeCommand {
         var restored =
             request.isClusterWide
             ? try await ClusterSnapshots(context, replaces: replaces).restore(request)
-            : try await SnapshotRestore(request, context).run()
+            : try await SnapshotRestore(snapshots: SavedTable.all(for: request, context), request: request, context: context).run()
         guard !restored.tables.isEmpty else { try await refuse(name, keyspaces, context) }
         restored.milliseconds = context.millisecondsSince(begin)
         return restored
     }
 
     /// A moment as ISO 8601 has it, in UTC.
-    static func timeText(_ microseconds: Int64) -> String {
-        let style = Date.ISO8601FormatStyle(includingFractionalSeconds: true)
-        return Date(timeIntervalSince1970: Double(microseconds) / 1e6).formatted(style)
-    }
+    static func timeText(_ microseconds: Int64) -> String { TimestampText.iso(milliseconds: microseconds / 1000) }
 
     private static func entry(_ facts: SnapshotFacts, _ context: AdminContext) -> SnapshotList.Snapshot {
         SnapshotList.Snapshot(
@@ -186,6 +151,30 @@ extension NodeCommand {
 }
 
 extension AdminContext {
+    func takeSnapshot(_ name: String, _ keyspaces: [String], _ names: [String]) async throws -> SnapshotMade {
+        try NodeCommand.check(name)
+        let chosen: [String?] = keyspaces.isEmpty ? [nil] : Set(keyspaces).sorted()
+        var tables = try chosen.flatMap { try self.tables(keyspace: $0, names: names) }
+        if !names.isEmpty, let view = tables.first(where: { $0.view != nil }) {
+            throw AdminFailure(.badRequest, "\(view.qualifiedName) is a materialized view; take a snapshot of its base table")
+        }
+        // They are made of the others.
+        tables.removeAll { $0.view != nil || CollectionTables.isHidden($0) }
+        if names.isEmpty { tables.removeAll { CollectionTables.isTemporary($0) || TableSchema.isStaging(name: $0.name) } }
+        let parts = tables.map { Snapshots.Table(schema: $0, statements: NodeCommand.statements(of: $0)) }
+        let error = await completion { done in node.takeSnapshot(name, of: parts) { done($0) } }
+        if case .snapshot(.exists) = error { throw AdminFailure(.badRequest, "\(error.map { "\($0)" } ?? "")") }
+        if let error { throw AdminFailure(.failed, error.description) }
+        var made = SnapshotMade(name: name, tables: tables.map { "\($0.keyspace).\($0.name)" })
+        let ids = Set(tables.map(\.storageID))
+        made.warnings = try await onSnapshots { store in
+            try store.list().filter { $0.name == name }.compactMap { try? store.contents(of: $0) }
+                .filter { ids.contains($0.table.storageID) }
+                .flatMap { $0.missingFilesWarnings + $0.unfinishedRestoreWarnings }
+        }
+        return made
+    }
+
     /// All snapshots.
     func snapshots() async throws(AdminFailure) -> [SnapshotFacts] {
         do { return try await onSnapshots { try $0.list() } } catch { throw AdminFailure(error) }

@@ -153,13 +153,9 @@ package struct RestorePlan {
                 isLater = isSnapshot && existing.id == saved.id && existing.agrees(with: saved) && !isRenumbered
                 let translation: RowTranslation = try RowTranslation(from: saved, to: existing, byID: isLater)
                 // Ids that the snapshot's files use must not be given to later columns and indexes.
-                table =
-                    isLater
-                    ? existing.changing(
-                        nextColumnID: max(existing.nextColumnID, saved.nextColumnID),
-                        nextIndexID: max(existing.nextIndexID, saved.nextIndexID)
-                    )
-                    : try addingIndexes(translation)
+                let columnID = max(existing.nextColumnID, saved.nextColumnID)
+                let indexID = max(existing.nextIndexID, saved.nextIndexID)
+                table = isLater ? existing.changing(nextColumnID: columnID, nextIndexID: indexID) : try addingIndexes(translation)
                 if table.nextColumnID != existing.nextColumnID || table.nextIndexID != existing.nextIndexID {
                     apply(.putTable(table))
                 }
@@ -186,10 +182,9 @@ package struct RestorePlan {
         }
         let hasOtherIndexes: Bool = table.indexes.contains { own in !saved.indexes.contains { $0.definition == own.definition } }
         for index in saved.indexes {
-            guard let column = translation.columnIDs[index.column],
-                !table.indexes.contains(where: { $0.column == column && $0.part == index.part && $0.definition == index.definition }
-                )
-            else { continue }
+            guard let column = translation.columnIDs[index.column] else { continue }
+            let similar = table.indexes.filter { $0.column == column && $0.part == index.part }
+            if similar.contains(where: { $0.definition == index.definition }) { continue }
             // The names and keys of a collection's indexes are opaque here, and must not clash.
             if table.collection != nil, hasOtherIndexes {
                 throw RestoreError("the collection \(table.qualifiedName) has other indexes than the saved one; drop them")
@@ -211,11 +206,8 @@ package struct RestorePlan {
 
     /// The name of a CQL index is unique in its keyspace.
     private func requireFreeName(of index: IndexSchema, in table: TableSchema) throws(RestoreError) {
-        guard index.definition == nil,
-            let other = schema.keyspaces[table.keyspace]?.tables.values.first(where: {
-                $0.index(index.name) != nil && !$0.name.hasPrefix("$")
-            })
-        else { return }
+        guard index.definition == nil, let tables = schema.keyspaces[table.keyspace]?.tables.values else { return }
+        guard let other = tables.first(where: { $0.index(index.name) != nil && !$0.name.hasPrefix("$") }) else { return }
         throw RestoreError(
             "the saved index \(index.name) of \(table.qualifiedName) has the name of an index of \(other.qualifiedName); drop that"
         )

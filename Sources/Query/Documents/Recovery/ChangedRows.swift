@@ -8,7 +8,6 @@ internal import Node
 ///
 ///     rows = ( key before after )*      each with a varint length; an empty fragment is no row
 struct ChangedRows: ~Copyable {
-
     private(set) var bytes: ByteWriter = ByteWriter()
 
     mutating func add(before: PartitionChange.Row?, after: PartitionChange.Row?) {

@@ -25,7 +25,7 @@ final class BackupFollower {
     private let client: AdminClient
     private let backup: Backup
     private let log: HistoryLog
-    private let keyspaces: [String]
+    private var keyspaces: [String] { backup.manifest.keyspaces ?? [] }
     private var origin: BackupOrigin
     /// Up to when the history is saved.
     private var reached: Int64 = 0
@@ -51,7 +51,6 @@ final class BackupFollower {
         self.client = client
         self.backup = backup
         log = listed
-        keyspaces = backup.manifest.keyspaces ?? []
         let saved = BackupOrigin(backup.manifest.cluster, backup.schema)
         let last = try listed.origin() ?? saved
         origin = last.cluster == nil && saved.cluster != nil ? saved : last
@@ -132,7 +131,7 @@ final class BackupFollower {
         let (answer, schema) = try await client.existingSchema(of: keyspaces, hidden: true)
         let schemaTime = schema.encoded == savedSchema ? closed.time : try await client.closedTime(of: keyspaces).time
         let segment = HistoryLog.Segment(start: reached, end: closed.time)
-        var writer = BlockFile.Writer(try log.store.createAtomically(segment.name))
+        var writer = BlockFile.Writer(file: try log.store.createAtomically(segment.name))
         func append(_ block: HistoryLog.Block) throws {
             if case .records(let records) = block, records.isEmpty { return }
             try writer.append(block.encoded())
@@ -267,7 +266,8 @@ final class BackupFollower {
         defer { recent = [] }
         while mayRemove, let old = superseded.popLast() { mayRemove = try log.store.removeIfPermitted(old.name) }
         guard mayRemove, recent.reduce(0, { $0 + $1.size }) <= Self.joinedSizeMax else { return }
-        var writer = BlockFile.Writer(try log.store.createAtomically(HistoryLog.Segment(start: first.start, end: last.end).name))
+        let joined = HistoryLog.Segment(start: first.start, end: last.end)
+        var writer = BlockFile.Writer(file: try log.store.createAtomically(joined.name))
         try log.read(recent.map(\.segment)) { block in
             var block = block
             // A follower resumes only from the last round.

@@ -130,8 +130,5 @@ enum ClusterTime {
         return first <= last ? (text(first), text(last)) : (text(range.lowerBound), text(range.upperBound))
     }
 
-    static func text(_ range: ClosedRange<Int64>) -> String {
-        let (first, last) = rounded(range)
-        return "\(first) to \(last)"
-    }
+    static func text(_ range: ClosedRange<Int64>) -> String { "\(rounded(range).first) to \(rounded(range).last)" }
 }

@@ -53,12 +53,9 @@ struct HistoryCut {
             last = seal
         }
         guard let last, let end = last.wallTime, last.end - end > ChangeTime.usualLeadMax, !isHistoryTime else { return }
-        if end < wanted, wanted <= min(now, last.end) {
-            throw AdminFailure(
-                .failed,
-                "the backup's history ends at \(ClusterTime.text(end)), before \(ClusterTime.text(wanted)); pass --at latest"
-            )
-        }
+        guard end < wanted, wanted <= min(now, last.end) else { return }
+        let text = "the backup's history ends at \(ClusterTime.text(end)), before \(ClusterTime.text(wanted))"
+        throw AdminFailure(.failed, "\(text); pass --at latest")
     }
 
     /// Throws if the wall times do not tell which changes came before the wanted time.

@@ -133,13 +133,10 @@ struct HistoryLog {
 
     /// The cluster that the last round was read from; nil if there is no round.
     func origin() throws -> BackupOrigin? {
-        var cluster: ClusterIdentity?
+        let cluster = try lastSeal()?.cluster
         var schema: Schema?
         for segment in segments.reversed() where cluster == nil && schema == nil {
-            try read([segment]) { block in
-                if case .seal(let seal) = block { cluster = seal.cluster }
-                if case .schema(let later) = block { schema = later }
-            }
+            try read([segment]) { if case .schema(let later) = $0 { schema = later } }
         }
         return segments.isEmpty ? nil : BackupOrigin(cluster, schema ?? Schema())
     }
@@ -187,9 +184,8 @@ struct HistoryLog {
     /// Opens a segment, or the longer one that the follower has joined it into since it was listed.
     private func open(_ segment: Segment) throws -> (Segment, BlockFile.Reader) {
         do { return (segment, try BlockFile.Reader(segment.name, nil, in: store)) } catch let error as BackupError {
-            guard let joined = try Self.list(store).first(where: { $0.start <= segment.start && segment.end <= $0.end }) else {
-                throw error
-            }
+            let joined = try Self.list(store).first { $0.start <= segment.start && segment.end <= $0.end }
+            guard let joined else { throw error }
             return (joined, try BlockFile.Reader(joined.name, nil, in: store))
         }
     }

@@ -113,9 +113,7 @@ struct ListChangesCommand: ConnectedCommand {
         }
         guard !isKnown else { return }
         let known = AnswerText.list(tables.filter(\.hasHistory).map(\.name))
-        throw AdminFailure(
-            .badRequest,
-            "\(name) is no collection or table with cdc, now or in the history; \(span.database) has: \(known)"
-        )
+        let text = "\(name) is no collection or table with cdc, now or in the history"
+        throw AdminFailure(.badRequest, "\(text); \(span.database) has: \(known)")
     }
 }

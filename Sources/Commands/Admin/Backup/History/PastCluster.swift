@@ -87,9 +87,8 @@ final class PastCluster: RestoreSource {
     /// A table with its definition of that time. The node adds the later masks, as it does for every source.
     private func redefining(_ table: TableSchema, by definitions: PastDefinitions) -> TableSchema {
         if let change = definitions.unrecorded.last(where: { $0.table == table.id }) {
-            let text =
-                "has the indexes, options and columns of \(ClusterTime.text(change.time)), when they changed below feature level 5"
-            problems.append(RestoreProblem(effect: .otherDefinition, title: table.title, text: text))
+            let text = "has the indexes, options and columns of \(ClusterTime.text(change.time))"
+            problems.add(.otherDefinition, table.title, "\(text), when they changed below feature level 5")
         }
         return definitions.table(id: table.id)?.named(table.title) ?? table
     }
@@ -104,19 +103,16 @@ final class PastCluster: RestoreSource {
             guard own.first?.kind != .create, own.first?.kind != .load, let title = own.first?.name ?? table?.title,
                 TableSchema.isFinished(title)
             else { continue }
+            func omit(_ reason: String) { problems.add(.omission, title, "\(reason); restore it from a backup") }
             if let last = own.last(where: { Self.cause(of: $0) != nil }), let cause = Self.cause(of: last) {
                 let range = ClusterTime.text(last.time...now)
                 problems.add(.refusal, title, "\(cause) at \(ClusterTime.text(last.time)), so its history covers \(range)")
             } else if table == nil {
-                problems.add(.omission, title, "was dropped, and its rows are no longer kept; restore it from a backup")
+                omit("was dropped, and its rows are no longer kept")
             } else if table?.hasHistory == false {
-                problems.add(.omission, title, "has no history, since it lacks cdc = true; restore it from a backup")
+                omit("has no history, since it lacks cdc = true")
             } else if table?.isCapped == true, !includesCapped {
-                problems.add(
-                    .omission,
-                    title,
-                    "is capped, and the history lacks the order of its documents; restore it from a backup"
-                )
+                omit("is capped, and the history lacks the order of its documents")
             } else if let past = table?.named(title) {
                 found.append(past)
             }

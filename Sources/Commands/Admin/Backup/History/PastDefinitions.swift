@@ -19,9 +19,7 @@ struct PastDefinitions {
         // All events of one schema change have the same time.
         let times = Set(recorded.map(\.time))
         unrecorded = events.filter { [.alter, .redefine, .view].contains($0.kind) && !times.contains($0.time) }
-        for edit in later.edits {
-            if let key = edit.definitionKey { edits[key] = edit }
-        }
+        edits = Dictionary(later.edits.compactMap { edit in edit.definitionKey.map { ($0, edit) } }) { $1 }
         for record in recorded.reversed() { edits[record.name] = try record.value.decodeAll(SchemaEdit.init(from:)).first }
     }
 

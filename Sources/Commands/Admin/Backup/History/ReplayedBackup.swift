@@ -186,10 +186,8 @@ final class ReplayedBackup: RestoreSource {
     /// A table without a history keeps its saved columns, but needs the masks of the time. In doubt, a column is masked.
     private func adoptMasks(of later: Schema, isEarlier: Bool) {
         for (id, known) in tables where !known.isFollowed {
-            guard let saved = known.definition.first, let form = later.table(id: id) ?? later.table(saved.keyspace, saved.name)
-            else {
-                continue
-            }
+            guard let saved = known.definition.first else { continue }
+            guard let form = later.table(id: id) ?? later.table(saved.keyspace, saved.name) else { continue }
             var masks = saved.masks
             for column in saved.columns {
                 guard let other = form.id == id ? form.column(id: column.id) : form.column(column.name),
@@ -210,9 +208,8 @@ final class ReplayedBackup: RestoreSource {
         var found = Array(views.values.joined())
         let followed = Set(tables.values.filter(\.isFollowed).compactMap(\.title))
         for (id, table) in tables.sorted(by: { $0.key < $1.key }) {
-            guard let title = table.title, TableSchema.isFinished(title), table.isFollowed || !followed.contains(title) else {
-                continue
-            }
+            guard let title = table.title, TableSchema.isFinished(title) else { continue }
+            guard table.isFollowed || !followed.contains(title) else { continue }
             func note(_ effect: RestoreProblem.Effect, _ text: String) { problems.add(effect, title, text) }
             guard let definition = table.definition.first, table.isFollowed || backup.schema.table(id: id) != nil else {
                 note(.refusal, "was created or renamed shortly before or during a gap of the history; choose another time")

@@ -29,14 +29,16 @@ enum Delta {
                 if !isKept || step.skip > 0 { endStep(adding: isKept ? nil : entry) }
                 if isKept { step.keep += 1 }
             }
-            return steps.count < Entry.batchSize ? nil : takeBlock()
+            guard steps.count >= Entry.batchSize else { return nil }
+            defer { steps.removeAll() }
+            return steps.array
         }
 
         /// Returns the last block. It reads the base to its end, which verifies it.
         func finish() async throws -> [UInt8] {
             while try await base.next() != nil {}
             endStep(adding: nil)
-            return takeBlock()
+            return steps.array
         }
 
         private func endStep(adding entry: Entry?) {
@@ -44,11 +46,6 @@ enum Delta {
             steps.appendVarint(step.skip)
             (entry ?? Entry(key: [], value: [])).encode(to: &steps)
             step = (0, 0)
-        }
-
-        private func takeBlock() -> [UInt8] {
-            defer { steps.removeAll() }
-            return steps.array
         }
     }
 

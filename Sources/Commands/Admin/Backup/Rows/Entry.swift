@@ -72,7 +72,6 @@ struct Entry: Equatable {
         key.withView { writer.appendLengthPrefixed($0) }
         value.withView { writer.appendLengthPrefixed($0) }
     }
-
 }
 
 extension Entry {

@@ -52,7 +52,6 @@ final class RowOverlay {
     private static let memoryMax: Int = 16 << 20
 
     private let direction: Direction
-    private let fileSystem: POSIXFileSystem = POSIXFileSystem()
     /// By table id.
     private var tables: [Model.UUID: Table] = [:]
     private var pendingSize: Int = 0
@@ -106,10 +105,8 @@ final class RowOverlay {
 
     /// The row `new`. In a capped collection it gets the position of `old`, which the record of an update lacks.
     private static func replacing(_ old: [UInt8], by new: [UInt8], in table: TableSchema) throws -> [UInt8] {
-        guard table.isCapped, try Entry(key: [], value: new).isLive(at: 0), try positionCell(in: new, of: table) == nil else {
-            return new
-        }
-        return new + (try positionCell(in: old, of: table) ?? [])
+        guard table.isCapped, try Entry(key: [], value: new).isLive(at: 0) else { return new }
+        return try positionCell(in: new, of: table) == nil ? new + (positionCell(in: old, of: table) ?? []) : new
     }
 
     /// The encoded cell, with its own timestamp. It is the last of its row.
@@ -132,6 +129,7 @@ final class RowOverlay {
     private func spill(_ ids: [Model.UUID]) throws {
         let folder = ProcessInfo.processInfo.environment["TMPDIR"].flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
         let path = "\(folder)/tholos-restore-\(String(SystemRandom().next(), radix: 16))"
+        let fileSystem = POSIXFileSystem()
         let output = try fileSystem.create(path)
         defer {
             output.close()
@@ -154,10 +152,8 @@ final class RowOverlay {
         for (id, ranges) in blocks {
             guard let old = tables[id] else { continue }
             pendingSize -= old.pendingSize
-            tables[id] = Table(
-                runs: old.runs + [Run(age: old.runs.count, file: file, blocks: ranges[...])],
-                version: old.version + 1
-            )
+            let run = Run(age: old.runs.count, file: file, blocks: ranges[...])
+            tables[id] = Table(runs: old.runs + [run], version: old.version + 1)
         }
     }
 

@@ -19,6 +19,8 @@ enum BackupCommands {
     private static let table: Argument = Argument("table", .text, "The table's encoded schema, in base64.")
     static let keyspaces: Argument = Argument("keyspaces", .texts, "The keyspaces. Default: all.")
     private static let block: Argument = Argument("block", .text, "A mutation, in base64.")
+    private static let hidden: Argument =
+        Argument("hidden", .flag, "Include temporary collections, and dropped ones that are kept for the history.")
     private static let dryRun: Argument = Argument("dry_run", .flag, "Only check.")
     private static let schema: Argument = Argument("schema", .text, "The encoded schema edits, in base64.")
     private static let id: Argument = Argument("id", .text, "The backup's id.")
@@ -26,14 +28,7 @@ enum BackupCommands {
 
     static let all: [NodeCommand] = own + HistoryCommands.all
     private static let own: [NodeCommand] = [
-        .backupStep(
-            "backupschema",
-            "Return the schema for a backup.",
-            [
-                keyspaces,
-                Argument("hidden", .flag, "Include temporary collections, and dropped ones that are kept for the history."),
-            ]
-        ) { try await schema($0, $1) },
+        .backupStep("backupschema", "Return the schema for a backup.", [keyspaces, hidden]) { try await schema($0, $1) },
         NodeCommand(
             "backuprows",
             .look,
@@ -141,10 +136,8 @@ enum BackupCommands {
         }
         let name: String = arguments.text("consistency") ?? "ALL"
         guard let level = Consistency(name: name), [.all, .quorum, .localQuorum, .one, .localOne].contains(level) else {
-            throw AdminFailure(
-                .badRequest,
-                "consistency: expected ALL, QUORUM, LOCAL_QUORUM, ONE or LOCAL_ONE, got \(AdminService.quoted(name))"
-            )
+            let levels = "ALL, QUORUM, LOCAL_QUORUM, ONE or LOCAL_ONE"
+            throw AdminFailure(.badRequest, "consistency: expected \(levels), got \(AdminService.quoted(name))")
         }
         var next: [UInt8]? = arguments.text("from") == nil ? RowExport.start : try arguments.bytes("from")
         guard next?.count ?? 0 >= RowExport.start.count else {

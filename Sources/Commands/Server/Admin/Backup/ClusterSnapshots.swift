@@ -112,14 +112,10 @@ struct ClusterSnapshots: Sendable {
             restored.sstables += outcomes[index].outcome.restored?.sstables ?? 0
         }
         if !asked.isDryRun, let replacement, let begun {
-            let planned = begun.lines(for: replacement.saved.tables, data: "the snapshot", replaces: true, rows: nil)
-            let latest = replacement.describe().lines(
-                for: replacement.saved.tables,
-                data: "the snapshot",
-                replaces: true,
-                rows: nil
-            )
-            notes += latest.filter { !planned.contains($0) }.map(\.changeWarning)
+            let plans = [begun, replacement.describe()].map {
+                $0.lines(for: replacement.saved.tables, data: "the snapshot", replaces: true, rows: nil)
+            }
+            notes += plans[1].filter { !plans[0].contains($0) }.map(\.changeWarning)
             let step = try await replacement.finish()
             try SnapshotRestore.requireNo(violations: step.warnings)
             notes += step.buildWarnings
@@ -130,10 +126,8 @@ struct ClusterSnapshots: Sendable {
 
     /// Each once, with its nodes.
     private func warnings(of outcomes: Outcomes, _ read: (SnapshotJobs.Outcome) -> [String]?) -> [String] {
-        var nodes: [String: [String]] = [:]
-        for (host, outcome) in outcomes {
-            for warning in read(outcome) ?? [] { nodes[warning, default: []].append(addresses[host] ?? host) }
-        }
+        let pairs = outcomes.flatMap { host, outcome in (read(outcome) ?? []).map { ($0, [addresses[host] ?? host]) } }
+        let nodes = Dictionary(pairs, uniquingKeysWith: +)
         return nodes.map { "\($0.key) (on \($0.value.joined(separator: ", ")))" }.sorted()
     }
 
@@ -158,9 +152,8 @@ struct ClusterSnapshots: Sendable {
         }
         outcomes.sort { $0.host < $1.host }
         for (host, outcome) in outcomes {
-            if let failure = outcome.failure {
-                throw AdminFailure(failure.kind, "node \(addresses[host] ?? host): \(failure.error)\n\(state)")
-            }
+            guard let failure = outcome.failure else { continue }
+            throw AdminFailure(failure.kind, "node \(addresses[host] ?? host): \(failure.error)\n\(state)")
         }
         return outcomes
     }

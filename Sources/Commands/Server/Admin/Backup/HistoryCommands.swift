@@ -14,6 +14,8 @@ import Storage
 enum HistoryCommands {
     private typealias Argument = AdminCommandDescription.Argument
 
+    /// Whoever may read a database may open a change stream, which does the same.
+    private static let start: Argument = Argument("start", .flag, "Start the histories that are missing.")
     private static let spanArguments: [Argument] = [
         NodeCommand.keyspace, Argument("after", .text, "The earlier time, in microseconds since 1970."),
         Argument("until", .text, "The later time, at most a result of backuptime."),
@@ -21,15 +23,9 @@ enum HistoryCommands {
     ]
 
     static let all: [NodeCommand] = [
-        .backupStep(
-            "backuptime",
-            "Return a time after all acknowledged writes, for a backup.",
-            [
-                BackupCommands.keyspaces,
-                // Whoever may read a database may open a change stream, which does the same.
-                Argument("start", .flag, "Start the histories that are missing."),
-            ]
-        ) { try await time($0, $1) },
+        .backupStep("backuptime", "Return a time after all acknowledged writes, for a backup.", [BackupCommands.keyspaces, start]) {
+            try await time($0, $1)
+        },
         .backupStep("backupchanges", "Return the next writes between two results of backuptime, as mutations.", spanArguments) {
             try await changes($0, $1)
         },
@@ -98,9 +94,8 @@ enum HistoryCommands {
             throw AdminFailure(.badRequest, "expected before or after as image, and UUIDs as ids")
         }
         let tables = arguments.flag("all") ? nil : Set(ids)
-        let span = try span(arguments)
         let page = try await retrying(context) {
-            try await context.documents.records(in: span, image: image, of: tables, for: arguments.principal)
+            try await context.documents.records(in: span(arguments), image: image, of: tables, for: arguments.principal)
         }
         var answer = HistoryPage(isLost: page == nil, next: page?.next?.base64)
         answer.times = page?.times
@@ -111,9 +106,8 @@ enum HistoryCommands {
     }
 
     private static func counts(_ arguments: AdminArguments, _ context: AdminContext) async throws -> HistoryPage {
-        let span = try span(arguments)
         let page = try await retrying(context) {
-            try await context.documents.countChanges(in: span, of: arguments.text("collection"))
+            try await context.documents.countChanges(in: span(arguments), of: arguments.text("collection"))
         }
         var answer = HistoryPage(isLost: page == nil, next: page?.next?.base64)
         answer.seconds = page?.seconds ?? []

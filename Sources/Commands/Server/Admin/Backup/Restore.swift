@@ -46,16 +46,12 @@ struct Restore: Sendable {
             guard let keyspace = keyspaces[table.keyspace] else {
                 throw RestoreError.conflicts(["the keyspace \(table.keyspace) does not exist; create it first"])
             }
-            saved.apply([
-                .putKeyspace(name: keyspace.name, replication: keyspace.replication, durableWrites: keyspace.durableWrites)
-            ])
+            if !saved.hasKeyspace(keyspace.name) { saved.apply(Array(keyspace.edits.prefix(1))) }
             saved.apply(table.userTypes.map(SchemaEdit.putType) + [.putTable(table)])
             // Snapshots hold no materialized views, so the present ones are built again if the columns are still the same.
-            if mark != nil, let old = keyspace.tables[table.name], old.columns == table.columns {
-                saved.apply(
-                    keyspace.views(of: old).map { .putTable($0.moved(to: $0.keyspace, name: $0.name, id: $0.id, base: table.id)) }
-                )
-            }
+            guard mark != nil, let old = keyspace.tables[table.name], old.columns == table.columns else { continue }
+            let views = keyspace.views(of: old).map { $0.moved(to: $0.keyspace, name: $0.name, id: $0.id, base: table.id) }
+            saved.apply(views.map(SchemaEdit.putTable))
         }
         try self.init(saved, originals: nil, mark: mark, replaces: mark != nil, context)
     }
@@ -74,10 +70,8 @@ struct Restore: Sendable {
         self.context = context
         replacement = replaces ? Replacement(saved: schema, context: context) : nil
         guard replacement == nil || context.node.proxy.isEnabled(.restoreEvents) else {
-            throw AdminFailure(
-                .failed,
-                "--replace needs feature level 4; run 'tholos admin raisefeaturelevel' once all nodes are upgraded, or pass --as"
-            )
+            let advice = "run 'tholos admin raisefeaturelevel' once all nodes are upgraded, or pass --as"
+            throw RestoreError("--replace needs feature level 4; \(advice)")
         }
         if mark != nil, let name = saved.keyspaceNames.first(where: SchemaText.systemKeyspaces.contains) {
             throw AdminFailure(.badRequest, "\(name) is a system keyspace and cannot be restored")
@@ -100,12 +94,8 @@ struct Restore: Sendable {
             }
             var names: [String] = keyspace.tables.values.filter { $0.collection == nil }.map(\.name)
             if collections.isEmpty || !names.isEmpty { names.append(keyspace.name) }
-            if let name = names.first(where: { !SchemaPlanner.isValid(name: $0) }) {
-                throw AdminFailure(
-                    .badRequest,
-                    "invalid name \(AdminService.quoted(name)): CQL takes 1 to 48 letters, digits and '_'"
-                )
-            }
+            guard let name = names.first(where: { !SchemaPlanner.isValid(name: $0) }) else { continue }
+            throw AdminFailure(.badRequest, "invalid name \(AdminService.quoted(name)): CQL takes 1 to 48 letters, digits and '_'")
         }
     }
 
@@ -160,11 +150,12 @@ struct Restore: Sendable {
         let plan = plan(into: schema)
         var step = RestoreStep()
         step.details = [:]
+        let grants = grants(in: schema)
         for source in saved.tables {
             let named = destination(of: source)
             let filled = replacement == nil ? named.name : TableSchema.stagingName(for: named.name)
             guard let table = plan.schema.table(named.keyspace, filled) else { continue }
-            step.details?[named.qualifiedName] = context.details(of: table, savedAs: source, grants: grants(in: schema))
+            step.details?[named.qualifiedName] = context.details(of: table, savedAs: source, grants: grants)
         }
         let existing = saved.tables.map(destination).filter { schema.table($0.keyspace, $0.name).map(isMarked) == false }
         let expiring = saved.tables.filter { !CollectionTables.indexes(of: $0, with: "expireAfterSeconds").isEmpty }
@@ -231,18 +222,13 @@ struct Restore: Sendable {
     static func load(_ arguments: AdminArguments, _ context: AdminContext) async throws -> RestoreStep {
         let source: TableSchema = try arguments.savedTable()
         let block = try arguments.bytes("block")
-        let table = try markedTable(for: source, mark(arguments), isStaged: arguments.flag("replace"), in: context.node.schema)
+        let table = try Self.table(for: source, mark(arguments), isStaged: arguments.flag("replace"), in: context.node.schema)
         var loader = try RowLoader(RowTranslation(from: source, to: table), on: context.node)
         try await loader.load(block)
         return RestoreStep(warnings: loader.needsRepair ? [AdminContext.repairWarning(for: table.keyspace)] : [])
     }
 
-    private static func markedTable(
-        for source: TableSchema,
-        _ mark: String?,
-        isStaged: Bool,
-        in schema: Schema
-    ) throws -> TableSchema {
+    private static func table(for source: TableSchema, _ mark: String?, isStaged: Bool, in schema: Schema) throws -> TableSchema {
         let name = isStaged ? TableSchema.stagingName(for: source.name) : source.name
         guard let table = schema.table(source.keyspace, name), table.options.extensions[TableSchema.restoreMark] == mark else {
             throw RestoreError("\(source.keyspace).\(name) was dropped, or taken over by another restore")
@@ -251,19 +237,18 @@ struct Restore: Sendable {
     }
 
     func filledTable(for source: TableSchema, in schema: Schema) throws -> TableSchema {
-        try Self.markedTable(for: source, mark, isStaged: replacement != nil, in: schema)
+        try Self.table(for: source, mark, isStaged: replacement != nil, in: schema)
     }
 
     /// The answer's warnings are unique indexes that had to be dropped.
     func finish() async throws -> RestoreStep {
-        let sources = saved.baseTables
         var violations: [String] = []
-        for source in sources {
+        for source in saved.baseTables {
             let table = try filledTable(for: source, in: node.schema)
             violations += try await context.rebuildUniqueIndexes(of: [table], named: source.qualifiedName)
         }
         try await context.restoreSchema(notingRestores: { schema in
-            let tables = try sources.map { try filledTable(for: $0, in: schema) }
+            let tables = try saved.baseTables.map { try filledTable(for: $0, in: schema) }
             let finished = tables.map { Self.marking($0, with: nil) }
             if let replacement { return try replacement.swap(finished, in: schema, roles: grants(in: schema).remainingRoles) }
             let events = tables.compactMap { RestoreEvent($0, $0.options.extensions[Self.createdMark] == nil ? .merged : .created) }

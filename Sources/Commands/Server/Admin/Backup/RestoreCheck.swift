@@ -81,9 +81,8 @@ struct RestoreCheck {
             changes.append("\(name) dropped or changed its index \(title), which is not restored")
         }
         func laterIndexes(with option: String) -> [String] {
-            CollectionTables.indexes(of: table, with: option).filter {
-                !CollectionTables.indexes(of: saved, with: option).contains($0)
-            }
+            let earlier = CollectionTables.indexes(of: saved, with: option)
+            return CollectionTables.indexes(of: table, with: option).filter { !earlier.contains($0) }
         }
         changes += laterIndexes(with: "unique").map {
             "\(name) has the later unique index \($0), which the restored documents may violate"

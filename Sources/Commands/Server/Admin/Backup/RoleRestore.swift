@@ -19,7 +19,6 @@ struct RoleRestore: Sendable {
     private let arguments: AdminArguments
     private let context: AdminContext
 
-    private var node: Node { context.node }
     private var isDryRun: Bool { arguments.flag("dry_run") }
     private var saved: Roles { source.roles }
 
@@ -36,18 +35,18 @@ struct RoleRestore: Sendable {
 
     func run() async throws -> RestoreStep {
         // Anybody else could make a superuser from a backup of their own making.
-        guard node.privileges(of: arguments.principal).isSuperuser else {
+        guard context.node.privileges(of: arguments.principal).isSuperuser else {
             let text = "the backup's users, roles and grants are not restored; only a superuser can do that"
             guard names.isEmpty else { throw AdminFailure(.failed, text) }
             return RestoreStep(warnings: [text])
         }
-        let step = plan(for: node.schema).step
+        let step = plan(for: context.node.schema).step
         guard !isDryRun else { return step }
         try await context.restoreSchema { plan(for: $0).edits }
         let user = arguments.principal.name
         for role in (step.roles ?? []).map(Resource.role) {
             let event = AuditEvent(.roleChange, user: user, client: nil, port: .admin, action: "restore role", resource: "\(role)")
-            node.audit.record(event)
+            context.node.audit.record(event)
         }
         return step
     }

@@ -15,10 +15,10 @@ struct SavedTable: Sendable {
     let contents: SnapshotContents
     /// When the table was truncated or dropped afterwards, if an automatic snapshot shows it.
     let emptiedAt: Int64?
-    private(set) var tokens: [TokenRange]
+    private(set) var tokens: [TokenRange] = []
     private(set) var warnings: [String] = []
     /// The warnings that need `--allow-inexact`.
-    private(set) var risks: [String]
+    private(set) var risks: [String] = []
 
     var table: TableSchema { contents.table }
     /// The share of the ring in `tokens`; 100 only if nothing is missing.
@@ -37,10 +37,8 @@ struct SavedTable: Sendable {
         var all: [SavedTable] = []
         for (_, facts) in latest.sorted(by: { $0.key < $1.key }) {
             let contents = try await context.onSnapshots { store in try store.contents(of: facts) }
-            // Release 0.4.0 saved these too, and a replacement needs their names.
-            if latest.count > 1, TableSchema.isStaging(name: contents.table.name) { continue }
-            // A scrub may have kept a view beside its table.
-            if latest.count > 1, contents.table.view != nil { continue }
+            // Release 0.4.0 saved staging tables, whose names a replacement needs. A scrub may have kept a view beside its table.
+            if latest.count > 1, TableSchema.isStaging(name: contents.table.name) || contents.table.view != nil { continue }
             if contents.table.view != nil { throw RestoreError.ofView(contents.table.qualifiedName) }
             do {
                 try await context.node.readingFiles { try SnapshotReader.verify(contents, fileSystem: $0) }
@@ -48,15 +46,10 @@ struct SavedTable: Sendable {
                 throw RestoreError.conflicts(["\(error); copy it again, or replace it with the output of tholos sstable salvage"])
             }
             let automatic = listed.last { $0.isAutomatic && $0.tableFolderName == facts.tableFolderName && $0 != facts }
-            var saved = SavedTable(
-                request: request,
-                facts: facts,
-                contents: contents,
-                emptiedAt: automatic?.createdAt,
-                tokens: (contents.origin ?? context.node.snapshotOrigin(of: contents.table.keyspace)).owned,
-                risks: [contents.missingFilesWarning].compactMap { $0 }
-            )
-            saved.warnings += [contents.unfinishedRestoreWarning].compactMap { $0 }
+            var saved = SavedTable(request: request, facts: facts, contents: contents, emptiedAt: automatic?.createdAt)
+            saved.tokens = (contents.origin ?? context.node.snapshotOrigin(of: contents.table.keyspace)).owned
+            saved.risks = contents.missingFilesWarnings
+            saved.warnings = contents.unfinishedRestoreWarnings
             if contents.origin == nil { try await saved.judgeForeignRows(context) }
             if !request.isClusterWide, saved.percentage < 100 {
                 saved.warnings.append(
@@ -127,14 +120,13 @@ extension SnapshotFacts {
 }
 
 extension SnapshotContents {
-    var unfinishedRestoreWarning: String? {
-        guard table.options.extensions[TableSchema.restoreMark] != nil else { return nil }
-        return "the snapshot of \(table.qualifiedName) may lack rows: a restore into the table was running or had been interrupted"
+    var unfinishedRestoreWarnings: [String] {
+        let text = "may lack rows: a restore into the table was running or had been interrupted"
+        return table.options.extensions[TableSchema.restoreMark] == nil ? [] : ["the snapshot of \(table.qualifiedName) \(text)"]
     }
 
-    var missingFilesWarning: String? {
-        guard let count = origin?.missingFiles, count > 0 else { return nil }
-        return
-            "the snapshot of \(table.qualifiedName) lacks rows, since \(count) of the table's SSTables were missing when it was taken"
+    var missingFilesWarnings: [String] {
+        let text = "lacks rows, since \(origin?.missingFiles ?? 0) of the table's SSTables were missing when it was taken"
+        return origin?.missingFiles ?? 0 > 0 ? ["the snapshot of \(table.qualifiedName) \(text)"] : []
     }
 }

@@ -83,5 +83,4 @@ final class SnapshotComparison: @unchecked Sendable {  // Owner: the restore, on
         }
         return MergeCursor(sources: sources + others, lower: bounds.lower, upper: bounds.upper)
     }
-
 }

@@ -88,13 +88,12 @@ final class SnapshotJobs: Sendable {
             let pages = try await context.pages(of: contents, in: owned)
             while let page = try await pages() { outcome.found.formUnion(try SavedTable.tokens(in: page).intersection(tokens)) }
         case .take(let name, let keyspaces, let tables):
-            guard Snapshots.isName(name) else { throw AdminFailure(.badRequest, "the snapshot's name is not valid") }
-            outcome.made = try await NodeCommand.takeSnapshot(name, keyspaces, tables, context)
+            outcome.made = try await context.takeSnapshot(name, keyspaces, tables)
         case .clear(let name, let keyspaces): outcome.cleared = try await NodeCommand.clearSnapshots(name, keyspaces, context)
         case .restore(let request):
-            let restore = try await SnapshotRestore(request, context)
-            outcome.restored = try await restore.run()
-            outcome.parts = restore.snapshots.map { saved in
+            let snapshots = try await SavedTable.all(for: request, context)
+            outcome.restored = try await SnapshotRestore(snapshots: snapshots, request: request, context: context).run()
+            outcome.parts = snapshots.map { saved in
                 let origin = saved.contents.origin ?? context.node.snapshotOrigin(of: saved.table.keyspace)
                 return Outcome.Part(
                     table: saved.table.qualifiedName,

@@ -46,25 +46,17 @@ struct SnapshotRestore: Sendable {
         func requireKeyspaces(among tables: [String], in schema: Schema) throws {
             for keyspace in keyspaces.sorted() where !tables.contains(where: { $0.hasPrefix(keyspace + ".") }) {
                 if schema.visibleKeyspaces[keyspace]?.tables.keys.allSatisfy({ $0.hasPrefix("$") }) == true { continue }
-                throw AdminFailure(
-                    .badRequest,
-                    "the snapshot \(name) has no keyspace \(AdminService.quoted(keyspace)); see listsnapshots"
-                )
+                let quoted = AdminService.quoted(keyspace)
+                throw AdminFailure(.badRequest, "the snapshot \(name) has no keyspace \(quoted); see listsnapshots")
             }
         }
     }
 
     let snapshots: [SavedTable]
-    private let request: Request
-    private let context: AdminContext
+    let request: Request
+    let context: AdminContext
 
     private var node: Node { context.node }
-
-    init(_ request: Request, _ context: AdminContext) async throws {
-        snapshots = try await SavedTable.all(for: request, context)
-        self.request = request
-        self.context = context
-    }
 
     func run() async throws -> SnapshotRestored {
         var restored = SnapshotRestored(tables: snapshots.map(\.table.qualifiedName), sstables: 0, milliseconds: 0)
@@ -93,17 +85,13 @@ struct SnapshotRestore: Sendable {
     }
 
     static func requireNo(violations: [String]) throws {
-        guard violations.isEmpty else {
-            throw AdminFailure(.failed, "the snapshot was restored, but " + violations.joined(separator: "; "))
-        }
+        if !violations.isEmpty { throw RestoreError("the snapshot was restored, but " + violations.joined(separator: "; ")) }
     }
 
     private func merge(_ restore: Restore, _ restored: inout SnapshotRestored) async throws {
         // New tables have their final ids only now.
         let plan = restore.plan(into: node.schema)
-        guard plan.conflicts.isEmpty, plan.edits.isEmpty else {
-            throw AdminFailure(.failed, "the schema changed meanwhile; try again")
-        }
+        guard plan.conflicts.isEmpty, plan.edits.isEmpty else { throw RestoreError("the schema changed meanwhile; try again") }
         // Also before the rows, since the restore may stop halfway.
         try await context.noteMerge(into: plan.translations.map(\.target))
         let translations = Dictionary(plan.translations.map { ($0.source.qualifiedName, $0) }) { $1 }
@@ -113,8 +101,7 @@ struct SnapshotRestore: Sendable {
             do {
                 try await node.keepRestoredTombstones(of: translation.target)
                 if saved.links(translation, plan, on: node) {
-                    let result: Result<Int, RestoreError> = await completion { node.restore(saved.facts, done: $0) }
-                    restored.sstables += try result.get()
+                    restored.sstables += try await completion { node.restore(saved.facts, done: $0) }.get()
                 } else {
                     try await write(saved, translation, &restored)
                 }
