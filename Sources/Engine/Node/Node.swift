@@ -145,6 +145,18 @@ package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCo
         clusterCoordinator = coordinator
         publish(coordinator.peers.latest, control)
         for shard in shards { shard.run { $0.store.joinCluster() } }
+        files.keptTombstones.setUnknown(false)
+    }
+
+    /// Makes compactions keep the tombstones and expired values of some tables, in every `tombstone_gc` mode. On any thread.
+    ///
+    /// Each call replaces the last. The times are not stored, so a restarted member purges nothing before `join`.
+    ///
+    /// - Parameter starts: the earliest time of deletion or expiry to keep, in seconds since 1970, by storage id.
+    package func keepTombstones(since starts: [UUID: Int64]) {
+        let widened = files.keptTombstones.replace(by: starts)
+        guard !widened.isEmpty else { return }
+        for shard in shards { shard.run { $0.store.stopRunningPurges(of: widened) } }
     }
 
     /// What is known to be damaged in the SSTables.

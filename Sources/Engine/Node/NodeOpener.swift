@@ -160,6 +160,7 @@ struct NodeOpener {
         let shards = makeShards(schema, shardMap, files, live, newEras: replay.eras)
         for shard in shards { shard.store.otherLogs = shards.filter { $0 !== shard }.map(\.store.logHandle) }
         if isMember { for shard in shards { shard.store.joinCluster() } }
+        files.keptTombstones.setUnknown(isMember && !options.isEmbedded && !options.isOnItsOwn)
         if diskFull == nil {
             try replay.recordLosses(files)
             try flush(replay, shards, shardMap, files, &report)

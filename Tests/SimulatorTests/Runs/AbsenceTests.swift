@@ -49,7 +49,7 @@ import Testing
     }
 
     private func filesAfterCompaction(_ cluster: OperatedCluster) throws -> Int {
-        let node = try cluster.member(cluster.machines[0]).node
+        let node = try #require(cluster.machines[0].process as? DatabaseProcess).node
         let table = try #require(node.schema.table("k", "t")).storageID
         try cluster.perform("a compaction") { done in node.compactFully([table]) { done($0?.description) } }
         return node.shards.compactMap { $0.store.table(storageID: table) }.flatMap(\.sstables).count
@@ -102,6 +102,41 @@ import Testing
         #expect(files.map(\.reader.statistics.maxTTL) == (missesWrite ? [30] : []))
         #expect(try filesAfterCompaction(cluster) == (missesWrite ? 1 : 0))
         #expect(member.membership.repairCount == 0)
+    }
+
+    /// The peer's restart lets compactions take the path for files from after an absence.
+    @Test(arguments: ["tombstone_gc = {'mode': 'immediate'}", "gc_grace_seconds = 0"], [false, true])
+    func keptTombstonesOutlastCompactions(options: String, expires: Bool) throws {
+        let cluster = try makeCluster(east: 1, west: 1, options: options)
+        let member = try cluster.member(cluster.machines[0])
+        let table = try #require(member.node.schema.table("k", "t")).storageID
+        try cluster.stop(cluster.machines[1])
+        try cluster.start(cluster.machines[1])
+        run(seconds: 15)
+        let start = member.wallTime / 1_000_000
+        member.node.keepTombstones(since: [table: start])
+        try cluster.execute(expires ? "UPDATE k.t USING TTL 1 SET v = 0 WHERE id = 0" : "DELETE FROM k.t WHERE id = 0")
+        try cluster.compact()
+        run(seconds: 25)
+        #expect(try filesAfterCompaction(cluster) == 1)
+        member.node.keepTombstones(since: expires ? [:] : [table: start + 5])
+        #expect(try filesAfterCompaction(cluster) == 0)
+    }
+
+    @Test func aRestartedMemberPurgesNothingBeforeItJoins() throws {
+        let cluster = try makeCluster(east: 1, west: 0, options: "tombstone_gc = {'mode': 'immediate'}")
+        let machine = cluster.machines[0]
+        try cluster.execute("DELETE FROM k.t WHERE id = 0")
+        run(seconds: 3)
+        machine.crash(.none)
+        let options = NodeOptions(dataDirectory: "/data", shardCount: 1)
+        try machine.start(shardCount: 1) { try DatabaseProcess($0, options: options, seeds: [], note: { _ in }) }
+        run(seconds: 15)
+        #expect(try filesAfterCompaction(cluster) == 1)
+        machine.crash(.none)
+        try cluster.start(machine)
+        run(seconds: 15)
+        #expect(try filesAfterCompaction(cluster) == 0)
     }
 
     @Test func aFutureTimestampDoesNotEndTheHoldOfAnExpiredValue() throws {

@@ -35,6 +35,7 @@ package final class TableFiles: Sendable {
     private let madeFolders = Mutex<[String: Bool]>([:])
     /// The paths of SSTables whose edit of the manifest failed: the next start may find them live.
     private let doubtful = Mutex<[String]>([])
+    package let keptTombstones: KeptTombstones = KeptTombstones()
 
     package init(
         environment: Environment,
