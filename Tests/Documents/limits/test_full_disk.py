@@ -225,7 +225,8 @@ def test_a_node_that_is_cut_off_reports_its_full_journal_and_keeps_serving(full)
     for each in others:
         each.wait_until_ready()
     wait_for(lambda: not journals() and "keeps a journal" not in doctor(), "the journal's deletion")
-    assert not overflows()
+    cql(node, deletion, level=ConsistencyLevel.ONE)
+    assert not journals()
 
 
 def test_interrupted_commits_are_whole_on_a_full_disk(new_node):

@@ -15,10 +15,10 @@ package struct LeaseMessage: MessageBody, Hashable {
         case write = 2
         /// From level 6. `mutation` names tables and has no entries. A node with a lease and these tables sends a `writeAnswer`.
         case confirm = 3
-        /// From level 6. Asks for `gaps`.
-        case askGaps = 4
-        /// `mutation` has the contents of the sender's file `journal-gaps`.
-        case gaps = 5
+        /// From level 6. `mutation` has the spans in which the sender's journal wants to omit writes, as in `journal-gaps`.
+        case storeGaps = 4
+        /// Answers with the spans that are durable.
+        case gapsStored = 5
     }
 
     package let kind: Kind

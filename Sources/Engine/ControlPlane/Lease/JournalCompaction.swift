@@ -106,9 +106,11 @@ struct JournalCompaction: Sendable {
                 continue
             }
             var hasIncrements = false
+            // Totals overwrite each other like any values.
+            let hasTotals = try !counters.records.isEmpty && LateIncrements.hasTotals(record.mutation)
             try MutationReader.forEachChecked(of: record.mutation) { (id, key, value) throws(MalformedBytes) in
                 guard let index = indices[id] else { return }
-                if tables[index].schema.isCounter {
+                if tables[index].schema.isCounter, !hasTotals {
                     hasIncrements = true
                 } else {
                     tables[index].writes.append(try JournalWrite(arrival: record.since, key: key, value: value))

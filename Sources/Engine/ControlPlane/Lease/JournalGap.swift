@@ -2,11 +2,15 @@
 
 internal import Bytes
 internal import Model
+internal import Node
 internal import Storage
 
-/// A span of time from which a node's full `WriteJournal` has discarded writes to a table. Only the table's replicas still have them.
+/// A span of time in which a node's full `WriteJournal` may omit the writes to a table, or add up its increments.
 struct JournalGap: Sendable, Equatable {
     private static let version: UInt8 = 1
+    /// Writes whose timestamps lag by more microseconds are never omitted, or much of the table could survive a `TRUNCATE`.
+    private static let lagMax: Int64 = 30_000_000
+    private static let extensionStep: Int64 = 10_000_000
 
     let host: UUID
     let storageID: UUID
@@ -15,36 +19,36 @@ struct JournalGap: Sendable, Equatable {
     /// The first and the last arrival, in microseconds since 1970.
     var start: Int64
     var end: Int64
-    /// The most by which a timestamp was older than its arrival, since clients may choose it. `.max` if there is no bound.
+    /// The most by which a timestamp is older than its arrival, since clients may choose it.
     var lag: Int64
 
-    /// The gaps that the deletion of a journal file leaves.
-    static func all(in records: [KeptHint], host: UUID, counterLag: Int64) throws -> [Self] {
-        var tables: [UUID: TableSchema] = [:]
-        var gaps: [Self] = []
-        for record in records {
-            if let table = try record.definition() {
-                tables[table.storageID] = table
-                continue
-            }
-            var ids: [UUID] = []
-            try MutationReader.forEachChecked(of: record.mutation) { id, _, _ in if ids.last != id { ids.append(id) } }
-            let (lag, overflows) = record.since.subtractingReportingOverflow(
-                try MutationReader.oldestTimestamp(in: record.mutation)
+    /// The smallest gaps that cover an entry; nil if none may.
+    static func needed(for entry: JournalEntry, host: UUID) -> [Self]? {
+        let oldest = entry.isCounter ? entry.arrival : try? MutationReader.oldestTimestamp(in: entry.mutation)
+        guard !entry.mayBeHinted, let oldest, oldest >= entry.arrival - lagMax else { return nil }
+        return entry.tables.map { table in
+            Self(
+                host: host,
+                storageID: table.storageID,
+                keyspace: table.keyspace,
+                table: table.name,
+                start: entry.arrival,
+                end: entry.arrival,
+                lag: entry.arrival - min(oldest, entry.arrival)
             )
-            for table in ids.compactMap({ tables[$0] }) {
-                Self(
-                    host: host,
-                    storageID: table.storageID,
-                    keyspace: table.keyspace,
-                    table: table.name,
-                    start: record.since,
-                    end: record.since,
-                    lag: table.isCounter ? counterLag : overflows ? .max : max(lag, 0)
-                ).merge(into: &gaps)
-            }
         }
-        return gaps
+    }
+
+    /// Both gaps must be of one node.
+    func covers(_ other: Self) -> Bool {
+        storageID == other.storageID && start <= other.start && end >= other.end && lag >= other.lag
+    }
+
+    func widened(by factor: Int64) -> Self {
+        var gap = self
+        gap.end += factor * Self.extensionStep
+        gap.lag *= factor
+        return gap
     }
 
     /// Keeps one gap for each node and table.
@@ -55,12 +59,12 @@ struct JournalGap: Sendable, Equatable {
         gaps[index].lag = max(gaps[index].lag, lag)
     }
 
-    /// No discarded write that followed a missed change has an older timestamp. Nil if there is no such write.
+    /// No omitted write that followed a missed change has an older timestamp. Nil if there is no such write.
     func oldestLateTimestamp(in schema: Schema) -> Int64? {
         guard schema.table(storageID: storageID) == nil,
             let time = schema.table(keyspace, table)?.options.lineage.absentNodes[host], time < end
         else { return nil }
-        return lag == .max ? .min : time &- lag
+        return max(time, start) &- lag
     }
 
     var warning: String {

@@ -8,31 +8,24 @@ internal import Node
 internal import Storage
 import Synchronization
 
-/// Stores this node's `JournalGap`s, and exchanges them with the nodes that missed the same change.
+/// Has the peers store this node's `JournalGap`s, and stores theirs.
 ///
-/// A node discards no writes to a table that it knows to be replaced, so its answer is final. All nodes therefore agree whether
-/// the journals or the `ReplacedRows` supply a table's late writes.
+/// A write is omitted only if each node that can have acknowledged it has stored its gap. And a node stores no gap once it has begun
+/// to replace the table. So a replica knows by itself whether its old rows are needed, and waits for nobody.
 final class JournalGaps: @unchecked Sendable {  // Owner: the member's control executor.
-    struct Survey: Sendable, Equatable {
-        let epoch: UInt64
-        let gaps: [JournalGap]
-        /// The hosts that have not told their gaps, and those among them that should soon.
-        let unanswered: Set<UUID>
-        let expected: Set<UUID>
-    }
-
-    /// For so many microseconds an answer is expected from a node that seems down, since gossip takes time to find it.
-    private static let patience: Int64 = 5_000_000
+    /// A write's replicas are chosen at most so many microseconds before its arrival is noted.
+    private static let routeAge: Int64 = 1_000_000
     private static let warningLifetime: Int64 = 30 * 86_400_000_000
 
     /// One for each gap with a missed change. On any thread.
     let warnings: Mutex<[String]> = Mutex([])
 
     private let file: CheckedFile
+    /// The stored gaps of all nodes.
     @MemberOwned private(set) var all: [JournalGap]
-    /// The epoch of each node's last answer.
-    @MemberOwned private var answers: [NodeID: UInt64] = [:]
-    @MemberOwned private var firstAsked: [NodeID: Int64] = [:]
+    @MemberOwned private var requested: [JournalGap] = []
+    /// The requested gaps that each node has stored, this one included.
+    @MemberOwned private var confirmed: [NodeID: [JournalGap]] = [:]
 
     init(_ node: Node, folder: String) {
         let file = CheckedFile("\(folder)/journal-gaps", node.environment.fileSystem)
@@ -41,15 +34,59 @@ final class JournalGaps: @unchecked Sendable {  // Owner: the member's control e
         if let failure { node.tasks.tell("\(failure), so writes that followed a missed TRUNCATE or DROP may be lost") }
         self.file = file
         all = gaps
+        Self.keepTombstones(in: gaps, on: node)
+    }
+
+    /// A journal may have a row whose deletion was omitted.
+    private static func keepTombstones(in gaps: [JournalGap], on node: Node) {
+        let starts = gaps.map { ($0.storageID, ($0.start - Absences.margin) / 1_000_000) }
+        node.keepTombstones(since: Dictionary(starts, uniquingKeysWith: min))
+    }
+
+    /// Requests gaps for an entry, and returns whether the journal may omit it already.
+    func cover(_ entry: JournalEntry, _ member: ClusterMember) -> Bool {
+        guard let needed = JournalGap.needed(for: entry, host: member.id.uuid) else { return false }
+        let old = requested
+        // Gaps are extended in large steps and ahead of time, since each step costs all nodes a sync.
+        for gap in needed where !requested.contains(where: { $0.covers(gap.widened(by: 1)) }) {
+            gap.widened(by: 2).merge(into: &requested)
+        }
+        if requested != old { announce(member) }
+        return (member.activePeers + [member.id]).allSatisfy { node in
+            hasConfirmed(node, needed) || !member.coordinator.peers.wasReachable(node, since: entry.arrival - Self.routeAge)
+        }
+    }
+
+    private func hasConfirmed(_ node: NodeID, _ gaps: [JournalGap]) -> Bool {
+        gaps.allSatisfy { gap in confirmed[node]?.contains { $0.covers(gap) } == true }
+    }
+
+    /// Sends the requested gaps to the nodes that have not confirmed them. Call it once a second.
+    func announce(_ member: ClusterMember) {
+        requested.removeAll { $0.end < member.wallTime }
+        guard !requested.isEmpty else { return confirmed = [:] }
+        for node in member.activePeers + [member.id] where !hasConfirmed(node, requested) {
+            guard member.coordinator.peers.isReachable(node) else { continue }
+            member.post(LeaseMessage(.storeGaps, time: 0, mutation: JournalGap.encode(requested)), to: node)
+        }
+    }
+
+    func receive(_ message: LeaseMessage, from sender: NodeID, _ member: ClusterMember) {
+        let gaps = try? message.mutation.withView { view in
+            var reader = ByteReader(view)
+            return try JournalGap.decode(from: &reader)
+        }
+        guard message.kind == .storeGaps else { return confirmed[sender] = gaps }
+        // A running adoption has already chosen the tables whose rows it keeps.
+        guard !member.adoption.isRunning, let gaps else { return }
+        let accepted = gaps.filter { member.node.schema.table(storageID: $0.storageID) != nil }
+        var merged = all
+        for gap in accepted { gap.merge(into: &merged) }
+        guard store(merged, member) else { return }
+        member.post(LeaseMessage(.gapsStored, time: 0, mutation: JournalGap.encode(accepted)), to: sender)
     }
 
     /// Returns whether the gaps are durable.
-    func add(_ gaps: [JournalGap], _ member: ClusterMember) -> Bool {
-        var merged = all
-        for gap in gaps { gap.merge(into: &merged) }
-        return store(merged, member)
-    }
-
     private func store(_ gaps: [JournalGap], _ member: ClusterMember) -> Bool {
         guard gaps != all else { return true }
         if let failure = JournalGap.encode(gaps).withView(file.write) {
@@ -58,65 +95,18 @@ final class JournalGaps: @unchecked Sendable {  // Owner: the member's control e
         }
         if gaps.isEmpty { try? file.remove() }
         all = gaps
+        Self.keepTombstones(in: gaps, on: member.node)
         return true
     }
 
-    /// Forgets the gaps without a missed change, and reports the others. Call it only while the node has a lease.
+    /// Forgets the gaps that have ended without a missed change, and reports those with one. Call it only with a lease.
     func review(_ member: ClusterMember) {
-        guard store(all.filter { $0.oldestLateTimestamp(in: member.node.schema) != nil }, member) else { return }
-        let new = all.filter { $0.end > member.wallTime - Self.warningLifetime }.map(\.warning)
+        let missed = all.filter { $0.oldestLateTimestamp(in: member.node.schema) != nil }
+        let endedBefore = member.wallTime - member.clocks.skew - Absences.margin
+        _ = store(all.filter { $0.end >= endedBefore || missed.contains($0) }, member)
+        let new = missed.filter { $0.end > member.wallTime - Self.warningLifetime }.map(\.warning)
         let old = warnings.withLock { exchange(&$0, with: new) }
         for text in new where !old.contains(text) { LogLevel.warning.write(text, to: member.notice) }
-    }
-
-    /// What is known so far.
-    func survey(_ member: ClusterMember) -> Survey {
-        let nodes = unanswered(member)
-        let expected = nodes.filter {
-            member.coordinator.peers.isReachable($0) || firstAsked[$0] ?? .max > member.now - Self.patience
-        }
-        return Survey(
-            epoch: member.adoption.epoch,
-            gaps: all,
-            unanswered: Set(nodes.map(\.uuid)),
-            expected: Set(expected.map(\.uuid))
-        )
-    }
-
-    func ask(_ member: ClusterMember) {
-        for peer in unanswered(member) {
-            firstAsked[peer] = firstAsked[peer] ?? member.now
-            member.post(LeaseMessage(.askGaps, time: 0), to: peer)
-        }
-    }
-
-    /// Tells the peers of this node's gaps during the outage, since it may be down when they need to know.
-    func announce(_ member: ClusterMember) {
-        guard all.contains(where: { $0.host == member.id.uuid }) else { return }
-        for peer in member.activePeers where member.coordinator.peers.isReachable(peer) { tell(peer, member) }
-    }
-
-    func tell(_ peer: NodeID, _ member: ClusterMember) {
-        member.post(LeaseMessage(.gaps, time: 0, mutation: JournalGap.encode(all)), to: peer)
-    }
-
-    func note(answer: [UInt8], epoch: UInt64, from peer: NodeID, _ member: ClusterMember) {
-        let gaps = try? answer.withView { view in
-            var reader = ByteReader(view)
-            return try JournalGap.decode(from: &reader)
-        }
-        let relevant = gaps?.filter { member.coordinator.lacksLease || $0.oldestLateTimestamp(in: member.node.schema) != nil }
-        guard let relevant, add(relevant, member), epoch == member.adoption.epoch else { return }
-        answers[peer] = epoch
-        firstAsked[peer] = nil
-    }
-
-    private func unanswered(_ member: ClusterMember) -> [NodeID] {
-        guard member.coordinator.view.featureLevel >= .exactAnswers else { return [] }
-        let absences = member.node.schema.tables.map(\.options.lineage.absentNodes).filter { $0[member.id.uuid] != nil }
-        return member.activePeers.filter { peer in
-            answers[peer] != member.adoption.epoch && absences.contains { $0[peer.uuid] != nil }
-        }
     }
 }
 

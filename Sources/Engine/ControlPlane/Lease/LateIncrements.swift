@@ -5,18 +5,36 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// Turns the increments of one journal file into totals, which count once however often they are written.
+/// Turns journaled increments into totals, which count once however often they are written.
 struct LateIncrements {
     private struct Partition {
         var totals: [CounterState.RowID: [UInt32: [CounterTotal]]] = [:]
         var deletedAt: Int64 = .min
     }
 
+    /// An estimate of the bytes that a row or a total takes in memory, without the row's key.
+    private static let overhead: Int = 256
+
+    /// An upper estimate of the memory in use, in bytes.
+    private(set) var size: Int = 0
     private let prefix: [UInt8]
     private var partitions: [Token: Partition] = [:]
 
-    /// - Parameter era: differs from file to file, and from the node's `CounterEras`.
+    /// - Parameter era: differs from instance to instance, and from the node's `CounterEras`.
     init(host: UUID, era: UInt64) { prefix = CounterTotal.prefix(host.bytes, era: era) }
+
+    /// Whether a mutation of counters is a result of `counted` with totals. The cell of an increment has no path.
+    static func hasTotals(_ mutation: [UInt8]) throws(MalformedBytes) -> Bool {
+        var isFound = false
+        try MutationReader.forEachChecked(of: mutation) { (_, _, value) throws(MalformedBytes) in
+            guard value[0] & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0 else { return }
+            var row = try RowFragment(value)
+            while let cell = try row.nextCell() {
+                if cell.flags.hasValue, !cell.path.isEmpty, !cell.isOriginalKey { isFound = true }
+            }
+        }
+        return isFound
+    }
 
     /// - Parameter mutation: of one partition.
     mutating func counted(_ mutation: [UInt8], arrival: Int64) throws -> [UInt8] {
@@ -27,13 +45,17 @@ struct LateIncrements {
         if !writer.isEmpty {
             // No total may go on across a deletion.
             partition.totals = [:]
+            size += Self.overhead
             partition.deletedAt = max(partition.deletedAt, try MutationReader.oldestTimestamp(in: writer.bytes.array))
         }
         let horizon = max(arrival, partition.deletedAt &+ 1)
         for row in rows {
             var totals = partition.totals[row.id] ?? [:]
+            if totals.isEmpty { size += row.key.count + Self.overhead }
             for column in row.sums.keys {
+                let count = totals[column]?.count
                 CounterTotal.beginPeriodIfDue(&totals[column, default: []], prefix: prefix, now: arrival)
+                if totals[column]?.count != count { size += Self.overhead }
             }
             let value = CounterIncrements.add(row, to: &totals, horizon: horizon)
             partition.totals[row.id] = totals

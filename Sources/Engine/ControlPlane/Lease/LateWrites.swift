@@ -12,39 +12,12 @@ internal import Storage
 /// A file always gives the same cells, so it can be replayed again after a failure.
 struct LateWrites: Sendable {
     typealias Write = (keyspace: String, token: Token, mutation: [UInt8])
-
-    enum Outcome: Sendable {
-        case finished
-        /// Some writes wait until other nodes have told their gaps.
-        case deferred
-        case failed(String)
-    }
-
-    struct MissedChange: Sendable {
-        let translation: RowTranslation
-        let time: Int64
-        /// If journals have gaps after `time`: the timestamp from which `ReplacedRows` hands rows on, and the end of the last gap.
-        var gap: (oldest: Int64, end: Int64)?
-
-        func names(anyOf hosts: Set<UUID>) -> Bool { !hosts.isDisjoint(with: translation.target.options.lineage.absentNodes.keys) }
-
-        /// Whether the replicas' rows stand in for a journaled write.
-        ///
-        /// Their totals include every increment. And a row may have been deleted in a gap, by a tombstone that is purged.
-        func isCovered(_ mutation: [UInt8], arrival: Int64) throws -> Bool {
-            guard let gap else { return false }
-            return try translation.source.isCounter
-                || arrival <= gap.end && MutationReader.oldestTimestamp(in: mutation) >= gap.oldest
-        }
-    }
+    typealias MissedChange = (translation: RowTranslation, time: Int64)
 
     private static let concurrentWrites: Int = 128
 
     let coordinator: Coordinator
     let schema: Schema
-    let survey: JournalGaps.Survey
-    /// Whether the writes may have reached no replica.
-    var areHinted: Bool = false
 
     private var node: NodeContext { coordinator.node }
 
@@ -68,62 +41,51 @@ struct LateWrites: Sendable {
         return try? RowTranslation(from: source.changing(columns: columns), to: target)
     }
 
-    func replay(_ path: String, number: UInt64, done: @escaping @Sendable (Outcome) -> Void) {
-        guard !node.environment.planted.contains(.dropLateWrites) else { return done(.finished) }
+    /// `done` gets the reason of a failure.
+    func replay(_ path: String, number: UInt64, done: @escaping @Sendable (String?) -> Void) {
+        guard !node.environment.planted.contains(.dropLateWrites) else { return done(nil) }
         // Mostly the node has missed no change, and the file need not be read.
-        guard schema.tables.contains(where: { $0.options.lineage.absentNodes[node.hostID] != nil }) else { return done(.finished) }
+        guard schema.tables.contains(where: { $0.options.lineage.absentNodes[node.hostID] != nil }) else { return done(nil) }
         node.environment.reading.execute {
             do {
-                let (writes, outcome) = try writes(in: Self.read(path, number: number, on: node))
-                send(writes[...]) { done($0.map { .failed("\($0)") } ?? outcome) }
+                let (records, damage) = KeptHint.read(node.environment.fileSystem, path, number)
+                if let damage {
+                    if case .file = damage { throw damage }
+                    node.tasks.tell("Writes that followed a missed TRUNCATE or DROP may be lost: \(damage)")
+                }
+                send(try writes(in: records)[...]) { done($0.map { "\($0)" }) }
             } catch {
-                done(.failed("\(error)"))
+                done("\(error)")
             }
         }
     }
 
-    /// The intact records of a journal file.
-    static func read(_ path: String, number: UInt64, on node: NodeContext) throws -> [KeptHint] {
-        let (records, damage) = KeptHint.read(node.environment.fileSystem, path, number)
-        if let damage {
-            if case .file = damage { throw damage }
-            node.tasks.tell("Writes that followed a missed TRUNCATE or DROP may be lost: \(damage)")
-        }
-        return records
-    }
-
-    private func writes(in records: [KeptHint]) throws -> ([Write], Outcome) {
+    private func writes(in records: [KeptHint]) throws -> [Write] {
         let firstArrival = records.first { $0.since != WriteJournal.definitionTime }?.since ?? 0
         var increments = LateIncrements(host: node.hostID, era: UInt64(bitPattern: firstArrival))
         var changes: [MissedChange] = []
         var writes: [Write] = []
-        var outcome = Outcome.finished
-        let now = node.environment.clock.secondsSinceEpoch()
         for record in records {
             if let table = try record.definition() {
                 changes.removeAll { $0.translation.source.storageID == table.storageID }
-                guard let change = missedChange(of: table) else { continue }
-                // A node that is down may have a gap, in which increments would count twice, or a longer one than it has announced.
-                let waits = change.names(anyOf: table.isCounter || change.gap != nil ? survey.unanswered : survey.expected)
-                if waits { outcome = .deferred } else { changes.append(change) }
+                if let change = missedChange(of: table) { changes.append(change) }
                 continue
             }
             for change in changes where record.since > change.time {
                 let translation = change.translation
                 var part = try MutationReader.entries(of: record.mutation, for: translation.source.storageID)
-                // A write that no replica may have counts for as long as its hint would.
-                let isHint = areHinted && !translation.source.purging.mayHaveForgotten(record.since / 1_000_000, now: now)
-                if !isHint, try change.isCovered(part, arrival: record.since) { continue }
-                if translation.source.isCounter { part = try increments.counted(part, arrival: record.since) }
+                if translation.source.isCounter, try !LateIncrements.hasTotals(part) {
+                    part = try increments.counted(part, arrival: record.since)
+                }
                 writes += try self.writes(of: part, translation)
             }
         }
-        return (writes, outcome)
+        return writes
     }
 
     /// The values and tombstones in a page of the old table that have at least a timestamp.
     func writes(ofRows page: [UInt8], since oldest: Int64, _ translation: RowTranslation) throws -> [Write] {
-        let shadow = oldest == .min ? nil : Deletion(timestamp: oldest - 1, localTime: .max)
+        let shadow = Deletion(timestamp: oldest &- 1, localTime: .max)
         var late = MutationWriter()
         late.begin(table: translation.source.storageID)
         var row = ByteWriter()
@@ -137,11 +99,11 @@ struct LateWrites: Sendable {
             if !RowMerge.isEmpty(row.view) { late.add(key: key, value: row.view) }
         }
         late.dropEmptyGroup()
-        return late.isEmpty ? [] : try writes(of: late.bytes.array, translation, separatesCounters: true)
+        return late.isEmpty ? [] : try writes(of: late.bytes.array, translation)
     }
 
-    private func writes(of mutation: [UInt8], _ translation: RowTranslation, separatesCounters: Bool = false) throws -> [Write] {
-        try translation.writes(of: mutation, sizeMax: node.options.writeSizeMax, separatesCounters: separatesCounters).map {
+    private func writes(of mutation: [UInt8], _ translation: RowTranslation) throws -> [Write] {
+        try translation.writes(of: mutation, sizeMax: node.options.writeSizeMax).map {
             (translation.target.keyspace, $0.token, $0.mutation)
         }
     }
@@ -155,12 +117,7 @@ struct LateWrites: Sendable {
             node.tasks.tell("\(table.qualifiedName) was recreated in another form; writes to the old table are not copied")
             return nil
         }
-        var change = MissedChange(translation: translation, time: time)
-        for gap in survey.gaps where gap.storageID == table.storageID {
-            guard let oldest = gap.oldestLateTimestamp(in: schema) else { continue }
-            change.gap = (min(oldest, change.gap?.oldest ?? .max), max(gap.end, change.gap?.end ?? .min))
-        }
-        return change
+        return (translation, time)
     }
 
     func send(_ writes: ArraySlice<Write>, done: @escaping @Sendable (ProxyError?) -> Void) {

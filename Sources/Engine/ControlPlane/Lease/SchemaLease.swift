@@ -60,10 +60,7 @@ extension ClusterMember {
             lease.noteGrant(by: sender, requestedAt: message.time)
             coordinator.leaseEnd.store(lease.end(voters: group.metadata.voters), ordering: .relaxed)
             journal.replay(self)
-        case .askGaps: journal.gaps.tell(sender, self)
-        case .gaps:
-            journal.gaps.note(answer: message.mutation, epoch: epoch, from: sender, self)
-            journal.replay(self)
+        case .storeGaps, .gapsStored: journal.gaps.receive(message, from: sender, self)
         case .confirm: break
         case .write:
             guard journalStatus?.refusal == nil else { return }

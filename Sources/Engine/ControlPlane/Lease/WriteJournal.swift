@@ -12,14 +12,15 @@ import Synchronization
 package struct WriteJournalStatus: Sendable {
     /// In bytes.
     package let size: Int
-    /// Why it takes no more writes; nil if it does, as always from feature level 6.
+    let isFull: Bool
+    /// Why it takes no more writes; nil if it does.
     package let refusal: String?
 }
 
 /// Stores the writes that a node acknowledges without a `SchemaLease`, each with its time of arrival.
 ///
 /// They may follow a `TRUNCATE` that the node has missed. Once it has a lease again, `LateWrites` hands those on, and the files are
-/// deleted. Until then, `JournalCompaction` keeps them small. If they still do not fit, the oldest give way to `JournalGap`s.
+/// deleted. Until then, `JournalCompaction` keeps them small. If they still do not fit, further writes fall into `JournalGap`s.
 /// The format is in docs/internals/formats/replica-notes.md.
 final class WriteJournal: @unchecked Sendable {  // Owner: the member's control executor.
 
@@ -27,21 +28,19 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     static let definitionTime: Int64 = 0
     private static let segmentSize: Int = 4 << 20
     static let retryDelay: UInt64 = 5_000_000_000
-    /// Microseconds for replicas with a longer write timeout, or a clock error that was not measured.
-    private static let counterMargin: Int64 = 60_000_000
+    /// Beyond so many bytes of memory, `totals` begins anew in other cells.
+    private static let totalsSizeMax: Int = 32 << 20
+    private static let prefix: String = "writes-"
     /// A start or a short pause leaves a journal for fewer seconds than these, which is not reported.
     private static let quietSeconds: Int = 10
-    /// A full journal does not grow, but rows expire. So it is compacted after a pause of these seconds.
+    /// A journal that refuses writes does not grow, but rows expire. So it is compacted after a pause of these seconds.
     private static let fullPauseSeconds: Int = 20
 
     /// Nil while there is nothing to report. On any thread.
     let status: Mutex<WriteJournalStatus?> = Mutex(nil)
     let gaps: JournalGaps
-    let replacedRows: ReplacedRows
-    /// A second journal, for writes at `ANY`. It discards nothing, since no replica may have them. Nil in that journal itself.
-    let hinted: WriteJournal?
+    let replacedRows: ReplacedRows = ReplacedRows()
 
-    private let prefix: String
     private let environment: Environment
     private let folder: String
     private let diskReserve: Int
@@ -61,48 +60,37 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     /// `closedSize` after the last compaction.
     @MemberOwned private var compactedSize: Int = 0
     @MemberOwned private var idleSeconds: Int = 0
-    /// Files with late writes, which are left alone until the survey differs from `lastSurvey`.
-    @MemberOwned private var deferred: Set<UInt64> = []
-    @MemberOwned private var lastSurvey: JournalGaps.Survey?
+    /// The size at which the journal became full; nil while it is not.
+    @MemberOwned private var fullSize: Int?
+    /// Adds up the increments from the time when the journal is full until the next lease, so that they can be compacted.
+    @MemberOwned private var totals: LateIncrements?
 
-    init(_ node: Node, folder: String, sharing shared: (gaps: JournalGaps, rows: ReplacedRows)? = nil) throws(FileError) {
+    init(_ node: Node, folder: String) throws(FileError) {
         environment = node.environment
         diskReserve = node.options.store.diskReserve
         self.folder = folder
-        gaps = shared?.gaps ?? JournalGaps(node, folder: folder)
-        replacedRows = shared?.rows ?? ReplacedRows()
-        hinted = shared == nil ? try WriteJournal(node, folder: folder, sharing: (gaps, replacedRows)) : nil
-        let prefix = shared == nil ? "writes-" : "hinted-writes-"
-        self.prefix = prefix
-        let names = try node.environment.fileSystem.list(folder).filter { $0.hasPrefix(prefix) }
+        gaps = JournalGaps(node, folder: folder)
+        let names = try node.environment.fileSystem.list(folder).filter { $0.hasPrefix(Self.prefix) }
         for name in names where name.hasSuffix(".tmp") { try? node.environment.fileSystem.remove("\(folder)/\(name)") }
-        let numbers = names.compactMap { UInt64($0.dropFirst(prefix.count)) }.sorted()
+        let numbers = names.compactMap { UInt64($0.dropFirst(Self.prefix.count)) }.sorted()
         files = numbers
         lastNumber = numbers.last ?? 0
         for number in numbers { closedSize += size(of: number) }
     }
 
-    var isEmpty: Bool { files.isEmpty && queue.isEmpty && replacedRows.isEmpty && hinted?.isEmpty != false }
-
-    /// On any thread.
-    var refuses: Bool { status.withLock { $0?.refusal != nil } }
-
-    private var isHinted: Bool { hinted == nil }
+    var isEmpty: Bool { files.isEmpty && queue.isEmpty && replacedRows.isEmpty }
 
     private var size: Int { closedSize + (writer?.size ?? 0) }
 
-    /// The other half of the free space is for the node's rows. One segment lets a full disk take deletions.
-    private var isFull: Bool { size > Self.segmentSize && size > room }
-
-    private var closedFiles: [UInt64] { files.dropLast(writer == nil ? 0 : 1).filter { !deferred.contains($0) } }
-
-    private func mayDiscard(_ member: ClusterMember) -> Bool { !isHinted && member.coordinator.view.featureLevel >= .exactAnswers }
-
-    private func mustDiscard(_ member: ClusterMember) -> Bool { mayDiscard(member) && isFull }
+    private var closedFiles: [UInt64] { files.dropLast(writer == nil ? 0 : 1) }
 
     private var room: Int { ((try? environment.fileSystem.freeSpace(folder)) ?? .max) - diskReserve }
 
-    private func path(_ number: UInt64) -> String { "\(folder)/\(prefix)\(number)" }
+    private func mayOmit(_ member: ClusterMember) -> Bool {
+        fullSize != nil && member.coordinator.view.featureLevel >= .exactAnswers
+    }
+
+    private func path(_ number: UInt64) -> String { "\(folder)/\(Self.prefix)\(number)" }
 
     private func size(of number: UInt64) -> Int {
         guard case .file(let size)? = try? environment.fileSystem.kind(path(number)) else { return 0 }
@@ -114,34 +102,47 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         secondsWithoutLease = member.coordinator.lacksLease ? secondsWithoutLease + 1 : 0
         idleSeconds = isBusy ? 0 : idleSeconds + 1
         updateStatus(member)
-        guard let hinted else { return }
-        hinted.tick(member)
-        if member.coordinator.lacksLease { gaps.announce(member) } else if !isEmpty { gaps.ask(member) }
+        gaps.announce(member)
     }
 
     private func updateStatus(_ member: ClusterMember) {
         let old = status.withLock { $0 }
         guard !files.isEmpty else {
             if old != nil { LogLevel.info.write("The journal of writes is no longer needed, and was deleted", to: member.notice) }
+            fullSize = nil
             return status.withLock { $0 = nil }
         }
-        if mustDiscard(member) { discardOldestFile(member) } else { compactIfDue(member) }
-        let refuses = !mayDiscard(member) && isFull
-        guard old != nil || refuses || secondsWithoutLease >= Self.quietSeconds else { return }
+        compactIfDue(member)
+        let room = room
+        // The other half of the free space is for the node's rows. One segment lets a full disk take deletions.
+        let isFull = size > max(room, Self.segmentSize)
+        fullSize = isFull ? min(fullSize ?? size, size) : nil
+        // Some writes cannot be omitted, and may take half of the rest.
+        let refuses = isFull && (!mayOmit(member) || size - (fullSize ?? size) > max(room, 3 * Self.segmentSize))
+        guard old != nil || isFull || secondsWithoutLease >= Self.quietSeconds else { return }
         let refusal =
             "the journal of writes that this node keeps while it is cut off from the cluster's voters is full: its \(size >> 20) MiB"
             + " exceed the free space above disk_reserve; use another node, reconnect this one, or free disk space"
             + "; see 'The write journal' in docs/troubleshooting.md"
         if old == nil { member.notice("Writes are kept in a journal in \(folder) until this node reaches the cluster's voters") }
-        if refuses, old?.refusal == nil {
-            member.notice("\(isHinted ? "Writes at ANY need a live replica" : "Writes are refused"), because \(refusal)")
-        }
-        status.withLock { $0 = WriteJournalStatus(size: size, refusal: refuses ? refusal : nil) }
+        if refuses, old?.refusal == nil { member.notice("Writes are refused, because \(refusal)") }
+        status.withLock { $0 = WriteJournalStatus(size: size, isFull: isFull, refusal: refuses ? refusal : nil) }
     }
 
     /// `done` is told whether the entry is durable. Entries that come together share a sync.
     func append(_ entry: JournalEntry, _ member: ClusterMember, done: @escaping @Sendable (Bool) -> Void) {
-        if entry.mayBeHinted, let hinted { return hinted.append(entry, member, done: done) }
+        var entry = entry
+        if entry.isCounter, totals != nil || mayOmit(member) {
+            // Here the gap serves only the warning.
+            _ = gaps.cover(entry, member)
+            if totals?.size ?? .max > Self.totalsSizeMax {
+                totals = LateIncrements(host: member.id.uuid, era: environment.random.next())
+            }
+            guard let counted = try? totals?.counted(entry.mutation, arrival: entry.arrival) else { return done(false) }
+            entry.mutation = counted
+        } else if mayOmit(member), gaps.cover(entry, member) {
+            return done(true)
+        }
         queue.append((entry, done))
         if queue.count == 1 { member.control.execute { [self] in writeQueue(member) } }
     }
@@ -155,7 +156,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         } catch {
             if !isFailing { member.notice("The journal of writes fails, so writes need a peer that reaches the voters: \(error)") }
             isFailing = true
-            closeFile()
+            close()
         }
         if writer == nil, !member.isStopped { updateStatus(member) }
         for (_, done) in batch { done(!isFailing) }
@@ -173,7 +174,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
             try log.append(time: entry.arrival, entry.mutation)
         }
         try log.sync()
-        if log.size > Self.segmentSize { closeFile() }
+        if log.size > Self.segmentSize { close() }
     }
 
     private func openFile() throws(FileError) -> RecordLogWriter {
@@ -189,11 +190,6 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     }
 
     func close() {
-        closeFile()
-        hinted?.close()
-    }
-
-    private func closeFile() {
         guard let log = writer.take() else { return }
         log.close()
         closedSize += files.last.map(size(of:)) ?? 0
@@ -204,72 +200,29 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     func replay(_ member: ClusterMember) {
         guard !member.coordinator.lacksLease, member.adoption.epoch == member.group.metadata.epoch else { return }
         gaps.review(member)
+        // Increments must not follow totals in a file, since their replay would overlook the deletions among those.
+        if totals.take() != nil { close() }
         guard !isEmpty else { return }
-        let survey = gaps.survey(member)
-        let late = LateWrites(coordinator: member.coordinator, schema: member.node.schema, survey: survey, areHinted: isHinted)
-        if let hinted {
-            let isLeaving = member.group.metadata.node(member.id)?.state == .leaving
-            replacedRows.handOn(by: late, givingWay: isLeaving || room <= diskReserve, member)
-            hinted.replay(member)
-        }
+        let late = LateWrites(coordinator: member.coordinator, schema: member.node.schema)
+        replacedRows.copy(by: late, member)
         guard !isBusy else { return }
-        if lastSurvey != survey { deferred = [] }
-        lastSurvey = survey
-        if closedFiles.isEmpty { closeFile() }
+        if closedFiles.isEmpty { close() }
         guard let number = closedFiles.first else { return }
         isBusy = true
-        late.replay(path(number), number: number) { [self] outcome in
+        late.replay(path(number), number: number) { [self] failure in
             member.control.execute { [self] in
                 guard !member.isStopped else { return }
-                switch outcome {
-                case .failed(let failure):
-                    member.notice("Cannot hand on the writes in \(path(number)); will retry: \(failure)")
-                    return pause(member)
-                case .deferred:
-                    if deferred.isEmpty, survey.expected.isEmpty {
-                        let hosts = survey.unanswered.sorted().map(\.description).joined(separator: ", ")
-                        member.notice("Writes that followed a missed TRUNCATE wait until these nodes are back or removed: \(hosts)")
-                    }
-                    deferred.insert(number)
-                // A file that stays is replayed after the next start, with the same timestamps.
-                case .finished: replace([number], with: [])
+                if let failure {
+                    member.notice("Cannot replay the writes in \(path(number)); will retry: \(failure)")
+                    member.control.schedule(after: Self.retryDelay) { [self] in isBusy = false }
+                    return
                 }
+                // A file that stays is replayed after the next start, with the same timestamps.
+                replace([number], with: [])
                 compactedSize = 0
                 updateStatus(member)
                 isBusy = false
                 replay(member)
-            }
-        }
-    }
-
-    private func pause(_ member: ClusterMember) { member.control.schedule(after: Self.retryDelay) { [self] in isBusy = false } }
-
-    private func discardOldestFile(_ member: ClusterMember) {
-        guard !isBusy, member.coordinator.lacksLease, let number = closedFiles.first else { return }
-        isBusy = true
-        // A total has its timestamp from a replica's clock, and `CounterFence` holds it back by up to two write timeouts.
-        let counterLag = 2 * Int64(member.coordinator.options.writeTimeout / 1000) + member.clocks.skew + Self.counterMargin
-        environment.reading.execute { [self] in
-            let node = member.coordinator.node
-            let result = Result {
-                let records = try LateWrites.read(path(number), number: number, on: node)
-                return try JournalGap.all(in: records, host: node.hostID, counterLag: counterLag)
-            }
-            member.control.execute { [self] in
-                // `ReplacedRows` has gone by the present gaps.
-                guard !member.isStopped, !member.adoption.isRunning else { return isBusy = false }
-                if case .failure(let error) = result { member.notice("Cannot read \(path(number)), so it is kept: \(error)") }
-                // Other nodes rely on it that no gap follows a change that this node knows.
-                if case .success(let new) = result, new.allSatisfy({ $0.oldestLateTimestamp(in: node.schema) == nil }) {
-                    guard gaps.add(new, member) else { return pause(member) }
-                    gaps.announce(member)
-                    replace([number], with: [])
-                } else {
-                    deferred.insert(number)
-                    lastSurvey = nil
-                }
-                isBusy = false
-                updateStatus(member)
             }
         }
     }
@@ -282,7 +235,7 @@ extension WriteJournal {
     private func compactIfDue(_ member: ClusterMember) {
         guard !isBusy, closedSize > Self.segmentSize, member.coordinator.lacksLease, case let room = room, room > 0 else { return }
         let hasGrown = closedSize - compactedSize > max(Self.segmentSize, min(compactedSize, room / 4))
-        guard hasGrown || refuses && idleSeconds >= Self.fullPauseSeconds else { return }
+        guard hasGrown || member.journalRefusal != nil && idleSeconds >= Self.fullPauseSeconds else { return }
         isBusy = true
         idleSeconds = 0
         compactedSize = closedSize
@@ -291,7 +244,7 @@ extension WriteJournal {
 
     /// Rewrites the next batch of the last group. A crash may leave writes twice, which changes no replay.
     private func compact(_ groups: [JournalCompaction.Group], _ member: ClusterMember) {
-        guard let group = groups.last, member.coordinator.lacksLease, !mustDiscard(member) else {
+        guard let group = groups.last, member.coordinator.lacksLease else {
             isBusy = false
             return updateStatus(member)
         }
@@ -364,9 +317,5 @@ extension RecordLogWriter {
 
 extension ClusterMember {
     /// On any thread.
-    package var journalStatus: WriteJournalStatus? {
-        let main = journal.status.withLock { $0 }
-        guard let size = journal.hinted?.status.withLock({ $0?.size }) else { return main }
-        return WriteJournalStatus(size: size + (main?.size ?? 0), refusal: main?.refusal)
-    }
+    package var journalStatus: WriteJournalStatus? { journal.status.withLock { $0 } }
 }

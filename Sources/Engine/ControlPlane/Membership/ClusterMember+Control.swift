@@ -6,13 +6,13 @@ package import Node
 
 extension ClusterMember: ClusterControl {
     package var journalRefusal: String? { journalStatus?.refusal }
-    package var isHintedJournalFull: Bool { journal.hinted?.refuses == true }
+    package var isJournalFull: Bool { journalStatus?.isFull == true }
 
     package func store(_ entry: JournalEntry, neighbor: @escaping @Sendable () -> NodeID?, done: @escaping @Sendable (Bool) -> Void)
     {
         control.execute { [self] in
             // A copy outlives the loss of this node. That of an increment would count twice.
-            if !entry.tables.contains(where: \.isCounter), let neighbor = neighbor() {
+            if !entry.isCounter, let neighbor = neighbor() {
                 post(LeaseMessage(.write, time: entry.arrival, mutation: entry.mutation), to: neighbor)
             }
             journal.append(entry, self, done: done)

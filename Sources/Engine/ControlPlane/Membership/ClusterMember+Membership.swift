@@ -268,7 +268,7 @@ extension ClusterMember {
             return false
         }
         guard !hasJournal else {
-            tell(ofWaiting: "this node is handing on writes that followed a missed TRUNCATE; start or remove the nodes that are down")
+            tell(ofWaiting: "this node is replaying its journal of writes before it leaves")
             return false
         }
         if !hints.acceptsAnyOwner {

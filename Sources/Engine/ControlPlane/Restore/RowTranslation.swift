@@ -91,9 +91,7 @@ package struct RowTranslation: Sendable {
     }
 
     /// Checks a mutation of the source and splits it into writes of at most `sizeMax` bytes, unless a cell is larger.
-    ///
-    /// - Parameter separatesCounters: moves totals to cells in which no node counts, so that they add to those of the target.
-    package func writes(of mutation: [UInt8], sizeMax: Int, separatesCounters: Bool = false) throws(MalformedBytes) -> [Write] {
+    package func writes(of mutation: [UInt8], sizeMax: Int) throws(MalformedBytes) -> [Write] {
         try mutation.withView { (view) throws(MalformedBytes) in try MutationReader.check(view) { _ in target } }
         var writes: [Write] = []
         var writer: MutationWriter = MutationWriter()
@@ -118,7 +116,7 @@ package struct RowTranslation: Sendable {
                 return writer.add(key: key, value: value)
             }
             row.removeAll()
-            try translate(value, separatesCounters, cells: &cells, into: &row)
+            try translate(value, cells: &cells, into: &row)
             if !RowMerge.isEmpty(row.view) { writer.add(key: key, value: row.view) }
         }
         try endToken()
@@ -128,12 +126,7 @@ package struct RowTranslation: Sendable {
     /// Appends a row with the target's column ids.
     ///
     /// `cells` is scratch memory.
-    private func translate(
-        _ value: ByteView,
-        _ separatesCounters: Bool,
-        cells: inout [Cell],
-        into row: inout ByteWriter
-    ) throws(MalformedBytes) {
+    private func translate(_ value: ByteView, cells: inout [Cell], into row: inout ByteWriter) throws(MalformedBytes) {
         var fragment: RowFragment = try RowFragment(value)
         cells.removeAll(keepingCapacity: true)
         while var cell = try fragment.nextCell() {
@@ -143,8 +136,7 @@ package struct RowTranslation: Sendable {
         }
         let base: Int64 = fragment.base
         RowEncoder.begin(liveness: fragment.liveness, deletion: fragment.deletion, base: fragment.usesBase ? base : nil, to: &row)
-        let paths =
-            source.isCounter && (separatesCounters || source.id != target.id) ? counterPaths(of: cells, separatesCounters) : []
+        let paths: [UInt8] = source.isCounter && source.id != target.id ? counterPaths(of: cells) : []
         paths.withView { paths in
             var reader: ByteReader = ByteReader(paths)
             for index in cells.indices where !reader.isAtEnd { cells[index].path = (try? reader.readLengthPrefixed()) ?? .empty }
@@ -157,16 +149,14 @@ package struct RowTranslation: Sendable {
     ///
     /// A node counts in era 0 of every new table, so the saved count and a new one would share a cell, and one would be lost. The saved one
     /// moves to an era named after its table, and back if it ever returns there.
-    private func counterPaths(of cells: [Cell], _ separates: Bool) -> [UInt8] {
+    private func counterPaths(of cells: [Cell]) -> [UInt8] {
         let (leaving, returning): ([UInt8], [UInt8]) = (Array(source.id.bytes.suffix(8)), Array(target.id.bytes.suffix(8)))
         var paths: ByteWriter = ByteWriter()
         for cell in cells {
             var path: [UInt8] = cell.path.array
             // A spare cell has one byte more, and stays with its usual cell.
             let era = path.dropFirst(Self.hostLength).dropLast(path.count % 8)
-            if separates {
-                for (index, byte) in zip(path.indices, source.storageID.bytes) where !cell.isOriginalKey { path[index] ^= byte }
-            } else if path.count >= Self.hostLength, era.isEmpty {
+            if path.count >= Self.hostLength, era.isEmpty {
                 path.insert(contentsOf: leaving, at: Self.hostLength)
             } else if era.elementsEqual(returning) {
                 path.removeSubrange(era.indices)

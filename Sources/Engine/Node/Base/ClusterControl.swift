@@ -12,7 +12,7 @@ package protocol ClusterControl: AnyObject, Sendable {
     /// Why the journal takes no more writes; nil if it does.
     var journalRefusal: String? { get }
     /// Whether the journal has no room for writes that may reach no replica.
-    var isHintedJournalFull: Bool { get }
+    var isJournalFull: Bool { get }
 
     /// Stores an entry, and sends a copy to the node that `neighbor` then names. `done` gets whether it is durable.
     func store(_ entry: JournalEntry, neighbor: @escaping @Sendable () -> NodeID?, done: @escaping @Sendable (Bool) -> Void)
@@ -41,12 +41,14 @@ package enum NodeEvent: Sendable {
 
 /// A write that the node acknowledges without a schema lease.
 package struct JournalEntry: Sendable {
-    package let mutation: [UInt8]
+    package var mutation: [UInt8]
     /// In microseconds since 1970.
     package let arrival: Int64
     package let tables: [TableSchema]
     /// Whether a hint is enough to acknowledge it.
     package var mayBeHinted: Bool = false
+
+    package var isCounter: Bool { tables.contains(where: \.isCounter) }
 
     /// Nil if no table of the mutation takes late writes.
     package init?(_ mutation: [UInt8], arrival: Int64, in schema: Schema) {

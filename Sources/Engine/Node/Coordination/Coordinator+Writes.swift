@@ -113,7 +113,7 @@ extension Coordinator {
         var entry = request.isOfClient && request.restarts == 0 ? journalEntry(for: mutation, owner: owner) : nil
         if entry != nil, let refusal = journalRefusal { return completion(refusal) }
         if entry != nil, route.replicas.rule.level == .any, route.view.featureLevel >= .exactAnswers {
-            guard node.control?.isHintedJournalFull != true else {
+            guard node.control?.isJournalFull != true else {
                 return write(mutation.array, token: request.token, in: request.keyspace, .one, owner: owner, completion: completion)
             }
             entry?.mayBeHinted = true

@@ -22,6 +22,8 @@ package final class PeerHealth: Sendable {
         var patience: [NodeID: Patience] = [:]
         /// When a node that was down or suspected was last heard again, in microseconds since 1970.
         var lastReturn: Int64 = .min
+        /// When each node was last marked down or unreachable, likewise.
+        var lostAt: [NodeID: Int64] = [:]
         /// The nodes that have failed to adopt a schema in time and have not caught up since, as with a full disk.
         var behind: Set<NodeID> = []
         /// The schema that this node's shards have.
@@ -55,6 +57,7 @@ package final class PeerHealth: Sendable {
             guard isAlive != (place != nil) else { return }
             if let place { state.alive.remove(at: place) } else { state.alive.insert(id, at: state.alive.firstIndexAtLeast(id)) }
             if place == nil { state.lastReturn = clock.microsecondsSinceEpoch() }
+            if !isAlive { state.lostAt[id] = clock.microsecondsSinceEpoch() }
             suspect(id, nil, &state)
             latest.changeCount.add(1, ordering: .releasing)
         }
@@ -99,6 +102,11 @@ package final class PeerHealth: Sendable {
 
     /// Whether a node is alive, and the last attempt to connect to it has not failed.
     package func isReachable(_ id: NodeID) -> Bool { isAlive(id) && !isUnreachable(id) }
+
+    /// Whether a node may have been reachable at any moment from a time on, in microseconds since 1970.
+    package func wasReachable(_ id: NodeID, since time: Int64) -> Bool {
+        isReachable(id) || state.withLock { $0.lostAt[id] ?? .min >= time }
+    }
 
     /// Whether a node cannot be reached although gossip has not marked it down.
     func isUnreachable(_ id: NodeID) -> Bool { state.withLock { $0.suspects[id] == .unreachable } }
@@ -149,6 +157,7 @@ package final class PeerHealth: Sendable {
         state.withLock { state in
             guard state.alive.place(of: id) != nil, state.suspects[id] != .unreachable else { return false }
             suspect(id, .unreachable, &state)
+            state.lostAt[id] = clock.microsecondsSinceEpoch()
             return true
         }
     }

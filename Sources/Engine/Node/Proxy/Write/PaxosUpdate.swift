@@ -330,6 +330,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
                 let entry = decision.mutation.withView({ coordinator.journalEntry(for: $0, owner: shard) })
             {
                 journalEntries[time] = entry
+                journalEntries[time]?.mayBeHinted = options.commit == .any
             }
             return .propose(decision.mutation)
         } catch {
