@@ -96,12 +96,11 @@ import struct Foundation.URL
         let deletion = Deletion(timestamp: outage.now + 1, localTime: outage.now / 1_000_000)
         try outage.write([(1, TestValue.row(deletion: deletion))], through: outage.stranger)
         outage.cluster.network.isLost = { _, _ in false }
+        // Older writes in the commit log would keep the tombstone. So would a restarted node, which distrusts its clock.
         outage.cluster.run(seconds: 2)
+        for index in outage.replicas { try outage.cluster.members[index].node.flush() }
+        try outage.overflow(rows: 100..<105)
         for index in outage.replicas {
-            try outage.cluster.members[index].node.flush()
-            // The commit log would keep the tombstone.
-            try outage.cluster.restart(index)
-            outage.cluster.run(seconds: 3)
             try outage.cluster.members[index].node.flush()
             try outage.cluster.members[index].node.compact(table)
         }
@@ -136,10 +135,7 @@ import struct Foundation.URL
         try outage.truncate()
         outage.cluster.network.isLost = { kind, _ in kind == .lease }
         try outage.overflow(rows: 100..<111)
-        outage.cluster.network.cutOff = []
-        try outage.cluster.run("the adoption") {
-            outage.cluster.members.allSatisfy { $0.node.node.schema.table(storageID: Self.plain.storageID) == nil }
-        }
+        try outage.adopt()
         try outage.heal()
         for rows in try outage.rows() { #expect(Set(rows.keys) == Set((100..<111).map(outage.key))) }
     }
@@ -174,6 +170,12 @@ import struct Foundation.URL
         var random = SplitMix64(seed: seed)
         let outage = try VoterOutage(Self.plain)
         try outage.overflow()
+        // In these runs the replicas' gap ends before the truncation, and they hear of no other.
+        let losesAllGaps = seed.isMultiple(of: 3)
+        if losesAllGaps {
+            outage.cluster.network.isLost = { kind, _ in kind == .lease }
+            outage.cluster.run(seconds: 20)
+        }
         let truncation = Int.random(in: 0..<10, using: &random)
         var model: [[UInt8]: [UInt8]] = [:]
         var stopped: [Int] = []
@@ -188,7 +190,7 @@ import struct Foundation.URL
                 try outage.stop(stopped)
             case 1 where stopped.isEmpty: try outage.restart(Array(VoterOutage.west.shuffled(using: &random).prefix(2)))
             case 2: outage.cluster.network.isLost = { kind, _ in kind == .lease }
-            case 3, 4: outage.cluster.network.isLost = { _, _ in false }
+            case 3...4 where !losesAllGaps: outage.cluster.network.isLost = { _, _ in false }
             default: break
             }
             let row = Int.random(in: 0..<12, using: &random)
@@ -202,6 +204,7 @@ import struct Foundation.URL
             outage.cluster.run(seconds: 1)
         }
         try outage.stop([])
+        try outage.adopt()
         try outage.heal()
         for rows in try outage.rows() { #expect(rows.compactMapValues { $0.cells.values.first?.bytes } == model) }
     }

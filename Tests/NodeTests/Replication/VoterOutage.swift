@@ -148,6 +148,14 @@ final class VoterOutage {
         try cluster.run("the start") { nodes.allSatisfy { node in nodes.allSatisfy { node.coordinator.peers.isAlive($0.id) } } }
     }
 
+    /// Reconnects the west until it has adopted the truncation. Lost kinds of messages stay lost.
+    func adopt() throws {
+        cluster.network.cutOff = []
+        try cluster.run("the adoption") {
+            cluster.members.allSatisfy { $0.node.node.schema.table(storageID: table.storageID) == nil }
+        }
+    }
+
     func heal() throws {
         cluster.network.cutOff = []
         cluster.network.isLost = { _, _ in false }
