@@ -61,6 +61,7 @@ package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCo
     private let followed: Mutex<(schema: Schema, epoch: UInt64)?> = Mutex(nil)
     package let materializedViews: TableSelection = TableSelection { $0.view != nil }
     package let colocatedKeyspaces: ColocatedKeyspaces = ColocatedKeyspaces()
+    package let absenceFile: AbsenceFile
 
     private struct State {
         var schema: Schema
@@ -72,6 +73,7 @@ package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCo
 
     init(_ parts: NodeOpener.Parts) {
         recovery = parts.recovery
+        absenceFile = parts.absenceFile
         commitLogWarnings = parts.commitLogWarnings
         commits = LocalCommits(clock: parts.environment.clock, timers: parts.shards[0].executor)
         removals = RemovalTimes(start: parts.environment.clock.monotonicNanoseconds())

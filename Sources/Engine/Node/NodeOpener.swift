@@ -26,6 +26,7 @@ struct NodeOpener {
         /// The rest of the start, if the disk was full.
         let deferred: DeferredStart?
         let commitLogWarnings: [String]
+        let absenceFile: AbsenceFile
     }
 
     private let environment: Environment
@@ -148,6 +149,7 @@ struct NodeOpener {
         try storing { () throws(FileError) in try sweep.run(files, &report) }
         let live = try openSSTables(sweep.tables, files, &report)
         files.resumeExpiry()
+        let absenceFile = AbsenceFile(files)
         let isMember = try isMember()
         for entry in live where isMember && diskFull == nil {
             guard let statistics = entry.sstable?.reader.statistics else { continue }
@@ -193,7 +195,8 @@ struct NodeOpener {
             systemKeyspaces: Set(systemSchema.keyspaces.keys),
             isMember: isMember,
             deferred: diskFull == nil ? nil : DeferredStart(replay),
-            commitLogWarnings: commitLogWarnings
+            commitLogWarnings: commitLogWarnings,
+            absenceFile: absenceFile
         )
     }
 

@@ -200,7 +200,9 @@ import Testing
         #expect(try cluster.member(coordinator).absences.absences.gaps.isEmpty)
     }
 
-    @Test func aSlowDeletionIsHeldAfterAFlushAndACrashInAnUnnoticedPartition() throws {
+    enum Flush: CaseIterable { case atOnce, afterATick, inRecovery }
+
+    @Test(arguments: Flush.allCases) func aSlowDeletionIsHeldAfterAFlushAndACrashInAnUnnoticedPartition(flush: Flush) throws {
         let cluster = try makeCluster(east: 1, west: 1, options: "gc_grace_seconds = 0")
         let coordinator = cluster.machines[0]
         try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0) USING TIMESTAMP 1")
@@ -209,17 +211,27 @@ import Testing
             let member = try cluster.member(coordinator)
             coordinator.clock.jump(microseconds: -200_000_000)
             try cluster.execute("DELETE FROM k.t WHERE id = 0", at: .one)
-            coordinator.clock.jump(microseconds: 200_000_000)
-            run(seconds: 2)
-            try cluster.perform("a flush") { done in member.node.cleanUp([]) { done($0?.description) } }
+            if flush != .atOnce { coordinator.clock.jump(microseconds: 200_000_000) }
+            if flush == .afterATick { run(seconds: 2) }
+            if flush == .inRecovery {
+                coordinator.crash(.none)
+                let options = NodeOptions(dataDirectory: "/data", shardCount: 1)
+                try coordinator.start(shardCount: 1) { try DatabaseProcess($0, options: options, seeds: [], note: { _ in }) }
+            } else {
+                try cluster.perform("a flush") { done in member.node.cleanUp([]) { done($0?.description) } }
+            }
             #expect(member.absences.absences.gaps.isEmpty)
             coordinator.crash(.none)
+            if flush == .atOnce { coordinator.clock.jump(microseconds: 200_000_000) }
             try cluster.start(coordinator)
             run(seconds: 3)
         }
         try cluster.settle()
         try cluster.compact()
         #expect(try rows(cluster).isEmpty)
+        try cluster.repair()
+        run(seconds: 3)
+        #expect(try filesAfterCompaction(cluster) == 0)
     }
 
     /// A decimal key has a cell that looks like a tombstone of 2106, and a replay brings tombstones from before the hint window.

@@ -82,6 +82,13 @@ package struct Absences: Sendable, Equatable {
         return hasChanged
     }
 
+    /// Makes the gaps that a restart opens cover a tombstone, and returns whether they would have missed it.
+    package mutating func coverAfterRestart(deletedAt: Int64, now: Int64) -> Bool {
+        let uncovered = lastHeard.filter { deletedAt < min(gaps[$0.key]?.start ?? .max, $0.value - Self.margin) }
+        adopt(start: deletedAt, of: Array(uncovered.keys), now: now)
+        return repairs.backdate(to: deletedAt, through: .max) || !uncovered.isEmpty
+    }
+
     /// Some replica may lack tombstones of any age, whatever repairs have shown before.
     package mutating func noteLoss(among peers: [NodeID], now: Int64) {
         for peer in peers where gaps[peer]?.isOpen == false { gaps[peer] = gaps[peer].map { Gap(start: $0.start, end: now) } }

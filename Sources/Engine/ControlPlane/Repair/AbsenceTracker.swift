@@ -9,8 +9,7 @@ internal import Storage
 
 /// Keeps `Absences` up to date from gossip and repairs, and tells the shards which tombstones to keep.
 ///
-/// The file is specified in docs/internals/formats/replica-notes.md.
-/// An outdated file is safe: its earlier times only keep more tombstones.
+/// An outdated `AbsenceFile` is safe: its earlier times only keep more tombstones.
 final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's control executor.
     /// The effect of the absences on one table.
     private struct Hold {
@@ -37,7 +36,6 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     /// Other coordinators may notice a peer's return this much later, by their clocks.
     private static let returnMargin: Int64 = 5 * second + skewMax
 
-    private let file: CheckedFile
     /// Set while a loss from before the start is unrepaired.
     @MemberOwned private var lostRows: LostRows?
     @MemberOwned private(set) var absences: Absences = Absences()
@@ -64,17 +62,13 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     @MemberOwned private var arrivals: [Int64: Int64] = [:]
     /// Whether the last tick has announced a failing disk as a loss of rows.
     @MemberOwned private var isDiskLoss: Bool = false
-    /// After a crash, the file would hold the tombstones from this time on.
-    @MemberOwned private var savedStart: Int64 = .min
 
     init(_ node: Node, notice: (String) -> Void) {
-        file = CheckedFile("\(node.options.dataDirectory)/cluster/absences", node.environment.fileSystem)
         startedAt = node.environment.clock.microsecondsSinceEpoch()
         let lost = LostRows(node.environment.fileSystem, root: node.options.dataDirectory)
         lostRows = lost.arePending ? lost : nil
-        let failure = file.read { (reader: inout ByteReader) throws(MalformedBytes) in
-            guard try reader.readByte() == 1 else { throw MalformedBytes(offset: 0, expected: "format 1") }
-            absences = try Absences(from: &reader)
+        let failure = node.absenceFile.read { (stored, reader) throws(MalformedBytes) in
+            absences = stored
             purges = try MissedPurges(from: &reader)
             trackedUntil = absences.lastHeard.values.max() ?? 0
         }
@@ -92,13 +86,10 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             _ = saved.repairs.backdate(to: start, through: .max)
             if isSkewed(member) { saved.noteClockSkew(since: .min) }
         }
-        savedStart = min(arrivals.values.min() ?? .max, member.wallTime - Absences.margin)
-        var contents = ByteWriter(capacity: 256)
-        contents.append(UInt8(1))
-        saved.encode(to: &contents)
-        purges.encode(to: &contents)
+        var encoded = ByteWriter(capacity: 64)
+        purges.encode(to: &encoded)
         // After a failure the next tick tries again.
-        savedAt = file.write(contents.view) == nil ? member.wallTime : 0
+        savedAt = member.node.absenceFile.save(saved, purges: encoded.array) ? member.wallTime : 0
     }
 
     /// Takes note of what gossip knows now.
@@ -130,7 +121,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
 
     /// Widens the gaps to the deletions that arrive around them, since a coordinator's clock may be wrong without anyone noticing.
     private func coverArrivals(_ member: ClusterMember) {
-        let times = member.node.shards.reduce(into: DeletionTimes()) { $0.formUnion($1.store.takeArrivals()) }
+        let times = member.node.absenceFile.takeArrivals(of: member.node.shards)
         let now = member.wallTime
         let slot = member.now / Self.second
         if times.latestWrite > (now + Self.skewMax) / Self.second {
@@ -139,8 +130,6 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         }
         if times.earliest <= now / Self.second {
             arrivals[slot] = min(arrivals[slot] ?? .max, max(times.earliest, 0) * Self.second)
-            // Once it is flushed, no replay would tell the next start of it.
-            if arrivals[slot] ?? .max < savedStart { savedAt = 0 }
         }
         if let earliest = arrivals.values.min(), absences.cover(deletedAt: earliest, since: now - Self.returnMargin) {
             holds = [:]

@@ -37,15 +37,19 @@ package struct CheckedFile {
 
     /// - Returns: what stands against it, as the beginning of a sentence.
     package func write(_ contents: ByteView) -> String? {
-        var writer = ByteWriter(capacity: contents.count + 8)
-        writer.appendBigEndian(Checksum.xxh3(contents, seed: 0))
-        writer.append(contents)
         do throws(FileError) {
-            try file.write(writer.array)
+            try store(contents)
             return nil
         } catch {
             return "\(file.path) can't be written: \(error)"
         }
+    }
+
+    func store(_ contents: ByteView) throws(FileError) {
+        var writer = ByteWriter(capacity: contents.count + 8)
+        writer.appendBigEndian(Checksum.xxh3(contents, seed: 0))
+        writer.append(contents)
+        try file.write(writer.array)
     }
 
     /// Removes the file if it is there.

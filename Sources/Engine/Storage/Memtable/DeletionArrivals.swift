@@ -14,6 +14,8 @@ final class DeletionArrivals: Sendable {
         if times.latestWrite > latestWrite.load(ordering: .relaxed) { latestWrite.max(times.latestWrite, ordering: .relaxed) }
     }
 
+    var earliestUntaken: Int64 { earliest.load(ordering: .relaxed) }
+
     /// The bounds since the last call, without `maxTimestamp`.
     func take() -> DeletionTimes {
         var times = DeletionTimes()

@@ -286,9 +286,11 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
     /// The bytes of keys and values that were written, and how many entries.
     private var done = 0
     private var entryCount = 0
+    private let arrivals: DeletionArrivals?
 
     init(_ memtable: Memtable, of table: TableStore, ranges: [TokenRange]) {
         self.memtable = memtable
+        arrivals = memtable.arrivals
         cursor = MemtableCursor(memtable)
         cursor.seek(atOrAfter: .empty)
         schema = table.schema
@@ -328,6 +330,7 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
     /// The output, which the first call creates.
     private func begin(_ files: TableFiles, syncsFolder: Bool) throws(StorageError) -> TableFiles.Output {
         if let output { return output }
+        if let arrivals, let error = files.beforeFlush.value(arrivals.earliestUntaken) { throw .file(error) }
         let settings = CompressionSettings(schema.options.compression, level: 0)
         let output = try files.makeWriter(
             schema,

@@ -36,6 +36,8 @@ package final class TableFiles: Sendable {
     /// The paths of SSTables whose edit of the manifest failed: the next start may find them live.
     private let doubtful = Mutex<[String]>([])
     package let keptTombstones: KeptTombstones = KeptTombstones()
+    /// Called on a flush's thread with the earliest deletion time that `takeArrivals` has yet to return. An error fails the flush.
+    package let beforeFlush: Collected<@Sendable (Int64) -> FileError?> = Collected { _ in nil }
 
     package init(
         environment: Environment,
