@@ -200,6 +200,18 @@ import Testing
         #expect(try cluster.member(coordinator).absences.absences.gaps.isEmpty)
     }
 
+    @Test func aSlowDeletionIsHeldBeforeTheNextTick() throws {
+        let cluster = try makeCluster(east: 1, west: 1, options: "gc_grace_seconds = 0")
+        try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0) USING TIMESTAMP 1")
+        run(seconds: 15)
+        try cluster.stop(cluster.machines[1])
+        run(seconds: 5)
+        cluster.machines[0].clock.jump(microseconds: -200_000_000)
+        try cluster.execute("DELETE FROM k.t WHERE id = 0", at: .one)
+        cluster.machines[0].clock.jump(microseconds: 200_000_000)
+        #expect(try filesAfterCompaction(cluster) == 1)
+    }
+
     enum Flush: CaseIterable { case atOnce, afterATick, inRecovery }
 
     @Test(arguments: Flush.allCases) func aSlowDeletionIsHeldAfterAFlushAndACrashInAnUnnoticedPartition(flush: Flush) throws {

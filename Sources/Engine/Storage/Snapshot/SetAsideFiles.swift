@@ -69,7 +69,7 @@ extension ShardStore {
         if let inputs, let unheld = unheldFiles(of: table), inputs.isSubset(of: unheld.numbers) {
             return PurgeHorizon(unheld.horizon)
         }
-        return finalTime(of: table).map(table.purgeHorizon)?.limited(to: files.keptTombstones.start(of: table.schema)) ?? .never
+        return finalTime(of: table).map(table.purgeHorizon)?.limited(to: purgeLimit(of: table)) ?? .never
     }
 
     /// The current time for such purges, in seconds since 1970; nil while they must wait.
@@ -89,7 +89,7 @@ extension ShardStore {
         guard files.setAsideFiles.isEnabled, table.compactionJobs.isEmpty,
             now >= files.setAsideFiles.latestDueTime(of: table.schema) ?? .min
         else { return nil }
-        return table.purgeHorizon(now: now).limited(to: files.keptTombstones.start(of: table.schema))
+        return table.purgeHorizon(now: now).limited(to: purgeLimit(of: table))
     }
 
     /// Stops the table's purges if expired files must be set aside, and returns their due time.

@@ -91,7 +91,7 @@ extension ShardStore {
     /// Nil unless an absence has ended, and is not repaired yet.
     func unheldFiles(of table: TableStore) -> UnheldFiles? {
         guard table.presence != nil, table.schema.purging.heedsAbsences, let now = finalTime(of: table) else { return nil }
-        let horizon = min(table.schema.purging.graceHorizon(now: now), files.keptTombstones.start(of: table.schema))
+        let horizon = min(table.schema.purging.graceHorizon(now: now), purgeLimit(of: table))
         return UnheldFiles(
             numbers: Set(table.sstables.filter { !table.isHeld($0, before: horizon) }.map(\.number)),
             horizon: horizon
