@@ -13,6 +13,24 @@ import Testing
 @Suite struct JournalCompactionTests {
     private let table: TableSchema = TestTables.table("one", number: 1)
 
+    private var counts: TableSchema {
+        TestTables.table("counts", number: 2).changing(
+            columns: table.columns.filter(\.isInKey) + [ColumnSchema(id: 3, name: "n", type: .counter, kind: .regular)]
+        )
+    }
+
+    private func writeToCounter(at arrival: Int64, deletes: Bool = false) -> KeptHint {
+        let partition = TestTables.partition("p0")
+        let increment = TestValue.row(base: 1, cells: [.init(column: 3, flags: .path, timestamp: 1, value: ValueCoding.int64(1))])
+        var mutation = TestMutation(partition)
+        mutation.begin(counts)
+        mutation.add(
+            TestTables.row(partition, 0),
+            deletes ? TestValue.row(deletion: Deletion(timestamp: arrival, localTime: 1)) : increment
+        )
+        return KeptHint(since: arrival, mutation: mutation.bytes, place: 0)
+    }
+
     private func definition(_ table: TableSchema) -> KeptHint {
         var writer = ByteWriter()
         table.encode(to: &writer)
@@ -95,12 +113,20 @@ import Testing
         }
     }
 
+    @Test func onlyTheLastTotalAndDeletionOfACounterStay() throws {
+        var totals = LateIncrements(host: UUID(high: 1, low: 2), era: 3)
+        let writes = try (1...40).map { (time: Int64) in
+            let mutation = try totals.counted(writeToCounter(at: time, deletes: time % 7 == 0).mutation, arrival: time)
+            return KeptHint(since: time, mutation: mutation, place: 0)
+        }
+        var step = JournalCompaction(group: .init(files: []), isWhole: true)
+        let records = try step.outputs(of: [[definition(counts)] + writes]).flatMap(\.records).dropFirst()
+        #expect(records.map(\.body) == [writes[39].mutation, writes[34].mutation])
+    }
+
     @Test func incrementsKeepTheirOrderAndTheFirstArrivalOfTheirFile() throws {
         var random = SplitMix64(seed: 1)
-        let counts = TestTables.table("counts", number: 2).changing(
-            columns: table.columns.filter(\.isInKey) + [ColumnSchema(id: 3, name: "n", type: .counter, kind: .regular)]
-        )
-        let increments = (2...40).map { write(to: counts, at: $0, &random) }
+        let increments = (2...40).map { writeToCounter(at: $0, deletes: $0 % 7 == 0) }
         let file = [definition(table), write(to: table, at: 1, &random), definition(counts)] + increments
         var step = JournalCompaction(group: .init(files: []), isWhole: false)
         let output = try #require(try step.outputs(of: [file]).last)

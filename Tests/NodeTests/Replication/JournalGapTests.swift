@@ -46,7 +46,7 @@ import struct Foundation.URL
         for rows in try outage.rows() {
             let totals = rows[outage.key(1)]?.cells.values.compactMap { $0.bytes.withView { Int64(cql: $0) } }
             // The period that spans the truncation counts whole.
-            #expect((exact...exact + (truncation == .inside ? 15 : 0)).contains(totals?.reduce(0, +) ?? 0))
+            #expect((exact...exact + (truncation == .inside ? 6 * 15 : 0)).contains(totals?.reduce(0, +) ?? 0))
             #expect((rows[outage.key(2)] != nil) == (truncation == .never))
         }
     }
@@ -146,8 +146,41 @@ import struct Foundation.URL
         #expect(throws: ProxyError.self) { try outage.overflow(rows: 100..<160, space: 44 << 20) }
         let node = outage.cluster.members[outage.stranger]
         #expect(node.member.journalRefusal != nil && node.disk.capacity - node.disk.usedBytes > 4 << 20)
+        outage.cluster.network.isLost = { _, _ in false }
+        outage.cluster.run(seconds: 2)
+        try outage.write([(1, TestValue.insert([1], at: outage.now))], through: outage.stranger)
+        #expect(throws: ProxyError.self) { try outage.write([(2, TestValue.insert([1], at: 1))], through: outage.stranger) }
         try outage.heal()
         #expect(node.member.journalRefusal == nil)
+    }
+
+    @Test func tombstonesAreKeptUntilAllNodesHaveReplayed() throws {
+        var options = Self.plain.options
+        options.tombstoneGC = ["mode": "immediate"]
+        let table = Self.plain.changing(options: options)
+        let successor = table.changing(storageID: UUID(random: 7, 7))
+        let outage = try VoterOutage(table)
+        try outage.truncate()
+        try outage.write([(1, TestValue.insert([1], at: outage.now))], through: outage.stranger)
+        try outage.stop([outage.stranger])
+        let deletion = Deletion(timestamp: outage.now, localTime: outage.now / 1_000_000)
+        try outage.write([(1, TestValue.row(deletion: deletion))], through: outage.replicas[0])
+        outage.cluster.network.cutOff = []
+        outage.cluster.run(seconds: 30)
+        func compact() throws {
+            for index in outage.replicas { try outage.cluster.members[index].node.flush() }
+            // The commit log would keep the tombstone.
+            try outage.restart(outage.replicas)
+            outage.cluster.run(seconds: 30)
+            for index in outage.replicas { try outage.cluster.members[index].node.compact(successor) }
+        }
+        try compact()
+        try outage.stop([])
+        try outage.heal()
+        for rows in try outage.rows() { #expect(rows.isEmpty) }
+        try compact()
+        let replica = outage.cluster.members[outage.replicas[0]]
+        #expect(try !replica.disk.list(replica.node.node.files.folder(successor)).contains { $0.hasSuffix(".sst") })
     }
 
     @Test(arguments: [plain, counters]) func nothingWaitsForANodeThatIsDown(table: TableSchema) throws {

@@ -111,7 +111,7 @@ final class VoterOutage {
         let first = truncation == .inside ? 14 : truncation == .after ? count - 1 : 0
         let capacities = cluster.members.map { $0.disk.usedBytes + Self.space }
         for round in 0..<count {
-            if round == first, truncation == .after { cluster.run(seconds: 25) }
+            if round == first, truncation == .after { cluster.run(seconds: 61) }
             if round == first, truncation != .never { try truncate() }
             if round == 16 { try restart(Self.west) }
             for index in Self.west {

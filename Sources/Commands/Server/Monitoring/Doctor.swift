@@ -147,6 +147,7 @@ struct Doctor {
     private mutating func checkDisk(_ state: NodeCondition) {
         let advice: String =
             "Enlarge the disk, or move snapshots to another one: 'tholos admin listsnapshots' shows their sizes."
+            + " Keep any named late-writes-…, whose rows the node is copying."
             + " See 'Free disk space' in docs/admin.md."
         if state.admissions.contains(where: \.isDiskFull) {
             add("disk_full", .critical, "The disk is full, so this node refuses all writes but deletions.", advice)

@@ -97,6 +97,10 @@ struct JournalCompaction: Sendable {
         var indices: [UUID: Int] = [:]
         var counters = Output(digit: nil)
         guard let firstArrival = records.first(where: { $0.since != WriteJournal.definitionTime })?.since else { return nil }
+        // Without increments among them, totals and deletions merge like any writes.
+        let needsOrder = try records.contains {
+            try $0.since != WriteJournal.definitionTime && LateIncrements.contents(of: $0.mutation).hasIncrements
+        }
         for record in records {
             if let schema = try record.definition() {
                 let index = tables.firstIndex { $0.definition == record.mutation }
@@ -106,11 +110,9 @@ struct JournalCompaction: Sendable {
                 continue
             }
             var hasIncrements = false
-            // Totals overwrite each other like any values.
-            let hasTotals = try !counters.records.isEmpty && LateIncrements.hasTotals(record.mutation)
             try MutationReader.forEachChecked(of: record.mutation) { (id, key, value) throws(MalformedBytes) in
                 guard let index = indices[id] else { return }
-                if tables[index].schema.isCounter, !hasTotals {
+                if tables[index].schema.isCounter, needsOrder {
                     hasIncrements = true
                 } else {
                     tables[index].writes.append(try JournalWrite(arrival: record.since, key: key, value: value))

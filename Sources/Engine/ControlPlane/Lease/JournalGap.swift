@@ -8,8 +8,6 @@ internal import Storage
 /// A span of time in which a node's full `WriteJournal` may omit the writes to a table, or add up its increments.
 struct JournalGap: Sendable, Equatable {
     private static let version: UInt8 = 1
-    /// Writes whose timestamps lag by more microseconds are never omitted, or much of the table could survive a `TRUNCATE`.
-    private static let lagMax: Int64 = 30_000_000
     private static let extensionStep: Int64 = 10_000_000
 
     let host: UUID
@@ -24,8 +22,7 @@ struct JournalGap: Sendable, Equatable {
 
     /// The smallest gaps that cover an entry; nil if none may.
     static func needed(for entry: JournalEntry, host: UUID) -> [Self]? {
-        let oldest = entry.isCounter ? entry.arrival : try? MutationReader.oldestTimestamp(in: entry.mutation)
-        guard !entry.mayBeHinted, let oldest, oldest >= entry.arrival - lagMax else { return nil }
+        guard let lag = entry.isCounter ? 0 : entry.lagIfOmittable else { return nil }
         return entry.tables.map { table in
             Self(
                 host: host,
@@ -34,7 +31,7 @@ struct JournalGap: Sendable, Equatable {
                 table: table.name,
                 start: entry.arrival,
                 end: entry.arrival,
-                lag: entry.arrival - min(oldest, entry.arrival)
+                lag: lag
             )
         }
     }

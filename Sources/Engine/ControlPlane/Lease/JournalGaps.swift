@@ -26,6 +26,7 @@ final class JournalGaps: @unchecked Sendable {  // Owner: the member's control e
     @MemberOwned private var requested: [JournalGap] = []
     /// The requested gaps that each node has stored, this one included.
     @MemberOwned private var confirmed: [NodeID: [JournalGap]] = [:]
+    @MemberOwned private var holds: ReplayHolds = ReplayHolds()
 
     init(_ node: Node, folder: String) {
         let file = CheckedFile("\(folder)/journal-gaps", node.environment.fileSystem)
@@ -34,13 +35,13 @@ final class JournalGaps: @unchecked Sendable {  // Owner: the member's control e
         if let failure { node.tasks.tell("\(failure), so writes that followed a missed TRUNCATE or DROP may be lost") }
         self.file = file
         all = gaps
-        Self.keepTombstones(in: gaps, on: node)
+        holds.update(for: gaps, on: node, nil)
     }
 
-    /// A journal may have a row whose deletion was omitted.
-    private static func keepTombstones(in gaps: [JournalGap], on node: Node) {
-        let starts = gaps.map { ($0.storageID, ($0.start - Absences.margin) / 1_000_000) }
-        node.keepTombstones(since: Dictionary(starts, uniquingKeysWith: min))
+    /// Call it once a second.
+    func tick(_ member: ClusterMember) {
+        announce(member)
+        holds.update(for: all, on: member.node, member)
     }
 
     /// Requests gaps for an entry, and returns whether the journal may omit it already.
@@ -61,8 +62,8 @@ final class JournalGaps: @unchecked Sendable {  // Owner: the member's control e
         gaps.allSatisfy { gap in confirmed[node]?.contains { $0.covers(gap) } == true }
     }
 
-    /// Sends the requested gaps to the nodes that have not confirmed them. Call it once a second.
-    func announce(_ member: ClusterMember) {
+    /// Sends the requested gaps to the nodes that have not confirmed them.
+    private func announce(_ member: ClusterMember) {
         requested.removeAll { $0.end < member.wallTime }
         guard !requested.isEmpty else { return confirmed = [:] }
         for node in member.activePeers + [member.id] where !hasConfirmed(node, requested) {
@@ -95,7 +96,7 @@ final class JournalGaps: @unchecked Sendable {  // Owner: the member's control e
         }
         if gaps.isEmpty { try? file.remove() }
         all = gaps
-        Self.keepTombstones(in: gaps, on: member.node)
+        holds.update(for: gaps, on: member.node, member)
         return true
     }
 

@@ -18,22 +18,28 @@ struct LateIncrements {
     /// An upper estimate of the memory in use, in bytes.
     private(set) var size: Int = 0
     private let prefix: [UInt8]
+    /// In microseconds.
+    private let shortestPeriod: Int64
     private var partitions: [Token: Partition] = [:]
 
     /// - Parameter era: differs from instance to instance, and from the node's `CounterEras`.
-    init(host: UUID, era: UInt64) { prefix = CounterTotal.prefix(host.bytes, era: era) }
+    init(host: UUID, era: UInt64, shortestPeriod: Int64 = 1000) {
+        prefix = CounterTotal.prefix(host.bytes, era: era)
+        self.shortestPeriod = shortestPeriod
+    }
 
-    /// Whether a mutation of counters is a result of `counted` with totals. The cell of an increment has no path.
-    static func hasTotals(_ mutation: [UInt8]) throws(MalformedBytes) -> Bool {
-        var isFound = false
+    /// Whether a mutation of counters has a value without a path, or one with a path, as `counted` makes them.
+    static func contents(of mutation: [UInt8]) throws(MalformedBytes) -> (hasIncrements: Bool, hasTotals: Bool) {
+        var found = (hasIncrements: false, hasTotals: false)
         try MutationReader.forEachChecked(of: mutation) { (_, _, value) throws(MalformedBytes) in
             guard value[0] & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0 else { return }
             var row = try RowFragment(value)
             while let cell = try row.nextCell() {
-                if cell.flags.hasValue, !cell.path.isEmpty, !cell.isOriginalKey { isFound = true }
+                guard cell.flags.hasValue, cell.flags.contains(.path), !cell.isOriginalKey else { continue }
+                if cell.path.isEmpty { found.hasIncrements = true } else { found.hasTotals = true }
             }
         }
-        return isFound
+        return found
     }
 
     /// - Parameter mutation: of one partition.
@@ -54,7 +60,7 @@ struct LateIncrements {
             if totals.isEmpty { size += row.key.count + Self.overhead }
             for column in row.sums.keys {
                 let count = totals[column]?.count
-                CounterTotal.beginPeriodIfDue(&totals[column, default: []], prefix: prefix, now: arrival)
+                CounterTotal.beginPeriodIfDue(&totals[column, default: []], prefix: prefix, now: arrival, shortest: shortestPeriod)
                 if totals[column]?.count != count { size += Self.overhead }
             }
             let value = CounterIncrements.add(row, to: &totals, horizon: horizon)

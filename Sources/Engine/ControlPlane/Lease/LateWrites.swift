@@ -74,7 +74,7 @@ struct LateWrites: Sendable {
             for change in changes where record.since > change.time {
                 let translation = change.translation
                 var part = try MutationReader.entries(of: record.mutation, for: translation.source.storageID)
-                if translation.source.isCounter, try !LateIncrements.hasTotals(part) {
+                if translation.source.isCounter, try !LateIncrements.contents(of: part).hasTotals {
                     part = try increments.counted(part, arrival: record.since)
                 }
                 writes += try self.writes(of: part, translation)

@@ -68,11 +68,19 @@ final class ReplacedRows: @unchecked Sendable {  // Owner: the member's control 
             let change = late.missedChange(of: contents.table)
         else { return }
         member.notice("Copying the rows that were written after a missed TRUNCATE or DROP from \(facts.folder)")
-        let reader = try await node.readingFiles { try SnapshotReader(contents, tokens: [.all], fileSystem: $0) }
-        let next = { @Sendable in try reader.next().map { try late.writes(ofRows: $0, since: oldest, change.translation) } }
-        while !member.isStopped, let writes = try await node.readingFiles({ _ in try next() }) {
-            let failure: ProxyError? = await completion { late.send(writes[...], done: $0) }
-            if let failure { throw failure }
+        // Each file is emptied once it is copied, so the disk need not hold the table twice.
+        for file in contents.files {
+            var part = contents
+            part.files.removeAll { $0.path != file.path }
+            if case .file(0) = try await node.readingFiles({ try $0.kind(file.path) }) { continue }
+            let reader = try await node.readingFiles { [part] in try SnapshotReader(part, tokens: [.all], fileSystem: $0) }
+            let next = { @Sendable in try reader.next().map { try late.writes(ofRows: $0, since: oldest, change.translation) } }
+            while !member.isStopped, let writes = try await node.readingFiles({ _ in try next() }) {
+                let failure: ProxyError? = await completion { late.send(writes[...], done: $0) }
+                if let failure { throw failure }
+            }
+            guard !member.isStopped else { return }
+            try await node.readingFiles { try SmallFile(path: file.path, fileSystem: $0).write([]) }
         }
     }
 }

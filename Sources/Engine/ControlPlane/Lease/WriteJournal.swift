@@ -30,6 +30,8 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     static let retryDelay: UInt64 = 5_000_000_000
     /// Beyond so many bytes of memory, `totals` begins anew in other cells.
     private static let totalsSizeMax: Int = 32 << 20
+    /// In microseconds. With shorter periods, most increments would begin a new cell.
+    private static let shortestPeriod: Int64 = 60_000_000
     private static let prefix: String = "writes-"
     /// A start or a short pause leaves a journal for fewer seconds than these, which is not reported.
     private static let quietSeconds: Int = 10
@@ -64,6 +66,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     @MemberOwned private var fullSize: Int?
     /// Adds up the increments from the time when the journal is full until the next lease, so that they can be compacted.
     @MemberOwned private var totals: LateIncrements?
+    @MemberOwned private var replayedEpoch: UInt64?
 
     init(_ node: Node, folder: String) throws(FileError) {
         environment = node.environment
@@ -102,7 +105,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         secondsWithoutLease = member.coordinator.lacksLease ? secondsWithoutLease + 1 : 0
         idleSeconds = isBusy ? 0 : idleSeconds + 1
         updateStatus(member)
-        gaps.announce(member)
+        gaps.tick(member)
     }
 
     private func updateStatus(_ member: ClusterMember) {
@@ -125,7 +128,9 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
             + " exceed the free space above disk_reserve; use another node, reconnect this one, or free disk space"
             + "; see 'The write journal' in docs/troubleshooting.md"
         if old == nil { member.notice("Writes are kept in a journal in \(folder) until this node reaches the cluster's voters") }
-        if refuses, old?.refusal == nil { member.notice("Writes are refused, because \(refusal)") }
+        if refuses, old?.refusal == nil {
+            member.notice("\(mayOmit(member) ? "Increments and backdated writes" : "Writes") are refused, because \(refusal)")
+        }
         status.withLock { $0 = WriteJournalStatus(size: size, isFull: isFull, refusal: refuses ? refusal : nil) }
     }
 
@@ -135,13 +140,17 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         if entry.isCounter, totals != nil || mayOmit(member) {
             // Here the gap serves only the warning.
             _ = gaps.cover(entry, member)
+            if totals == nil { close() }
             if totals?.size ?? .max > Self.totalsSizeMax {
-                totals = LateIncrements(host: member.id.uuid, era: environment.random.next())
+                totals = LateIncrements(host: member.id.uuid, era: environment.random.next(), shortestPeriod: Self.shortestPeriod)
             }
             guard let counted = try? totals?.counted(entry.mutation, arrival: entry.arrival) else { return done(false) }
             entry.mutation = counted
         } else if mayOmit(member), gaps.cover(entry, member) {
             return done(true)
+        } else if mayOmit(member), member.journalRefusal != nil, room < diskReserve {
+            // Some peer has failed to store the gap for a long time.
+            return done(false)
         }
         queue.append((entry, done))
         if queue.count == 1 { member.control.execute { [self] in writeQueue(member) } }
@@ -202,7 +211,10 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         gaps.review(member)
         // Increments must not follow totals in a file, since their replay would overlook the deletions among those.
         if totals.take() != nil { close() }
-        guard !isEmpty else { return }
+        guard !isEmpty else {
+            if exchange(&replayedEpoch, with: member.adoption.epoch) != member.adoption.epoch { member.announceReplay() }
+            return
+        }
         let late = LateWrites(coordinator: member.coordinator, schema: member.node.schema)
         replacedRows.copy(by: late, member)
         guard !isBusy else { return }

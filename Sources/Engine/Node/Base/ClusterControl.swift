@@ -41,6 +41,9 @@ package enum NodeEvent: Sendable {
 
 /// A write that the node acknowledges without a schema lease.
 package struct JournalEntry: Sendable {
+    /// Writes whose timestamps lag by more microseconds are never omitted, or much of the table could survive a `TRUNCATE`.
+    private static let lagMax: Int64 = 30_000_000
+
     package var mutation: [UInt8]
     /// In microseconds since 1970.
     package let arrival: Int64
@@ -49,6 +52,12 @@ package struct JournalEntry: Sendable {
     package var mayBeHinted: Bool = false
 
     package var isCounter: Bool { tables.contains(where: \.isCounter) }
+
+    /// By how much the oldest timestamp precedes the arrival; nil if a full journal cannot leave the write to the replicas.
+    package var lagIfOmittable: Int64? {
+        guard !isCounter, !mayBeHinted, let oldest = try? MutationReader.oldestTimestamp(in: mutation) else { return nil }
+        return oldest < arrival - Self.lagMax ? nil : arrival - min(oldest, arrival)
+    }
 
     /// Nil if no table of the mutation takes late writes.
     package init?(_ mutation: [UInt8], arrival: Int64, in schema: Schema) {

@@ -11,7 +11,10 @@ extension Coordinator {
     private static let journalPatience: UInt64 = 100_000_000
 
     /// Why a write that needs a journal entry must not begin; nil if it may.
-    var journalRefusal: ReplicaOutcome? { node.control?.journalRefusal.map { ownFailure(RequestFailure(.diskFull, $0)) } }
+    func journalRefusal(isOmittable: @autoclosure () -> Bool) -> ReplicaOutcome? {
+        guard let reason = node.control?.journalRefusal, view.featureLevel < .exactAnswers || !isOmittable() else { return nil }
+        return ownFailure(RequestFailure(.diskFull, reason))
+    }
 
     private func ownFailure(_ failure: RequestFailure) -> ReplicaOutcome {
         .failure(received: 0, required: 1, failures: [ReplicaFailure(local, failure)], hasData: false)

@@ -111,7 +111,7 @@ extension Coordinator {
             return completion(refusal)
         }
         var entry = request.isOfClient && request.restarts == 0 ? journalEntry(for: mutation, owner: owner) : nil
-        if entry != nil, let refusal = journalRefusal { return completion(refusal) }
+        if let entry, let refusal = journalRefusal(isOmittable: entry.lagIfOmittable != nil) { return completion(refusal) }
         if entry != nil, route.replicas.rule.level == .any, route.view.featureLevel >= .exactAnswers {
             guard node.control?.isJournalFull != true else {
                 return write(mutation.array, token: request.token, in: request.keyspace, .one, owner: owner, completion: completion)

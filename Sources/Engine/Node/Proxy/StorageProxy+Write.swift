@@ -75,7 +75,9 @@ extension StorageProxy {
         node.shards[target.shard].run { shard in
             if !target.keyspace.isEmpty, let coordinator = node.coordinator {
                 let entry = increments.withView { coordinator.journalEntry(for: $0, owner: shard) }
-                if entry != nil, let refusal = coordinator.journalRefusal { return completion(.replicaWrite(refusal)) }
+                if entry != nil, let refusal = coordinator.journalRefusal(isOmittable: false) {
+                    return completion(.replicaWrite(refusal))
+                }
                 let done = coordinator.journaling(entry, owner: shard) { completion($0 == .success ? nil : .replicaWrite($0)) }
                 return coordinator.increment(
                     increments,

@@ -19,8 +19,8 @@ package struct CounterTotal: Sendable {
     var periodStart: Int64 { path.withView { $0.loadBigEndian(path.count - 8, as: Int64.self) } }
 
     /// Appends an empty total unless the last period still lasts.
-    package static func beginPeriodIfDue(_ totals: inout [CounterTotal], prefix: [UInt8], now: Int64) {
-        let length = Int64(1000) << min(totals.count / 2, 50)
+    package static func beginPeriodIfDue(_ totals: inout [CounterTotal], prefix: [UInt8], now: Int64, shortest: Int64 = 1000) {
+        let length = shortest << min(totals.count / 2, shortest.leadingZeroBitCount - 4)
         if let start = totals.last?.periodStart, now &- start < length { return }
         totals.append(CounterTotal(path: periodPath(prefix, start: now)))
     }

@@ -126,7 +126,9 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
 
     private func perform() {
         guard proxy.deadline == .max || clock.monotonicNanoseconds() < proxy.deadline else { return finish(notStarted) }
-        if coordinator.lacksLease, update.table.takesLateWrites, let refusal = coordinator.journalRefusal {
+        if coordinator.lacksLease, update.table.takesLateWrites,
+            let refusal = coordinator.journalRefusal(isOmittable: options.commit != .any)
+        {
             return finish(.failure(update.failure(.replicaWrite(refusal))))
         }
         let rows: [RowKey]

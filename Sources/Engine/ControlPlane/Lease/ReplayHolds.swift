@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Cluster
+internal import Model
+internal import Node
+
+/// Keeps the tombstones of rows that a `WriteJournal` may still replay, which would otherwise return.
+///
+/// These are the tombstones in a `JournalGap`, and those of a replaced table until each node that missed the change has replayed.
+struct ReplayHolds {
+    /// The truncated and recreated tables that name absent nodes, as of a schema's epoch.
+    private var replaced: (epoch: UInt64, tables: [TableSchema])?
+
+    /// - Parameter member: nil at a start, when nothing is known of the other nodes.
+    mutating func update(for gaps: [JournalGap], on node: Node, _ member: ClusterMember?) {
+        let schema = node.schema
+        let tables = replaced?.epoch == schema.epoch ? replaced?.tables ?? [] : Self.replacedTables(in: schema, on: node)
+        replaced = (schema.epoch, tables)
+        var starts = gaps.map { ($0.storageID, $0.start) }
+        for table in tables {
+            for (host, time) in table.options.lineage.absentNodes where member?.mayReplay(NodeID(host), after: time) != false {
+                starts.append((table.storageID, time))
+            }
+        }
+        node.keepTombstones(since: Dictionary(starts, uniquingKeysWith: min).mapValues { ($0 - Absences.margin) / 1_000_000 })
+    }
+
+    private static func replacedTables(in schema: Schema, on node: Node) -> [TableSchema] {
+        schema.tables.filter { table in
+            guard !table.options.lineage.absentNodes.isEmpty else { return false }
+            return table.storageID != table.id || node.predecessors.lastDropped(namedAs: table) != nil
+        }
+    }
+}
+
+extension ClusterMember {
+    /// Tells the peers that this node has replayed all writes after the changes that it missed. Call it only with a lease.
+    func announceReplay() {
+        guard coordinator.view.featureLevel >= .exactAnswers else { return }
+        let times = node.schema.tables.compactMap { $0.options.lineage.absentNodes[id.uuid] }
+        if let last = times.max() { gossip.say(.replayedAfter, String(last)) }
+    }
+
+    fileprivate func mayReplay(_ node: NodeID, after time: Int64) -> Bool {
+        guard coordinator.view.featureLevel >= .exactAnswers, node == id || activePeers.contains(node) else { return false }
+        return Int64(gossip.gossiper.state(of: node)?[.replayedAfter] ?? "") ?? .min < time
+    }
+}
