@@ -200,7 +200,7 @@ import Testing
         #expect(try cluster.member(coordinator).absences.absences.gaps.isEmpty)
     }
 
-    @Test func aSlowDeletionIsHeldBeforeTheNextTick() throws {
+    @Test(arguments: [false, true]) func aSlowDeletionIsHeldUntilTheNextTickHasEnded(hasBegun: Bool) throws {
         let cluster = try makeCluster(east: 1, west: 1, options: "gc_grace_seconds = 0")
         try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0) USING TIMESTAMP 1")
         run(seconds: 15)
@@ -209,7 +209,31 @@ import Testing
         cluster.machines[0].clock.jump(microseconds: -200_000_000)
         try cluster.execute("DELETE FROM k.t WHERE id = 0", at: .one)
         cluster.machines[0].clock.jump(microseconds: 200_000_000)
+        let node = try cluster.member(cluster.machines[0]).node
+        if hasBegun { _ = node.absenceFile.takeArrivals(of: node.shards) }
         #expect(try filesAfterCompaction(cluster) == 1)
+    }
+
+    @Test(arguments: [false, true]) func aSlowDeletionIsHeldUntilThePeersAreHeard(isSilent: Bool) throws {
+        let cluster = try makeCluster(east: 1, west: 1, options: "gc_grace_seconds = 100")
+        run(seconds: 15)
+        func delete() throws {
+            cluster.machines[0].clock.jump(microseconds: -200_000_000)
+            try cluster.execute("DELETE FROM k.t WHERE id = 0", at: .one)
+            cluster.machines[0].clock.jump(microseconds: 200_000_000)
+        }
+        guard isSilent else {
+            try delete()
+            run(seconds: 3)
+            return #expect(try filesAfterCompaction(cluster) == 0)
+        }
+        try partition(cluster) {
+            try delete()
+            for _ in 0..<5 {
+                run(seconds: 1)
+                #expect(try filesAfterCompaction(cluster) == 1)
+            }
+        }
     }
 
     enum Flush: CaseIterable { case atOnce, afterATick, inRecovery }

@@ -282,9 +282,20 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             let back = hold.end < .max ? (hold.end + Self.returnMargin) / Self.second : .max
             if back < limit, hold.earliest > Absences.Gap.undated / Self.second { presences[table.storageID] = back..<limit }
         }
+        let unconfirmed = heard.flatMap { earliestSlowDeletion(arrivedSince: $0, member) } ?? .max
         for shard in member.node.shards {
-            shard.run { [horizons, presences] in $0.store.note(absenceHorizons: horizons, presences: presences) }
+            let release = shard.store.releaseOfArrivals(before: unconfirmed)
+            shard.run { [horizons, presences] in
+                $0.store.note(absenceHorizons: horizons, presences: presences)
+                release()
+            }
         }
+    }
+
+    /// In seconds since 1970. Its grace period may be over while a peer that has missed it still counts as present.
+    private func earliestSlowDeletion(arrivedSince time: Int64, _ member: ClusterMember) -> Int64? {
+        let slot = (member.now - (member.wallTime - time)) / Self.second
+        return arrivals.filter { $0.key >= slot && $0.value < time - Self.heartbeatAgeMax }.values.min().map { $0 / Self.second }
     }
 
     /// - Parameter shared: the holds of tables without repairs, of which there may be thousands.

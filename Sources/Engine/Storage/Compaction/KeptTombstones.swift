@@ -27,8 +27,8 @@ extension ShardStore {
     /// The time from which a compaction purges nothing, whatever the table's horizon is.
     func purgeLimit(of table: TableStore) -> Int64 {
         // The horizon of an absence has yet to move back for the deletions that have just arrived.
-        let untaken = table.repairHorizon != nil && table.schema.purging.heedsAbsences ? table.arrivals?.earliestUntaken : nil
-        return min(files.keptTombstones.start(of: table.schema), untaken ?? .max)
+        let pending = table.repairHorizon != nil && table.schema.purging.heedsAbsences ? table.arrivals?.earliestPending : nil
+        return min(files.keptTombstones.start(of: table.schema), pending ?? .max)
     }
 
     /// The running compactions of these tables purge nothing more.

@@ -66,6 +66,11 @@ extension ShardStore {
     /// The times of the deletions that have arrived since the last call, which any thread may make.
     package func takeArrivals() -> DeletionTimes { arrivals.take() }
 
+    /// Returns a function that lets compactions purge the deletions taken so far, except those from `start` on. On any thread.
+    package func releaseOfArrivals(before start: Int64) -> @Sendable () -> Void {
+        { [arrivals, count = arrivals.takeCount] in arrivals.release(before: start, takeCount: count) }
+    }
+
     /// Only its files show that an earlier run had a fast clock.
     func noteOpening(of files: [LiveSSTable]) {
         for file in files {
