@@ -10,6 +10,7 @@ internal import Node
 struct ReplayHolds {
     /// The truncated and recreated tables that name absent nodes, as of a schema's epoch.
     private var replaced: (epoch: UInt64, tables: [TableSchema])?
+    private var kept: [UUID: Int64] = [:]
 
     /// - Parameter member: nil at a start, when nothing is known of the other nodes.
     mutating func update(for gaps: [JournalGap], on node: Node, _ member: ClusterMember?) {
@@ -22,7 +23,8 @@ struct ReplayHolds {
                 starts.append((table.storageID, time))
             }
         }
-        node.keepTombstones(since: Dictionary(starts, uniquingKeysWith: min).mapValues { ($0 - Absences.margin) / 1_000_000 })
+        let new = Dictionary(starts, uniquingKeysWith: min).mapValues { ($0 - Absences.margin) / 1_000_000 }
+        if exchange(&kept, with: new) != new { node.keepTombstones(since: new) }
     }
 
     private static func replacedTables(in schema: Schema, on node: Node) -> [TableSchema] {
