@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import re
 import subprocess
+import time
 import timeit
 import urllib.error
 import urllib.request
@@ -126,6 +127,24 @@ def test_another_replica_counts_for_a_damaged_file_or_a_full_disk(new_node, tmp_
         assert "loses" not in nodes[0].admin("restore", tmp_path / "backup", "k.counts", "--replace")
 
 
+def journal_sizes(node):
+    while True:
+        with contextlib.suppress(FileNotFoundError):
+            return {file.name: file.stat().st_size for file in node.data.glob("cluster/writes-*")}
+
+
+def journal_shrinks(node, below, patience):
+    """Gives up when the files have not changed for `patience` seconds."""
+    sizes = journal_sizes(node)
+    changed_at = time.monotonic()
+    while sum(sizes.values()) >= below and time.monotonic() - changed_at < patience:
+        time.sleep(0.1)
+        if (new := journal_sizes(node)) != sizes:
+            sizes = new
+            changed_at = time.monotonic()
+    return sum(sizes.values()) < below
+
+
 def test_the_journal_drops_dead_rows_and_keeps_late_ones(new_node):
     voter, other = start(new_node, 2)
     connect(voter).query("CREATE TABLE k.queue (k int, c int, v int, body text, PRIMARY KEY (k, c))")
@@ -147,16 +166,14 @@ def test_the_journal_drops_dead_rows_and_keeps_late_ones(new_node):
     connection.query("DELETE FROM k.queue WHERE k = 0 AND c >= 1000 AND c < 2000", ONE)
     wait_for(lambda: not connection.numbers("SELECT v FROM k.queue WHERE k = 0 AND c = 2199", ONE), "the expiry")
     # The 12 MB of live rows are more than one step of a compaction takes. Each kind of dead rows has 20 MB.
-    sizes = []
     for version in range(20):
         for key in range(120):
             insert(key, version)
-            with contextlib.suppress(FileNotFoundError):
-                sizes.append(sum(file.stat().st_size for file in other.data.glob("cluster/writes-*")))
-        if version > 1 and min(sizes[-120:]) < 30e6:
+        # On a busy machine the writes would outrun the compaction, so it gets ever more time.
+        if version > 1 and journal_shrinks(other, below=30e6, patience=version / 2):
             break
     else:
-        pytest.fail(f"the journal stays large: {sizes[::120]}")
+        pytest.fail(f"the journal stays large: {journal_sizes(other)}")
     voter.start()
     wait_for(lambda: not list(other.data.glob("cluster/writes-*")), "the journal's replay")
     await_all([voter, other])
