@@ -17,7 +17,9 @@ extension Node {
                 return table.collection == nil || table.isDocumentView
                     || predecessors.all(namedAs: table).last?.isDocumentView == true
             }
-            return table.collection == nil && table.columns.contains { next.column(id: $0.id) == nil }
+            // A node that was away gets a DROP and a CREATE as one change, and must keep the tombstones for replays too.
+            let isRecreated = next.id != table.id && !next.options.lineage.absentNodes.isEmpty
+            return table.collection == nil && (isRecreated || table.columns.contains { next.column(id: $0.id) == nil })
         }
         predecessors.note(gone, epoch: epoch)
         let hasForgotten = predecessors.forgetViews(grantedIn: new.roles, after: old.roles)

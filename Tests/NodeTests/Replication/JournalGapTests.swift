@@ -154,13 +154,15 @@ import struct Foundation.URL
         #expect(node.member.journalRefusal == nil)
     }
 
-    @Test func tombstonesAreKeptUntilAllNodesHaveReplayed() throws {
+    @Test(arguments: [false, true]) func tombstonesAreKeptUntilAllNodesHaveReplayed(isRecreated: Bool) throws {
         var options = Self.plain.options
         options.tombstoneGC = ["mode": "immediate"]
         let table = Self.plain.changing(options: options)
-        let successor = table.changing(storageID: UUID(random: 7, 7))
+        let recreated = TestTables.table(table.name, number: 9).changing(options: options)
+        let successor = isRecreated ? recreated : table.changing(storageID: UUID(random: 7, 7))
         let outage = try VoterOutage(table)
-        try outage.truncate()
+        if isRecreated { try outage.propose(.dropTable(keyspace: table.keyspace, name: table.name)) }
+        try outage.propose(.putTable(successor))
         try outage.write([(1, TestValue.insert([1], at: outage.now))], through: outage.stranger)
         try outage.stop([outage.stranger])
         let deletion = Deletion(timestamp: outage.now, localTime: outage.now / 1_000_000)

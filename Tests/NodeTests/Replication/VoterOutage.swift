@@ -60,7 +60,7 @@ final class VoterOutage {
     func key(_ row: Int) -> [UInt8] { TestTables.row(partition, row) }
 
     private func table(on index: Int) throws -> TableSchema {
-        try #require(cluster.members[index].node.node.schema.table(id: table.id))
+        try #require(cluster.members[index].node.node.schema.table(table.keyspace, table.name))
     }
 
     func rows() throws -> [[[UInt8]: VisibleRow]] { try replicas.map { try cluster.members[$0].node.scan(table(on: $0)) } }
@@ -132,13 +132,16 @@ final class VoterOutage {
     }
 
     /// Proposed directly, since a statement truncates counters only if their replicas drop out after its check.
-    func truncate() throws {
+    func truncate() throws { try propose(.putTable(table.changing(storageID: UUID(random: 7, 7)))) }
+
+    /// Changes the schema without the west.
+    func propose(_ edit: SchemaEdit) throws {
         let east = cluster.members[0].member
         let schema = east.group.metadata.schema
-        let edit = SchemaEdit.putTable(table.changing(storageID: UUID(random: 7, 7)))
+        let version = UUID(random: 8, schema.epoch)
         let edits = east.naming(Self.west.map { cluster.members[$0].member.id }, in: [edit], of: schema)
-        east.control.execute { east.propose(.schema(edits, base: schema.epoch, version: UUID(random: 8, 8))) { _ in } }
-        try cluster.run("the truncation") { east.node.schema.table(storageID: table.storageID) == nil }
+        east.control.execute { east.propose(.schema(edits, base: schema.epoch, version: version)) { _ in } }
+        try cluster.run("the change") { east.node.schema.version == version }
         cluster.run(seconds: 1)
     }
 
