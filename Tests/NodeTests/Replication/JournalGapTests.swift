@@ -4,7 +4,6 @@ import Bytes
 import Cluster
 import Environment
 import Model
-import Storage
 import Testing
 
 import struct Foundation.Data
@@ -13,6 +12,7 @@ import struct Foundation.URL
 @testable import ControlPlane
 @testable import ModelTest
 @testable import Node
+@testable import Storage
 
 /// A data center without the voters keeps serving when its journals are full, and loses no write.
 @Suite struct JournalGapTests {
@@ -242,6 +242,16 @@ import struct Foundation.URL
         try outage.adopt()
         try outage.heal()
         for rows in try outage.rows() { #expect(rows.compactMapValues { $0.cells.values.first?.bytes } == model) }
+    }
+
+    @Test func aTableWithoutAKnownPredecessorKeepsItsTombstonesToo() throws {
+        let outage = try VoterOutage(Self.plain)
+        let table = TestTables.table("other", number: 9)
+        try outage.propose(.putTable(table))
+        let kept = outage.cluster.members[0].node.node.files.keptTombstones
+        #expect(kept.start(of: table) < .max && kept.start(of: Self.plain) == .max)
+        try outage.heal()
+        #expect(kept.start(of: table) == .max)
     }
 
     @Test func aFullDiskAdoptsAMissedTruncation() throws {

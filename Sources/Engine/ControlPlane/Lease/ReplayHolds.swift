@@ -8,7 +8,7 @@ internal import Node
 ///
 /// These are the tombstones in a `JournalGap`, and those of a replaced table until each node that missed the change has replayed.
 struct ReplayHolds {
-    /// The truncated and recreated tables that name absent nodes, as of a schema's epoch.
+    /// The tables that may have replaced another in some node's absence, as of a schema's epoch.
     private var replaced: (epoch: UInt64, tables: [TableSchema])?
     private var kept: [UUID: Int64] = [:]
 
@@ -30,7 +30,10 @@ struct ReplayHolds {
     private static func replacedTables(in schema: Schema, on node: Node) -> [TableSchema] {
         schema.tables.filter { table in
             guard !table.options.lineage.absentNodes.isEmpty else { return false }
-            return table.storageID != table.id || node.predecessors.lastDropped(namedAs: table) != nil
+            // A node that joined later knows no predecessor. Only a table that purges at once prefers space to that doubt.
+            if table.purging.heedsAbsences || table.purging.isByRepair { return true }
+            return table.storageID != table.id
+                || node.predecessors.lastDropped(namedAs: table) != nil
         }
     }
 }
