@@ -16,10 +16,10 @@ struct TombstoneDigest: ~Copyable {
     private var foundPrefix: TombstonePrefix?
     /// The sum of all closed segments; nil after a live row, or if a tombstone covers the start.
     private var leading: TombstoneSegment? = TombstoneSegment()
-    private var readStart: [UInt8]
+    private let readStart: [UInt8]
 
-    private var isReversed: Bool
-    private var purge: RowPurge
+    private let isReversed: Bool
+    private let purge: RowPurge
     /// The known segments ahead of the read, the next one last.
     private var ahead: [TombstoneSegment]
     /// The segment that is being read, its bounds in the direction of the read, and the read's work at its start.

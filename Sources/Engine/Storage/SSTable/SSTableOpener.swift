@@ -61,7 +61,6 @@ struct SSTableOpener: ~Copyable {
         self.footer = footer
         self.tail = tail
         tailOffset = count - tailCount
-        // Swift 6.2 frees a property twice if the initializer of a noncopyable type throws while only some are set.
         scratch = ByteWriter(capacity: 64)
     }
 

@@ -16,8 +16,7 @@ struct UndoDelta: ~Copyable {
     /// The `Revision.hash` of each top-level field that differs; nil if they are too many.
     private(set) var changedFields: [UInt16]? = []
     private var instructions: ByteWriter = ByteWriter(capacity: 128)
-    // Swift 6.2 lets a noncopyable type call mutating methods in its initializer only if it has no constants.
-    private var new: Document
+    private let new: Document
     /// The bytes of `new` that are to be copied next.
     private var run: Range<Int> = 0..<0
 

@@ -29,11 +29,11 @@ struct PostingMerge: ~Copyable {
         var suffix: ByteView { key.dropFirst(min(PostingMerge.indexLength + prefixLength, key.count)) }
     }
 
-    private var index: UInt32
-    private var isReversed: Bool
-    private var isInterleaved: Bool
+    private let index: UInt32
+    private let isReversed: Bool
+    private let isInterleaved: Bool
     /// So many bytes of a term's suffix are stored in every range.
-    private var suffixLengthMax: Int
+    private let suffixLengthMax: Int
     private var ranges: [KeyBounds]
     private(set) var rangeNumber = 0
     /// The stored part of the lower bound of range `boundsNumber`, followed by its upper bound.
