@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Yams
-
 extension Configuration {
     /// A configuration made of what a tholos.yaml says over the defaults.
     ///
@@ -22,9 +20,9 @@ extension Configuration {
         var lines: [String: Int] = [:]
         var errors: [ConfigurationError] = []
         for (key, value) in try Self.pairs(yaml: yaml, file: file) {
-            let origin = ConfigurationError.Origin.line(file: file, line: key.mark?.line ?? 1)
+            let origin = ConfigurationError.Origin.line(file: file, line: key.line)
             do throws(ConfigurationError) {
-                guard let name = key.scalar?.string else {
+                guard let name = key.scalar else {
                     throw ConfigurationError(origin: origin, problem: "expected the name of a setting")
                 }
                 guard let setting = Setting.named(name) else { throw ConfigurationError(origin: origin, problem: Self.unknown(name)) }
@@ -152,22 +150,16 @@ extension Configuration {
     private static func pairs(
         yaml: String,
         file: String
-    ) throws(ConfigurationError) -> [(key: Yams.Node, value: Yams.Node)] {
-        let root: Yams.Node?
-        do {
-            root = try Yams.compose(yaml: String(yaml.unicodeScalars.drop { $0 == "\u{FEFF}" }))
-        } catch {
-            throw ConfigurationError(yamlError: error, yaml: yaml, file: file)
-        }
+    ) throws(ConfigurationError) -> [YAMLNode.Pair] {
         // A file in which everything is commented out is the defaults.
-        guard let root, root.scalar?.isAbsent != true else { return [] }
+        guard let root = try YAMLReader.document(of: yaml, file: file), !root.isNull else { return [] }
         guard let mapping = root.mapping else {
             throw ConfigurationError(
-                origin: .line(file: file, line: root.mark?.line ?? 1),
+                origin: .line(file: file, line: root.line),
                 problem: "expected one setting per line, such as \"cluster_name: Tholos\", with a space after the colon"
             )
         }
-        return Array(mapping)
+        return mapping
     }
 
     private static func unknown(_ name: String) -> String {
@@ -181,29 +173,29 @@ extension Configuration {
 
 extension Setting {
     /// What a YAML value says, as `change` takes it; nil for the default.
-    fileprivate func text(of value: Yams.Node, at origin: ConfigurationError.Origin) throws(ConfigurationError) -> String? {
+    fileprivate func text(of value: YAMLNode, at origin: ConfigurationError.Origin) throws(ConfigurationError) -> String? {
         if let items = value.sequence {
-            let texts = items.compactMap { $0.scalar?.isAbsent == false ? $0.scalar?.string : nil }
+            let texts = items.compactMap { $0.isNull ? nil : $0.scalar }
             guard isList, texts.count == items.count else {
                 throw error(got: isList ? "a list with an empty or nested item" : "a list", at: origin)
             }
             return texts.isEmpty ? absent : texts.joined(separator: ",")
         }
-        if isClassName, let mapping = value.mapping, let name = mapping["class_name"]?.scalar?.string {
+        if isClassName, let mapping = value.mapping, let name = mapping.first(where: { $0.key.scalar == "class_name" })?.value.scalar {
             guard mapping.count == 1 else { throw error(got: "class_name with other keys", hint: "remove them", at: origin) }
             return name
         }
         guard let scalar = value.scalar else { throw error(got: "a mapping", at: origin) }
-        guard scalar.isAbsent else {
+        guard value.isNull else {
             // A block scalar ends with a line break, and a list may have one after each item.
-            let lines = scalar.string.split(whereSeparator: \.isNewline)
-            return lines.count > 1 && !isList ? scalar.string : lines.joined(separator: ",")
+            let lines = scalar.split(whereSeparator: \.isNewline)
+            return lines.count > 1 && !isList ? scalar : lines.joined(separator: ",")
         }
-        if name == "data_directory", scalar.string == "~" {
+        if name == "data_directory", scalar == "~" {
             throw error(got: "~, which is null in YAML", hint: "write ~/ for the home folder", at: origin)
         }
         // A template with an unset variable leaves a blank. Without seeds the node would not join its cluster.
-        if scalar.string.isEmpty, absent == nil || name == "seeds" {
+        if scalar.isEmpty, absent == nil || name == "seeds" {
             throw error(got: "nothing", hint: "remove the line for the default, \(defaultText)", at: origin)
         }
         return absent
@@ -214,43 +206,8 @@ extension Setting {
     }
 }
 
-extension ConfigurationError {
-    fileprivate init(yamlError: any Error, yaml: String, file: String) {
-        var line = 1
-        var problem = "invalid YAML"
-        switch yamlError as? YamlError {
-        case .scanner(_, let text, let mark, _), .parser(_, let text, let mark, _),
-            .composer(_, let text, let mark, _):
-            (line, problem) = (mark.line, "invalid YAML: \(text)")
-            let lines = yaml.split(omittingEmptySubsequences: false) { $0.isNewline }
-            if lines.dropFirst(max(0, line - 1)).first?.first == "\t" { problem += "; indent with spaces, not tabs" }
-            if lines.dropFirst(max(0, line - 1)).first?.contains("${") == true { problem += "; put ${NAME} in quotes" }
-        case .reader(let text, let offset, _, _):
-            let before = offset.map { yaml.prefix($0) } ?? ""
-            (line, problem) = (before.count { $0.isNewline } + 1, "invalid YAML: \(text)")
-        case .duplicatedKeysInMapping(let duplicates, let context):
-            let name = duplicates.min() ?? ""
-            let lines = yaml.split(omittingEmptySubsequences: false) { $0.isNewline }
-            let places = lines.indices.filter { lines[$0].hasPrefix("\(name):") }.map { $0 + 1 }
-            line = places.last ?? context.mark.line
-            problem = "\(name) is already set"
-            if let first = places.first, first < line { problem += " on line \(first)" }
-        default:
-            break
-        }
-        self.init(origin: .line(file: file, line: line), problem: problem)
-    }
-}
-
 extension ConfigurationError.Origin {
     fileprivate var lineNumber: Int? {
         if case .line(_, let line) = self { line } else { nil }
-    }
-}
-
-extension Yams.Node.Scalar {
-    /// Whether nothing, `~` or `null` stands there, without quotes.
-    fileprivate var isAbsent: Bool {
-        style == .plain && ["", "~", "null", "Null", "NULL"].contains(string)
     }
 }
