@@ -28,6 +28,11 @@ import Testing
         #expect(fields == ["time": "2026-12-20T08:53:24.500Z", "level": "warning", "message": text])
     }
 
+    @Test func aThresholdHidesTheLevelsBelowIt() {
+        let shown = LogLevel.allCases.map { threshold in LogLevel.allCases.filter { $0.reaches(threshold) } }
+        #expect(shown == [[.info, .warning, .error], [.warning, .error], [.error]])
+    }
+
     @Test func aLevelHoldsForItsLineOnly() {
         var seen: [LogLevel] = []
         let notice: (String) -> Void = { _ in seen.append(.current) }

@@ -4,32 +4,35 @@ internal import BSON
 import Bytes
 internal import Environment
 import Foundation
-internal import Logging
 
 /// The node's log on standard output.
 package struct NodeLog: Sendable {
     let format: LogFormat
     /// The level of `notice`, which the cluster can change. The other lines keep the configured one, since scripts wait for them.
     let noticeLevel: Collected<LogLevel>
-    private let logger: Logger
+    private let level: LogLevel
+    private let output: Output = .standard
 
     init(level: LogLevel, format: LogFormat) {
         self.format = format
         noticeLevel = Collected(level)
-        logger = Logger(label: "tholos") { _ in LineHandler(logLevel: Logger.Level(level), format: format, output: .standard) }
+        self.level = level
     }
 
-    func info(_ text: String) { logger.info("\(text)") }
+    func info(_ text: String) { write(text, level: .info, threshold: level) }
 
-    func warning(_ text: String) { logger.warning("\(text)") }
+    func warning(_ text: String) { write(text, level: .warning, threshold: level) }
 
-    func error(_ text: String) { logger.error("\(text)") }
+    func error(_ text: String) { write(text, level: .error, threshold: level) }
 
     /// The callback for the node's components; see `LogLevel`.
-    @Sendable func notice(_ text: String) {
-        var logger: Logger = logger
-        logger.logLevel = Logger.Level(noticeLevel.value)
-        logger.log(level: Logger.Level(LogLevel.current), "\(text)")
+    @Sendable func notice(_ text: String) { write(text, level: .current, threshold: noticeLevel.value) }
+
+    /// Writes each line at once, so that whoever waits for it sees it. The node goes on when nobody reads any more.
+    private func write(_ text: String, level: LogLevel, threshold: LogLevel) {
+        guard level.reaches(threshold) else { return }
+        let line = Self.line(text, level: level, at: Date(), format: format, output: output)
+        try? FileHandle.standardOutput.write(contentsOf: Data(line.utf8))
     }
 
     /// Where standard output leads, which decides what a line has to say itself.
@@ -67,31 +70,13 @@ package struct NodeLog: Sendable {
     }
 }
 
-/// Writes each line at once, so that whoever waits for it sees it. The node goes on when nobody reads any more.
-private struct LineHandler: LogHandler {
-    var logLevel: Logger.Level
-    var metadata: Logger.Metadata = [:]
-    let format: LogFormat
-    let output: NodeLog.Output
-
-    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-        get { metadata[key] }
-        set { metadata[key] = newValue }
-    }
-
-    func log(event: LogEvent) {
-        let level: LogLevel = event.level >= .error ? .error : event.level == .warning ? .warning : .info
-        let line: String = NodeLog.line(event.message.description, level: level, at: Date(), format: format, output: output)
-        try? FileHandle.standardOutput.write(contentsOf: Data(line.utf8))
-    }
-}
-
-extension Logger.Level {
-    fileprivate init(_ level: LogLevel) {
-        switch level {
-        case .info: self = .info
-        case .warning: self = .warning
-        case .error: self = .error
+extension LogLevel {
+    /// Whether this level is at least as severe as `threshold`.
+    func reaches(_ threshold: LogLevel) -> Bool {
+        switch threshold {
+        case .info: true
+        case .warning: self != .info
+        case .error: self == .error
         }
     }
 }
