@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The scripts in tools/, as somebody meets them who tries one out."""
 
+import os
 import subprocess
 
 import pytest
@@ -19,3 +20,14 @@ def test_a_tool_says_what_it_does_and_does_nothing_else(path, tmp_path):
     done = subprocess.run([str(path), "--help"], cwd=tmp_path, capture_output=True, text=True, timeout=120)
     assert done.returncode == 0 and done.stdout
     assert not any(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(("version", "is_refused"), [("6.2.3", True), ("6.3", False), ("6.10.1", False)])
+def test_the_setup_refuses_an_old_compiler(tmp_path, monkeypatch, version, is_refused):
+    # With these mocks, no package is missing.
+    for name, output in {"swift": f"Swift version {version}", "dpkg-query": "installed", "python3": "", "apt-get": ""}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\nprintf '{output}'\n")
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    done = subprocess.run([ROOT / "tools/setup"], capture_output=True, text=True, check=False)
+    assert (done.returncode, "too old: 6.3 or newer" in done.stderr) == (int(is_refused), is_refused), done.stderr
