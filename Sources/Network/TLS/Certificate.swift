@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import CCrypto
+internal import CTLS
 internal import Glibc
-internal import NIOSSL
 
 /// Which end of a TLS connection a certificate is for.
 package enum TLSRole: Sendable {
@@ -10,27 +9,39 @@ package enum TLSRole: Sendable {
     case server
 }
 
-/// Inspects an X.509 certificate with OpenSSL, since NIOSSL does not say why it rejects one.
+/// An X.509 certificate.
 ///
 /// Each problem is a phrase that follows "the certificate".
-final class Certificate {
-    private let handle: OpaquePointer
-    private let source: NIOSSLCertificate
+final class Certificate: @unchecked Sendable {  // It never changes.
+    let handle: OpaquePointer
 
-    init?(_ source: NIOSSLCertificate) {
-        let parsed: OpaquePointer? = try? source.toDERBytes().withUnsafeBufferPointer { bytes in
-            var start: UnsafePointer<UInt8>? = bytes.baseAddress
-            return d2i_X509(nil, &start, bytes.count)
-        }
-        guard let parsed else { return nil }
-        handle = parsed
-        self.source = source
+    init(retaining handle: OpaquePointer) {
+        X509_up_ref(handle)
+        self.handle = handle
     }
 
-    deinit {
-        X509_free(handle)
-        // Failed checks leave entries in the thread's error queue.
-        ERR_clear_error()
+    deinit { X509_free(handle) }
+
+    /// The certificates of a PEM file, up to the first that is damaged.
+    static func all(inPEM bytes: [UInt8]) -> [Certificate] {
+        OpenSSL.reading(bytes) { source in
+            var certificates: [Certificate] = []
+            while let parsed = PEM_read_bio_X509_AUX(source, nil, { _, _, _, _ in -1 }, nil) {
+                certificates.append(Certificate(retaining: parsed))
+                X509_free(parsed)
+            }
+            return certificates
+        }
+    }
+
+    var notValidBefore: time_t { Self.seconds(X509_get0_notBefore(handle)) }
+    var notValidAfter: time_t { Self.seconds(X509_get0_notAfter(handle)) }
+
+    /// Whether its issuer signed it with a hash that is weaker than SHA-1.
+    var hasForgeableSignature: Bool {
+        var hash: Int32 = NID_undef
+        X509_get_signature_info(handle, &hash, nil, nil, nil)
+        return [NID_md2, NID_md4, NID_md5, NID_mdc2, NID_sha].contains(hash)
     }
 
     var subject: String { Self.text { X509_NAME_print_ex($0, X509_get_subject_name(handle), 0, Self.nameFormat) } }
@@ -60,8 +71,8 @@ final class Certificate {
 
     /// `now` is in seconds since 1970.
     func dateProblem(now: Int64) -> String? {
-        if now > source.notValidAfter { return "has expired: it was valid until \(Self.date(source.notValidAfter))" }
-        return now < source.notValidBefore ? "is not yet valid: it is valid from \(Self.date(source.notValidBefore))" : nil
+        if now > notValidAfter { return "has expired: it was valid until \(Self.date(notValidAfter))" }
+        return now < notValidBefore ? "is not yet valid: it is valid from \(Self.date(notValidBefore))" : nil
     }
 
     func purposeProblem(as role: TLSRole) -> String? {
@@ -105,6 +116,11 @@ final class Certificate {
         var bytes: [UInt8] = Array(repeating: 0, count: 400)
         let count: Int32 = BIO_read(memory, &bytes, Int32(bytes.count))
         return String(decoding: bytes.prefix(Int(max(count, 0))), as: UTF8.self)
+    }
+
+    private static func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> time_t {
+        var fields = tm()
+        return ASN1_TIME_to_tm(time, &fields) == 1 ? timegm(&fields) : 0
     }
 
     static func date(_ seconds: time_t) -> String {

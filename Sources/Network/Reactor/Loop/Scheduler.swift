@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Environment
+internal import Glibc
+
+/// The part of an `EventLoop` that only its own thread uses: the queues, and the order in which they run.
+///
+/// A turn polls the sockets, and then runs jobs for one time slice at most. These rules hold:
+///
+/// 1. Ordered jobs run in the order in which they reached the loop, whichever thread posted them.
+/// 2. No chain of jobs keeps the loop from polling for longer than a slice, plus the jobs that are then queued.
+/// 3. Each turn runs at least one short job and one long one that wait, so neither kind starves.
+/// 4. Responses leave together, but before long work begins, and before the loop sleeps.
+final class Scheduler {
+    /// How long jobs run between two polls, in nanoseconds.
+    private static let slice: UInt64 = 2_000_000
+    /// While jobs keep coming, responses wait this many nanoseconds for others that can share their write.
+    private static let flushInterval: UInt64 = 200_000
+    /// A stopping loop gives up on jobs that keep posting others after this many turns.
+    private static let finalTurnsMax: Int = 1000
+
+    /// The number of the shard; nil for the loop of a client or of the admin port.
+    let shard: Int?
+    let poller: Poller
+    let inbox: Inbox
+    let outbox: Outbox
+    let timers: TimerHeap = TimerHeap()
+    var isStopping: Bool = false
+    /// When the jobs of this turn began.
+    private(set) var sliceStart: UInt64 = 0
+
+    private let clock: any Clock
+    private var ready: RingBuffer<Job> = RingBuffer()
+    /// Jobs of new requests that the last slice had no time for.
+    private let shortJobs: Backlog = Backlog()
+    private let longTasks: Backlog = Backlog()
+    private let steps: Backlog = Backlog()
+    /// Tasks and steps take turns, since one job of either may fill a slice.
+    private var stepsAreNext: Bool = false
+    private var unflushed: RingBuffer<Connection> = RingBuffer()
+    private var lastFlush: UInt64 = 0
+
+    private final class Backlog {
+        var jobs: RingBuffer<Job> = RingBuffer()
+    }
+
+    init(shard: Int?, patience: UInt64, clock: any Clock) throws(NetworkError) {
+        self.shard = shard
+        self.clock = clock
+        poller = try Poller()
+        inbox = Inbox(wakeDescriptor: poller.wakeDescriptor)
+        outbox = Outbox(home: inbox, patience: patience)
+    }
+
+    // MARK: The thread
+
+    private static let threadKey: pthread_key_t = {
+        var key = pthread_key_t()
+        let status = pthread_key_create(&key, nil)
+        invariant(status == 0, "the process has no thread keys left")
+        return key
+    }()
+
+    /// That of the calling thread. It outlives each call, so no reference has to be counted.
+    static var current: Unmanaged<Scheduler>? { pthread_getspecific(threadKey).map { Unmanaged.fromOpaque($0) } }
+
+    /// Makes the calling thread the loop's own, for the time of `body`.
+    func withCurrentThread(_ body: () -> Void) {
+        pthread_setspecific(Self.threadKey, Unmanaged.passUnretained(self).toOpaque())
+        defer { pthread_setspecific(Self.threadKey, nil) }
+        // The lock stands for the shard, also in a turn that another thread takes.
+        CurrentExecutor.with(inbox.idleLock, body)
+    }
+
+    // MARK: Posting
+
+    /// Posts a job from any thread.
+    static func post(_ job: consuming Job, to inbox: Inbox) {
+        if let own = current?.takeUnretainedValue() {
+            if own.inbox === inbox { return own.add(job) }
+            if own.shard != nil { return own.outbox.add(job, for: inbox) }
+        }
+        let posted = job
+        if case .ordered(let body) = posted { _ = inbox.post(.external(body)) } else { _ = inbox.post(posted) }
+    }
+
+    func add(_ job: consuming Job) {
+        // Rule 1: the caller may know, through shared memory, of a job in the inbox.
+        takeInbox()
+        ready.append(job)
+    }
+
+    func addAfterPoll(_ job: @escaping () -> Void) { shortJobs.jobs.append(.ordered(job)) }
+
+    func addTimer(after nanoseconds: UInt64, _ job: @escaping () -> Void) -> LoopTimer {
+        let start = now
+        return timers.add(deadline: start + min(nanoseconds, .max - start), job)
+    }
+
+    func flushLater(_ connection: Connection) { unflushed.append(connection) }
+
+    // MARK: Running
+
+    var now: UInt64 { clock.monotonicNanoseconds() }
+
+    var hasWork: Bool { hasReadyWork || hasLongWork || !shortJobs.jobs.isEmpty }
+    private var hasReadyWork: Bool { !ready.isEmpty || !inbox.isEmpty || !unflushed.isEmpty || !outbox.isEmpty }
+    private var hasLongWork: Bool { !longTasks.jobs.isEmpty || !steps.jobs.isEmpty }
+
+    func runTurn(maySleep: Bool) {
+        if !maySleep || hasWork || !sleepUntilEvent() { poller.poll(sleeping: false) }
+        poller.handleEvents()
+        sliceStart = now
+        lastFlush = sliceStart
+        run(shortJobs)
+        var time = sliceStart
+        repeat {
+            runReadyJobs(from: time)
+            flush()
+            if hasLongWork {
+                let runsSteps = longTasks.jobs.isEmpty || (stepsAreNext && !steps.jobs.isEmpty)
+                stepsAreNext = !runsSteps
+                run(runsSteps ? steps : longTasks)
+            }
+            guard hasReadyWork || hasLongWork else { return }
+            time = now
+        } while !isSliceOver(at: time)
+        flush()
+    }
+
+    /// Closes the connections, runs the jobs that are left, and drops the timers.
+    func finish() {
+        poller.closeConnections()
+        inbox.close()
+        for _ in 0..<Self.finalTurnsMax where hasWork {
+            timers.cancelAll()
+            runTurn(maySleep: false)
+        }
+        timers.cancelAll()
+        poller.close()
+    }
+
+    private func sleepUntilEvent() -> Bool {
+        if let deadline = timers.nextDeadline { poller.setAlarm(at: deadline, now: now) }
+        return inbox.sleepIfEmpty { poller.poll(sleeping: true) }
+    }
+
+    private func takeInbox() { if !inbox.isEmpty { inbox.moveJobs(to: &ready) } }
+
+    private func isSliceOver(at time: UInt64) -> Bool { time >= sliceStart + Self.slice }
+
+    /// Runs the ready jobs and those that they post, until none is left or a flush is due.
+    private func runReadyJobs(from start: UInt64) {
+        takeInbox()
+        while let timer = timers.popDue(at: start) { ready.append(.timer(timer)) }
+        repeat {
+            for _ in 0..<ready.count {
+                if let job = ready.popFirst() { dispatch(job) }
+            }
+            sendOutbox()
+            takeInbox()
+        } while !ready.isEmpty && now < start + Self.flushInterval
+    }
+
+    private func dispatch(_ job: Job) {
+        switch job {
+        case .ordered, .timer: break
+        case .external: sendOutbox()
+        case .step: return steps.jobs.append(job)
+        case .task(_, _, let isShort):
+            let time = now
+            guard !isSliceOver(at: time) else { return (isShort ? shortJobs : longTasks).jobs.append(job) }
+            if !isShort { flushIfDue(at: time) }
+        }
+        job.run()
+    }
+
+    /// Runs the first job, and more of those that are there now while the slice lasts.
+    private func run(_ backlog: Backlog) {
+        for _ in 0..<backlog.jobs.count {
+            backlog.jobs.popFirst()?.run()
+            let time = now
+            guard !isSliceOver(at: time) else { return }
+            flushIfDue(at: time)
+        }
+    }
+
+    private func flushIfDue(at time: UInt64) {
+        guard time >= lastFlush + Self.flushInterval else { return }
+        lastFlush = time
+        flush()
+    }
+
+    private func flush() {
+        sendOutbox()
+        for _ in 0..<unflushed.count { unflushed.popFirst()?.flush() }
+    }
+
+    private func sendOutbox() { if !outbox.isEmpty { outbox.send(from: self) } }
+}

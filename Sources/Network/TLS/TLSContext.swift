@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CTLS
+
+package enum TLSVersion: String, Sendable {
+    case tls12 = "TLSv1.2"
+    case tls13 = "TLSv1.3"
+}
+
+/// The settings that the TLS connections of one client or one port share.
+///
+/// Each context has its own key for session tickets, so no session is resumed across a reload of the certificates.
+package final class TLSContext: @unchecked Sendable {  // OpenSSL locks what changes after `init`.
+    private static let ciphersOfTLS12: String = "ECDHE+AESGCM:ECDHE+CHACHA20"
+    private static let ciphersOfTLS13: String = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
+    private static let signatures: String =
+        "ECDSA+SHA256:rsa_pss_rsae_sha256:RSA+SHA256:ECDSA+SHA384:rsa_pss_rsae_sha384:RSA+SHA384:"
+        + "rsa_pss_rsae_sha512:RSA+SHA512:ECDSA+SHA512:ed25519"
+    /// Debian's and Red Hat's. A bundled OpenSSL knows only the paths of the system that built it.
+    private static let systemBundles: [String] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"]
+    /// Bounds the memory for clients of TLS 1.2 that resume without tickets.
+    private static let cachedSessionsMax: Int = 1024
+
+    let handle: OpaquePointer
+    let role: TLSRole
+    let credentials: TLSCredentials
+
+    /// A server with an authority demands a certificate of its clients. A client without one trusts the system's authorities.
+    package init(_ credentials: TLSCredentials, role: TLSRole, minimumVersion: TLSVersion = .tls12) throws(TLSError) {
+        ERR_clear_error()
+        guard let handle = SSL_CTX_new(TLS_method()) else { throw TLSError("cannot set up TLS: \(OpenSSL.takeErrors().text)") }
+        self.handle = handle
+        self.role = role
+        self.credentials = credentials
+        try chooseProtocol(from: minimumVersion)
+        try loadIdentity()
+        try loadAuthorities()
+    }
+
+    deinit { SSL_CTX_free(handle) }
+
+    /// The defaults differ between distributions. Only the key exchange keeps its default, which is post-quantum from OpenSSL 3.5.
+    private func chooseProtocol(from minimumVersion: TLSVersion) throws(TLSError) {
+        // Higher levels refuse short RSA keys and SHA-1 certificates, which must keep working. `TLSStream` refuses MD5.
+        SSL_CTX_set_security_level(handle, 0)
+        SSL_CTX_set_options(handle, tholos_no_renegotiation())
+        // An idle connection would otherwise keep 34 KB of buffers.
+        tholos_set_mode(handle, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN)
+        tholos_set_session_limit(handle, Self.cachedSessionsMax)
+        // Without this name, a client with a certificate fails when it resumes a session.
+        let sessionName = Array("tholos".utf8)
+        guard tholos_set_minimum_version(handle, minimumVersion == .tls13 ? TLS1_3_VERSION : TLS1_2_VERSION) == 1,
+            SSL_CTX_set_cipher_list(handle, Self.ciphersOfTLS12) == 1,
+            SSL_CTX_set_ciphersuites(handle, Self.ciphersOfTLS13) == 1,
+            tholos_set_signatures(handle, Self.signatures) == 1,
+            SSL_CTX_set_session_id_context(handle, sessionName, UInt32(sessionName.count)) == 1
+        else { throw TLSError("cannot set up TLS: \(OpenSSL.takeErrors().text)") }
+    }
+
+    private func loadIdentity() throws(TLSError) {
+        guard let own = credentials.chain.first, let key = credentials.key else { return }
+        let files = credentials.files
+        guard X509_check_private_key(own.handle, key.handle) == 1 else {
+            throw files.certificate.error(
+                "and \(files.key.setting): \(files.key.path ?? "") don't belong together: the key does not match the certificate"
+            )
+        }
+        guard SSL_CTX_use_certificate(handle, own.handle) == 1, SSL_CTX_use_PrivateKey(handle, key.handle) == 1,
+            credentials.chain.dropFirst().allSatisfy({ tholos_add_to_chain(handle, $0.handle) == 1 })
+        else { throw files.certificate.error("cannot be used: \(OpenSSL.takeErrors().text)") }
+    }
+
+    private func loadAuthorities() throws(TLSError) {
+        if credentials.authorities.isEmpty {
+            guard role == .client else { return }
+            _ = Self.systemBundles.first { SSL_CTX_load_verify_file(handle, $0) == 1 }
+            SSL_CTX_load_verify_dir(handle, "/etc/ssl/certs")
+        }
+        guard credentials.authorities.allSatisfy({ X509_STORE_add_cert(SSL_CTX_get_cert_store(handle), $0.handle) == 1 }) else {
+            throw credentials.files.authority.error("cannot be used: \(OpenSSL.takeErrors().text)")
+        }
+        // OpenSSL verifies nothing by default.
+        SSL_CTX_set_verify(handle, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT) { isValid, check in
+            TLSStream.accepts(check, isValid: isValid == 1) ? 1 : 0
+        }
+    }
+}
