@@ -2,8 +2,7 @@
 
 internal import CQLProtocol
 internal import Model
-internal import NIOCore
-internal import NIOPosix
+internal import Reactor
 
 /// How a client's connections are opened.
 extension CQLClient {
@@ -22,7 +21,7 @@ extension CQLClient {
         _ host: String,
         _ settings: ClientSettings,
         _ version: ProtocolVersion,
-        _ group: MultiThreadedEventLoopGroup
+        _ group: LoopGroup
     ) async throws(ClientError) -> Opened {
         let first: ClientConnection.Greeted
         do throws(ClientError) {
@@ -42,7 +41,7 @@ extension CQLClient {
             return try await open(host, settings, .v4, group)
         }
         var opened = Opened(connections: [first.connection], version: version, localHost: first.localHost, isLoggedIn: first.isLoggedIn)
-        opened.remoteHost = first.address?.ipAddress
+        opened.remoteHost = first.address?.host
         do throws(ClientError) {
             try await openOthers(host, settings, first, group, &opened)
         } catch {
@@ -58,7 +57,7 @@ extension CQLClient {
         _ host: String,
         _ settings: ClientSettings,
         _ first: ClientConnection.Greeted,
-        _ group: MultiThreadedEventLoopGroup,
+        _ group: LoopGroup,
         _ opened: inout Opened
     ) async throws(ClientError) {
         let version = opened.version

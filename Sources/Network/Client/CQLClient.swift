@@ -3,8 +3,7 @@
 internal import Bytes
 package import CQLProtocol
 package import Model
-internal import NIOCore
-internal import NIOPosix
+internal import Reactor
 internal import Synchronization
 
 /// A client of one CQL server: a few connections, many requests at once.
@@ -23,7 +22,7 @@ package final class CQLClient: Sendable {
     }
 
     private let settings: ClientSettings
-    private let group: MultiThreadedEventLoopGroup
+    private let group: LoopGroup
     /// Whether the event loops are this client's alone and end with it.
     private let ownsGroup: Bool
     /// The host that answered.
@@ -42,7 +41,7 @@ package final class CQLClient: Sendable {
 
     private init(
         settings: ClientSettings,
-        group: MultiThreadedEventLoopGroup,
+        group: LoopGroup,
         ownsGroup: Bool,
         host: String,
         opened: Opened
@@ -66,11 +65,11 @@ package final class CQLClient: Sendable {
         _ settings: ClientSettings,
         threads: Int = 1
     ) async throws(ClientError) -> CQLClient {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: threads)
+        let group = try LoopGroup.forClient(threads: threads)
         do throws(ClientError) {
             return try await connect(settings, on: group, ownsGroup: true)
         } catch {
-            try? await group.shutdownGracefully()
+            await group.shutdown()
             throw error
         }
     }
@@ -78,7 +77,7 @@ package final class CQLClient: Sendable {
     /// Connects to the first host that answers, on event loops that others may use, too.
     static func connect(
         _ settings: ClientSettings,
-        on group: MultiThreadedEventLoopGroup,
+        on group: LoopGroup,
         ownsGroup: Bool = false
     ) async throws(ClientError) -> CQLClient {
         var failure = ClientError(.connection, "no host to connect to")
@@ -118,7 +117,7 @@ package final class CQLClient: Sendable {
             return state.connections
         }
         for connection in connections { connection.close(because: error) }
-        if ownsGroup { try? await group.shutdownGracefully() }
+        if ownsGroup { await group.shutdown() }
     }
 
     /// Ends the connections when what is in work is answered, after `gracePeriod` nanoseconds at the latest. Other requests

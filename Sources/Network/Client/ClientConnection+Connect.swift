@@ -3,30 +3,11 @@
 internal import Bytes
 internal import CQLProtocol
 internal import Glibc
-internal import NIOCore
-internal import NIOPosix
+internal import Reactor
 
 extension ClientConnection {
     /// The ports from which a client dials a shard.
     private static let localPorts = 49_152..<65_536
-
-    /// A server that confirms nothing for 30 seconds is taken as lost, in milliseconds. Who loses power or the way here can't
-    /// say that it goes: requests would be sent there for a quarter of an hour, and events waited for without end.
-    private static let silenceMax: ChannelOptions.Types.SocketOption.Value = 30_000
-    /// After how many seconds without anything to send it is asked whether it is there, and how often then.
-    private static let probeInterval: ChannelOptions.Types.SocketOption.Value = 10
-    /// TCP_KEEPIDLE, TCP_KEEPINTVL and TCP_USER_TIMEOUT of tcp(7).
-    private static let idle = ChannelOptions.Types.SocketOption(level: .tcp, name: .init(rawValue: 4))
-    private static let interval = ChannelOptions.Types.SocketOption(level: .tcp, name: .init(rawValue: 5))
-    private static let silence = ChannelOptions.Types.SocketOption(level: .tcp, name: .init(rawValue: 18))
-
-    /// A connection, and what it goes over.
-    private struct Way: Sendable {
-        let connection: ClientConnection
-        let channel: any Channel
-    }
-
-    private typealias Initializer = @Sendable (any Channel) -> EventLoopFuture<Way>
 
     /// A connection after its handshake.
     struct Greeted: Sendable {
@@ -52,85 +33,66 @@ extension ClientConnection {
         settings: ClientSettings,
         version: ProtocolVersion,
         shard: (number: Int, count: Int)? = nil,
-        on eventLoop: any EventLoop
+        on eventLoop: EventLoop
     ) async throws(ClientError) -> Greeted {
-        let bootstrap = ClientBootstrap(group: eventLoop)
-            .connectTimeout(.nanoseconds(Int64(clamping: settings.connectTimeout)))
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .channelOption(.socketOption(.so_keepalive), value: 1)
-            .channelOption(idle, value: probeInterval)
-            .channelOption(interval, value: probeInterval)
-            .channelOption(silence, value: silenceMax)
-        // Called for each of the host's addresses that is tried: what has ended at one doesn't begin again at the next.
-        let initializer: Initializer = { channel in
-            channel.eventLoop.makeCompletedFuture {
-                let connection = ClientConnection(settings: settings, version: version, eventLoop: eventLoop)
-                try channel.pipeline.syncOperations.addHandler(connection)
-                return Way(connection: connection, channel: channel)
-            }
+        let timeout = settings.connectTimeout
+        let place = ConnectionSecurity.place(host, port)
+        var dialer = settings.security.dialer(host: host, port: port, timeout: timeout, handshakeTimeout: timeout)
+        if var address {
+            address.port = port
+            dialer.target = .addresses([address])
         }
-        let way: Way
+        let connection: ClientConnection
         do {
-            if var address {
-                address.port = port
-                way = try await dial(bootstrap, address, shard, initializer)
-            } else {
-                way = try await bootstrap.connect(host: host, port: port, channelInitializer: initializer)
+            connection = try await dial(dialer, from: shard.map { localPorts(for: $0, at: port) }, on: eventLoop) {
+                ClientConnection($0, to: place, settings: settings, version: version)
             }
         } catch {
-            throw ClientError(.connection, "cannot connect to \(host):\(port): \(ClientError.reason(error))")
+            throw settings.security.tlsFailure(error, at: place) ?? ClientError(.connection, "cannot connect to \(host):\(port): \(error)")
         }
-        let connection = way.connection
-        let timeout = TimeAmount.nanoseconds(Int64(clamping: settings.connectTimeout))
-        let tls = try await settings.security.startTLS(on: way.channel, host: host, port: port, timeout: timeout)
-        let place = ConnectionSecurity.place(host, port)
-        let timer = eventLoop.scheduleTask(in: timeout) {
-            let sentence = "\(host):\(port) accepted the connection, but sent no CQL response within \(seconds(timeout)) s"
-            connection.close(because: ClientError(.connection, sentence))
-        }
-        defer { timer.cancel() }
+        let silence = "\(host):\(port) accepted the connection, but sent no CQL response within \(Double(timeout) / 1e9) s"
+        connection.limitHandshake(to: timeout, orFail: ClientError(.connection, silence))
+        defer { connection.endHandshake() }
         do throws(ClientError) {
             let (sharding, isLoggedIn) = try await connection.handshake(settings, place)
             return Greeted(
                 connection: connection,
                 sharding: sharding,
                 isLoggedIn: isLoggedIn,
-                localHost: way.channel.localAddress?.ipAddress ?? "",
-                address: way.channel.remoteAddress
+                localHost: connection.localAddress?.host ?? "",
+                address: connection.remoteAddress
             )
         } catch {
             connection.close()
-            throw tls.failure ?? settings.security.tlsNeeded(at: place, by: error.message) ?? error
+            throw settings.security.tlsNeeded(at: place, by: error.message) ?? error
         }
     }
 
-    fileprivate static func seconds(_ time: TimeAmount) -> Double { Double(time.nanoseconds) / 1e9 }
-
-    private static func dial(
-        _ bootstrap: ClientBootstrap,
-        _ remote: SocketAddress,
-        _ shard: (number: Int, count: Int)?,
-        _ initializer: @escaping Initializer
-    ) async throws -> Way {
-        guard let shard else { return try await bootstrap.connect(to: remote, channelInitializer: initializer) }
-        let any = remote.protocol == .inet6 ? "::" : "0.0.0.0"
-        // A port that is in use is passed over; clients on one machine start at different places.
-        let first = localPorts.lowerBound + ((remote.port ?? 0) % 97) * shard.count
+    /// The ports from which a connection to a shard-aware port lands on a shard. Clients of different servers start at different ones.
+    private static func localPorts(for shard: (number: Int, count: Int), at port: Int) -> [Int] {
+        let first = localPorts.lowerBound + (port % 97) * shard.count
         let start = first - first % shard.count + shard.number
-        var last: (any Error)?
-        for attempt in 0..<200 {
-            let local = start + attempt * shard.count
-            guard local < localPorts.upperBound else { break }
+        return Array(stride(from: start, to: localPorts.upperBound, by: shard.count).prefix(200))
+    }
+
+    /// Connects from the first of the ports that is free; nil stands for any port.
+    private static func dial(
+        _ dialer: Dialer,
+        from ports: [Int]?,
+        on eventLoop: EventLoop,
+        attach: @escaping @Sendable (Connection) -> ClientConnection
+    ) async throws(NetworkError) -> ClientConnection {
+        guard let ports else { return try await dialer.connect(on: eventLoop, attach: attach) }
+        var dialer = dialer
+        for port in ports {
+            dialer.localPort = port
             do {
-                let address = try SocketAddress(ipAddress: any, port: local)
-                return try await bootstrap.bind(to: address).connect(to: remote, channelInitializer: initializer)
-            } catch let error as IOError where error.errnoCode == EADDRINUSE
-                || error.errnoCode == EADDRNOTAVAIL
-            {
-                last = error
+                return try await dialer.connect(on: eventLoop, attach: attach)
+            } catch {
+                guard case .system(let code) = error, code == EADDRINUSE || code == EADDRNOTAVAIL else { throw error }
             }
         }
-        throw last ?? ClientError(.connection, "no local port is free for shard \(shard.number)")
+        throw .system(EADDRINUSE)
     }
 
     /// OPTIONS, STARTUP and, where the server wants it, the password.
@@ -187,14 +149,12 @@ extension ClientConnection.Sharding {
     }
 }
 
-extension ClientError {
-    /// Why there is no connection, in a few words.
-    package static func reason(_ error: any Error) -> String {
-        if let failure = error as? NIOConnectionError {
-            return failure.connectionErrors.first.map { reason($0.error) } ?? "no such host"
+extension LoopGroup {
+    static func forClient(threads: Int) throws(ClientError) -> LoopGroup {
+        do {
+            return try LoopGroup(clientThreads: threads)
+        } catch {
+            throw ClientError(.connection, "cannot start the client's event loops: \(error)")
         }
-        if let failure = error as? IOError { return String(cString: strerror(failure.errnoCode)) }
-        if case ChannelError.connectTimeout(let time) = error { return "timed out after \(ClientConnection.seconds(time)) s" }
-        return "\(error)"
     }
 }

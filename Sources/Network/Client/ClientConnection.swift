@@ -2,16 +2,14 @@
 
 internal import Bytes
 internal import CQLProtocol
-internal import NIOCore
+internal import Reactor
 internal import Synchronization
 
 /// One connection to a server: many requests at once, each on its stream.
 ///
 /// Requests come from any thread; those that come together leave in one write.
-final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
+final class ClientConnection: ConnectionDelegate, @unchecked Sendable {
     // Owner: the event loop. `outbox` is for all.
-    typealias InboundIn = ByteBuffer
-    typealias OutboundOut = ByteBuffer
     /// Called on the event loop, exactly once.
     typealias Completion = @Sendable (Result<ResponseMessage, ClientError>) -> Void
 
@@ -42,7 +40,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
 
     private struct Slot {
         var completion: Completion?
-        var deadline = NIODeadline.distantFuture
+        var deadline: UInt64 = .max
         var number: UInt64 = 0
     }
 
@@ -54,21 +52,24 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         var shardAwarePort: Int?
     }
 
-    let eventLoop: any EventLoop
+    let eventLoop: EventLoop
     let version: ProtocolVersion
+    let localAddress: SocketAddress?
+    let remoteAddress: SocketAddress?
     private let codec: Codec
     private let requestLimit: Int
-    private let requestTimeout: TimeAmount
+    private let requestTimeout: UInt64
+    private let security: ConnectionSecurity
+    private let place: String
     private let onEvent: (@Sendable (Event) -> Void)?
     private let onDisconnect: (@Sendable () -> Void)?
     private let outbox = Mutex(Outbox())
     private let requestCount = Atomic<UInt64>(0)
 
-    private var context: ChannelHandlerContext?
+    /// Nil once it has failed.
+    private var link: Connection?
     private var decoder: FrameDecoder
     private var encoder: FrameEncoder
-    /// Whether there ever was a connection that could end.
-    private var isConnected = false
     private var isStarted = false
     /// Why it ends as soon as nothing is in work.
     private var retirement: ClientError?
@@ -76,14 +77,20 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private var freeStreams: [Int16]
     private var lateCount = 0
     private var answeredCount = 0
-    private var sweeper: RepeatedTask?
+    private var sweeper: LoopTimer?
+    private var handshakeTimer: LoopTimer?
 
-    init(settings: ClientSettings, version: ProtocolVersion, eventLoop: any EventLoop) {
-        self.eventLoop = eventLoop
+    init(_ link: Connection, to place: String, settings: ClientSettings, version: ProtocolVersion) {
+        self.link = link
+        self.place = place
+        eventLoop = link.loop
+        localAddress = link.socket.localAddress
+        remoteAddress = link.socket.remoteAddress
+        security = settings.security
         self.version = version
         codec = version == .v5 && settings.codec == .snappy ? .lz4 : settings.codec
         requestLimit = min(max(settings.requestLimit, 1), 16_384)
-        requestTimeout = .nanoseconds(Int64(clamping: settings.requestTimeout))
+        requestTimeout = min(settings.requestTimeout, .max / 2)
         onEvent = settings.onEvent
         onDisconnect = settings.onDisconnect
         decoder = FrameDecoder(role: .client, bodyLimit: settings.frameLimit)
@@ -91,6 +98,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         // Twice as many as requests: a request that timed out keeps its stream until it is answered.
         slots = Array(repeating: Slot(), count: requestLimit * 2)
         freeStreams = slots.indices.reversed().map { Int16($0) }
+        sweepLater()
     }
 
     // MARK: Any thread
@@ -221,48 +229,37 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         }
         for waiter in waiters { waiter.resume() }
         eventLoop.execute {
-            guard self.context != nil else { return }
+            guard self.link != nil else { return }
             self.retirement = error
-            _ = self.eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: gracePeriod))) { self.fail(error) }
+            self.eventLoop.schedule(after: gracePeriod) { self.fail(error) }
             self.endIfRetired()
         }
     }
 
-    // MARK: Channel events
-
-    func handlerAdded(context: ChannelHandlerContext) {
-        self.context = context
-        let nanoseconds = min(max(requestTimeout.nanoseconds / 4, 10_000_000), 1_000_000_000)
-        let interval = TimeAmount.nanoseconds(nanoseconds)
-        sweeper = eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in
-            self.sweep()
-        }
+    /// Ends the connection unless `endHandshake` is called within so many nanoseconds.
+    func limitHandshake(to timeout: UInt64, orFail error: ClientError) {
+        eventLoop.execute { self.handshakeTimer = self.eventLoop.timer(after: timeout) { self.fail(error) } }
     }
 
-    func channelActive(context: ChannelHandlerContext) { isConnected = true }
+    func endHandshake() { eventLoop.execute { self.handshakeTimer?.cancel() } }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let buffer = unwrapInboundIn(data)
-        buffer.withUnsafeReadableBytes { decoder.append(ByteView($0)) }
+    // MARK: Events of the connection
+
+    func connection(_ connection: Connection, didReceive bytes: ByteView) {
+        decoder.append(bytes)
         do throws(ProtocolError) {
             while let frame = try decoder.next() { take(try ResponseMessage(frame)) }
         } catch {
             fail(ClientError(.protocolViolation, "invalid response from the server: \(error.message)"))
         }
+        release()
     }
 
-    func channelReadComplete(context: ChannelHandlerContext) { release() }
-
-    func channelInactive(context: ChannelHandlerContext) {
-        fail(ClientError(.connection, "the server closed the connection"))
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        fail(ClientError(.connection, "the connection broke: \(error)"))
-    }
-
-    func handlerRemoved(context: ChannelHandlerContext) {
-        fail(ClientError(.connection, "the connection is closed"))
+    func connection(_ connection: Connection, didCloseWith error: NetworkError?) {
+        guard let error else { return fail(ClientError(.connection, "the server closed the connection")) }
+        // Only a refusal of the handshake means wrong settings. After a damaged record, another connection may succeed.
+        let refusal = isStarted ? nil : security.tlsFailure(error, at: place)
+        fail(refusal ?? ClientError(.connection, "the connection broke: \(error)"))
     }
 
     // MARK: The loop
@@ -273,8 +270,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             outbox.pending = []
             return taken
         }
-        guard !pending.isEmpty, let context else { return failSubmissions(pending) }
-        let deadline = NIODeadline.now() + requestTimeout
+        guard !pending.isEmpty, let link else { return failSubmissions(pending) }
+        let deadline = eventLoop.now + requestTimeout
         for submission in pending {
             guard let stream = freeStreams.popLast() else {
                 answeredCount += 1
@@ -285,12 +282,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             slots[Int(stream)] = Slot(completion: submission.completion, deadline: deadline, number: submission.number)
             encoder.add(submission.request, stream: stream, isTraced: submission.isTraced)
         }
-        let buffer = encoder.withOutput { view in
-            var buffer = context.channel.allocator.buffer(capacity: view.count)
-            buffer.writeBytes(view.buffer)
-            return buffer
-        }
-        context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
+        encoder.withOutput { link.write($0) }
         if answeredCount > 0 { release() }
     }
 
@@ -306,7 +298,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             return
         }
         let index = Int(message.stream)
-        guard index >= 0, index < slots.count, slots[index].deadline != .distantFuture else {
+        guard index >= 0, index < slots.count, slots[index].deadline != .max else {
             // An error that answers no request in particular is about the connection.
             var sentence = "the server responded on unused stream \(index)"
             if case .error(let error) = message.response { sentence = error.message }
@@ -364,15 +356,22 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         fail(retirement)
     }
 
+    private func sweepLater() {
+        sweeper = eventLoop.timer(after: min(max(requestTimeout / 4, 10_000_000), 1_000_000_000)) {
+            self.sweepLater()
+            self.sweep()
+        }
+    }
+
     /// Gives up requests whose time is over.
     private func sweep() {
-        let now = NIODeadline.now()
+        let now = eventLoop.now
         for index in slots.indices where slots[index].deadline < now {
             guard let completion = slots[index].completion else { continue }
             slots[index].completion = nil
             lateCount += 1
             answeredCount += 1
-            let seconds = Double(requestTimeout.nanoseconds) / 1e9
+            let seconds = Double(requestTimeout) / 1e9
             let sentence = "timed out after \(seconds) s; the statement may still be applied"
             completion(.failure(ClientError(.timeout, sentence)))
         }
@@ -384,8 +383,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
 
     /// Ends the connection, and with it all requests.
     private func fail(_ error: ClientError) {
-        guard let context else { return }
-        self.context = nil
+        guard let link else { return }
+        self.link = nil
         sweeper?.cancel()
         let (pending, waiters) = outbox.withLock { outbox in
             outbox.failure = error
@@ -401,7 +400,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         }
         for submission in pending { submission.completion(.failure(error.unsent)) }
         for waiter in waiters { waiter.resume() }
-        if isConnected { onDisconnect?() }
-        context.close(promise: nil)
+        onDisconnect?()
+        link.close()
     }
 }

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CQLProtocol
-internal import NIOCore
-internal import NIOPosix
+internal import Reactor
 
 /// Opens one connection to each shard of the node that a first connection has reached.
 ///
@@ -12,7 +11,7 @@ struct ShardDialer {
     let settings: ClientSettings
     let first: ClientConnection.Greeted
     let sharding: ClientConnection.Sharding
-    let group: MultiThreadedEventLoopGroup
+    let group: LoopGroup
 
     /// The connections in shard order, `first` among them.
     ///

@@ -4,8 +4,6 @@ package import BSON
 internal import Client
 internal import DocumentDriver
 internal import MongoProtocol
-internal import NIOCore
-internal import NIOPosix
 internal import Synchronization
 package import TholosClient
 
@@ -95,7 +93,7 @@ final class DocumentPool: DocumentTransport {
     private func exchange(_ request: CommandRequest, with host: String, wait: Duration) async throws(TholosError) -> Document {
         guard !Task.isCancelled else { throw .cancelled }
         let client = try takeClient(of: host)
-        let timeout = TimeAmount.nanoseconds(Int64(cluster.settings.requestTimeout)) + TimeAmount(wait)
+        let timeout = Duration.nanoseconds(cluster.settings.requestTimeout) + wait
         let result: Result<Document, TholosError>
         let isNodesFault: Bool
         do {
@@ -130,14 +128,12 @@ final class DocumentPool: DocumentTransport {
         var handshake = DocumentClient.Handshake()
         handshake.connectMilliseconds = Int64(cluster.settings.connectTimeout / 1_000_000)
         handshake.portName = "documentPort:"
-        // The shared group never shuts down, so a request may outlive `close`.
         return DocumentClient(
             host: host,
             port: port,
             timeoutSeconds: Int(cluster.settings.requestTimeout / 1_000_000_000),
             security: cluster.settings.security,
-            handshake: handshake,
-            group: MultiThreadedEventLoopGroup.singleton
+            handshake: handshake
         )
     }
 

@@ -21,6 +21,9 @@ final class AnswerRace: Sendable {
     /// How many attempts there were: no more begin when there is an answer.
     var attempts: Int { state.withLock { $0.begun } }
 
+    /// Whether another attempt would begin.
+    var isOpen: Bool { state.withLock { $0.answer == nil && !$0.isCancelled } }
+
     /// Begins an attempt, unless there is an answer already or nobody waits for it any more.
     func begin(_ attempt: @escaping @Sendable () async -> Answer) {
         state.withLock { state in

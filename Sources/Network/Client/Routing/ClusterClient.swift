@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import CQLProtocol
-internal import Ring
 internal import Environment
 package import Model
-internal import NIOCore
-internal import NIOPosix
+internal import Reactor
+internal import Ring
 internal import Synchronization
 
 /// A client of a cluster: sends each request to a node that has what it is about, and there to the shard.
@@ -76,7 +75,8 @@ package final class ClusterClient: Sendable {
 
     package let settings: ClientSettings
     let routing: RoutingSettings
-    let group: MultiThreadedEventLoopGroup
+    let group: LoopGroup
+    private let clock: SystemClock = SystemClock()
     let dataCenter: String
     /// This machine's address, as the first node sees it.
     let localHost: String
@@ -87,7 +87,7 @@ package final class ClusterClient: Sendable {
         _ routing: RoutingSettings,
         _ dataCenter: String,
         _ localHost: String,
-        _ group: MultiThreadedEventLoopGroup
+        _ group: LoopGroup
     ) {
         var settings = settings
         // Nodes are found by address, which their certificates need not name. One for a host that the user named will do too.
@@ -117,7 +117,7 @@ package final class ClusterClient: Sendable {
         _ routing: RoutingSettings = RoutingSettings(),
         threads: Int = 1
     ) async throws(ClientError) -> ClusterClient {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: threads)
+        let group = try LoopGroup.forClient(threads: threads)
         do throws(ClientError) {
             var single = settings
             single.connections = .count(1)
@@ -144,7 +144,7 @@ package final class ClusterClient: Sendable {
             }
             return client
         } catch {
-            try? await group.shutdownGracefully()
+            await group.shutdown()
             throw error
         }
     }
@@ -174,7 +174,7 @@ package final class ClusterClient: Sendable {
             task.cancel()
             await task.value
         }
-        try? await group.shutdownGracefully()
+        await group.shutdown()
     }
 
     /// Does something beside requests, unless the client is closed.
@@ -210,7 +210,7 @@ package final class ClusterClient: Sendable {
 
     /// Prepares a statement, on one node: the others do so when they meet it first.
     package func prepare(_ text: String, keyspace: String? = nil) async throws(ClientError) -> PreparedStatement {
-        let start = NIODeadline.now()
+        let start = clock.monotonicNanoseconds()
         var failure: ClientError
         repeat {
             failure = unreachable
@@ -344,8 +344,8 @@ package final class ClusterClient: Sendable {
     }
 
     /// Pauses before all nodes are tried again; false if the failure is not that of a restart, or has lasted too long.
-    private func awaitReconnect(after error: ClientError, since start: NIODeadline) async throws(ClientError) -> Bool {
-        guard error.isOfRestart, (NIODeadline.now() - start).nanoseconds < routing.reconnectWait else { return false }
+    private func awaitReconnect(after error: ClientError, since start: UInt64) async throws(ClientError) -> Bool {
+        guard error.isOfRestart, clock.monotonicNanoseconds() - start < routing.reconnectWait else { return false }
         // tidy: sleep: a client is outside of the simulator
         do { try await Task.sleep(nanoseconds: Self.retryDelayMin) } catch { throw .cancelled }
         guard !state.withLock({ $0.isClosed }) else { throw .closed }
@@ -354,7 +354,7 @@ package final class ClusterClient: Sendable {
 
     /// The nodes to try, one after the other, and after how many nanoseconds a second one is asked, too.
     private func ways(_ partition: Partition?, mayHedge: Bool) -> (ways: [Way], hedgeAfter: UInt64?) {
-        let now = NIODeadline.now().uptimeNanoseconds
+        let now = clock.monotonicNanoseconds()
         return state.withLock { state in
             var indices: [Int] = []
             if let partition {
@@ -385,7 +385,7 @@ package final class ClusterClient: Sendable {
         mayHedge: Bool,
         _ send: @escaping Send
     ) async throws(ClientError) -> ResponseMessage {
-        let start = NIODeadline.now()
+        let start = clock.monotonicNanoseconds()
         var unknownOutcome: ClientError?
         while true {
             switch await tryEachNode(partition, isIdempotent, isDivisible, mayHedge: mayHedge, &unknownOutcome, send) {
@@ -431,7 +431,7 @@ package final class ClusterClient: Sendable {
 
     /// Sends a request to a node, and notes how that went.
     private func attempt(_ way: Way, _ send: Send) async -> AnswerRace.Answer {
-        let start = NIODeadline.now().uptimeNanoseconds
+        let start = clock.monotonicNanoseconds()
         note(way.id) { router, index, _ in router.asked(index) }
         let answer: AnswerRace.Answer
         do throws(ClientError) {
@@ -439,7 +439,7 @@ package final class ClusterClient: Sendable {
         } catch {
             answer = .failure(error)
         }
-        let now = NIODeadline.now().uptimeNanoseconds
+        let now = clock.monotonicNanoseconds()
         var error: ClientError?
         if case .failure(let failure) = answer { error = failure }
         note(way.id) { router, index, latencies in
@@ -467,11 +467,10 @@ package final class ClusterClient: Sendable {
     ) async -> (AnswerRace.Answer, attempts: Int) {
         let race = AnswerRace()
         race.begin { await self.attempt(first, send) }
-        let timer = group.next().scheduleTask(in: .nanoseconds(Int64(clamping: delay))) { [self] in
-            guard state.withLock({ $0.hedges.spend() }) else { return }
+        group.next().schedule(after: delay) { [self, weak race] in
+            guard let race, race.isOpen, state.withLock({ $0.hedges.spend() }) else { return }
             race.begin { await self.attempt(second, send) }
         }
-        defer { timer.cancel() }
         let answer = await race.wait()
         return (answer, race.attempts)
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import NIOCore
+package import Reactor
 
 /// How a client logs in and encrypts, on any of a node's ports.
 package struct ConnectionSecurity: Sendable {
@@ -44,21 +44,18 @@ package struct ConnectionSecurity: Sendable {
         )
     }
 
-    /// Completes the TLS handshake on a connected channel, and verifies the server.
-    ///
-    /// Does nothing without TLS.
-    ///
-    /// Nothing may have been written to the channel. It is closed on failure.
-    package func startTLS(
-        on channel: any Channel,
-        host: String,
-        port: Int,
-        timeout: TimeAmount
-    ) async throws(ClientError) -> TLSSession {
-        let session: TLSSession = TLSSession(place: Self.place(host, port))
-        try await tls?.start(session, on: channel, hosts: [host] + trustedNames.filter { $0 != host }, timeout: timeout)
-        return session
+    /// A dialer that completes the TLS handshake and verifies the server, if TLS is on. The timeouts are in nanoseconds.
+    package func dialer(host: String, port: Int, timeout: UInt64, handshakeTimeout: UInt64 = 10_000_000_000) -> Dialer {
+        var dialer = Dialer(.host(host, port: port), timeout: timeout, options: Dialer.livenessOptions)
+        tls?.secure(&dialer, hosts: [host] + trustedNames.filter { $0 != host }, timeout: handshakeTimeout)
+        return dialer
     }
+
+    /// Nil for an error that is not of TLS.
+    ///
+    /// In TLS 1.3 a server rejects a client's certificate after the client's handshake is complete. So the error that ends an open
+    /// connection may be of TLS, too.
+    package func tlsFailure(_ error: NetworkError, at place: String) -> ClientError? { tls?.explain(error, at: place) }
 
     package static func place(_ host: String, _ port: Int) -> String {
         host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
