@@ -4,17 +4,15 @@ internal import Access
 internal import Bytes
 internal import CQLProtocol
 internal import Environment
-internal import NIOCore
+internal import Reactor
+internal import TLS
 
 /// One connection of a CQL server: bytes to requests, responses to bytes, and the handshake.
 ///
 /// Responses of one turn of the loop leave in one write. Reading stops while too much is in work
 /// or unread by the client.
-final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unchecked Sendable {
+final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
     // Owner: the connection's event loop. Only `server` and `connection` are for all, and `inbox` under its lock.
-    typealias InboundIn = ByteBuffer
-    typealias OutboundIn = ByteBuffer
-    typealias OutboundOut = ByteBuffer
 
     private enum Phase {
         case open
@@ -52,23 +50,19 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     private static let writeThreshold = 256 << 10
     /// Rows of more bytes than this are encoded before the inbox is locked, for which the connection's loop may have to wait.
     static let inboxThreshold = 16 << 10
-    /// What was sent in more bytes than this doesn't leave its memory to what is sent next.
-    private static let keptCapacity = 16 << 10
     /// A client with so many requests in work gains more by fewer writes than by having each answer at once.
     private static let manyRequests = 4
-    /// Input of at most this many bytes may wait for the shard's `ConnectionBatch`.
-    private static let batchedMax: Int = 4096
     /// A connection has at most this many requests in work while the answer space is full: short answers need no room.
     private static let throttledRequestMax: Int = 32
     /// The connections of a shard keep at most this many bytes of buffers for their next long messages.
     private static let keptByteMax: Int = 8 << 20
-    /// How long a client has to close after the last bytes were sent.
-    private static let lingerTime = TimeAmount.seconds(2)
+    /// Paced connections take their turns for at most this many nanoseconds between two polls.
+    private static let pacedTimeMax: UInt64 = 60_000
 
     let server: CQLServer.Core
     let connection: CQLConnection
     private let handler: any CQLRequestHandler
-    let eventLoop: any EventLoop
+    let eventLoop: EventLoop
     /// Where the requests of all connections of the shard count.
     private let requestSpace: RequestSpace
     /// What a long request takes there of which only a part has come.
@@ -79,19 +73,13 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     private var inbox = Inbox()
     private let inboxLock = Lock()
 
-    private var context: ChannelHandlerContext?
-    private var socket: SocketWriter?
-    private let batch: ConnectionBatch
-    /// Whether input waits for `takeArrived`.
-    private var isBatched: Bool = false
+    private let link: Connection
     private var phase = Phase.open
     private var decoder: FrameDecoder
     private var encoder = FrameEncoder()
-    /// What was sent last. Mostly the channel is done with it when there is more to send, which then has the same memory.
-    private var outgoing = ByteBuffer()
     private var isStarted = false
     private var login: Login = .done
-    private var loginTimer: Scheduled<Void>?
+    private var loginTimer: LoopTimer?
     private var throwsOnOverload = false
     private var events: Set<EventType> = []
     private var requestCount = 0
@@ -99,11 +87,6 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     /// How many requests have come.
     private(set) var takenCount = 0
     private var inputIsClosed = false
-    /// Whether the last bytes have gone to the system, after which the connection ends.
-    private var lastIsSent = false
-    /// Whether the client's unread responses are under the limit, as the channel has said last. To ask it for each request
-    /// takes longer than all that the connection does for it.
-    private var isWritable = true
     /// Whether frames may be left that a pause has kept from being taken.
     private var isHeldUp = false
     private var isInRead = false
@@ -114,152 +97,85 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     /// Whether other shards may have more answers in a moment. They don't if all that wait to be sent are to writes: those come
     /// when logs have synced, here or on other nodes.
     private var othersMayAnswer = false
-    private var readIsDue = false
     /// The bytes that count in the answer space until the client has taken them.
     private var unsentCountedBytes: Int = 0
     /// Whether the answer space is full; asked at most once for the requests that are taken together.
     private var isAnswerSpaceFull: Bool?
     /// This connection's part of its registry's `keptByteCount`.
     private var keptByteCount: Int = 0
-    private var reader = ReaderWatch()
-    private var stallTimer: Scheduled<Void>?
-    private var arrivalTimer: Scheduled<Void>?
-    private var shrinkTimer: Scheduled<Void>?
+    private var stallTimer: LoopTimer?
+    private var arrivalTimer: LoopTimer?
+    private var shrinkTimer: LoopTimer?
 
-    init(server: CQLServer.Core, connection: CQLConnection, eventLoop: any EventLoop) {
+    init(server: CQLServer.Core, connection: CQLConnection, link: Connection) {
         self.server = server
         self.connection = connection
         handler = server.handler(ofShard: connection.shard)
         requestSpace = server.registry(connection.shard).requestSpace
-        batch = server.listener.loops.executors[connection.shard].batch
-        self.eventLoop = eventLoop
+        self.link = link
+        eventLoop = link.loop
         self.decoder = FrameDecoder(role: .server, bodyLimit: Self.greetingMax)
+        if server.settings.authenticator != nil { requireLogin() }
     }
 
     var id: UInt64 { connection.id }
 
     /// The connection as tools see it.
     var facts: CQLConnectionFacts {
-        CQLConnectionFacts(connection: connection, requestCount: takenCount, inWorkCount: requestCount, tlsVersion: context?.tlsVersion)
+        let tlsVersion = link.tlsVersion?.rawValue
+        return CQLConnectionFacts(connection: connection, requestCount: takenCount, inWorkCount: requestCount, tlsVersion: tlsVersion)
     }
 
-    // MARK: Channel events
-
-    func handlerAdded(context: ChannelHandlerContext) {
-        self.context = context
-        socket = SocketWriter(context.channel)
-        server.registry(connection.shard).add(self)
-        guard server.settings.authenticator != nil else { return }
+    private func requireLogin() {
         login = .needed
         decoder.isBeforeLogin = true
         connection.become(.anonymous)
-        loginTimer = eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: server.settings.loginTimeout))) { self.close() }
+        loginTimer = eventLoop.timer(after: server.settings.loginTimeout) { self.close() }
     }
 
-    func handlerRemoved(context: ChannelHandlerContext) { closed() }
+    // MARK: Events of the connection
 
-    func channelInactive(context: ChannelHandlerContext) {
-        closed()
-        context.fireChannelInactive()
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard phase == .open || phase == .draining else { return }
-        let buffer = unwrapInboundIn(data)
-        buffer.withUnsafeReadableBytes { decoder.append(ByteView($0)) }
+    func connection(_ link: Connection, didReceive bytes: ByteView) {
+        decoder.append(bytes)
         isInRead = true
-        guard !isBatched, requestCount == 0, buffer.readableBytes <= Self.batchedMax, socket?.isDirect == true else {
-            isBatched = false
-            return process()
-        }
-        isBatched = true
-        batch.add(arrived: self)
-    }
-
-    func channelReadComplete(context: ChannelHandlerContext) {
-        if !isBatched { endRead() }
-    }
-
-    /// Takes the requests that have waited for the batch.
-    func takeArrived() {
-        guard isBatched else { return }
-        isBatched = false
         process()
-        endRead()
-        // The channel was told to read on before the length of the next request was known.
-        if decoder.awaitedCount > Self.shortMax, let context { read(context: context) }
-    }
-
-    private func endRead() {
         isInRead = false
         if decoder.isGrown { shrinkLater() }
         // Who waits for nothing more has all answers at once, even if earlier ones were to leave with those of other shards.
-        if requestCount == 0 { flushLast() } else if encoder.pendingCount > 0 { scheduleFlush() }
+        if requestCount == 0 { link.flushLater() } else if encoder.pendingCount > 0 { scheduleFlush() }
+        if pauses() { link.isReadingPaused = true } else { readOn() }
     }
 
-    func read(context: ChannelHandlerContext) {
-        if pauses() { readIsDue = true } else { readOn(context) }
-    }
-
-    func channelWritabilityChanged(context: ChannelHandlerContext) {
-        isWritable = context.channel.isWritable
-        if isWritable {
-            // Before the end each byte that is left is waited for.
-            if phase != .closing, unsentCountedBytes == 0 {
-                stallTimer?.cancel()
-                stallTimer = nil
-            }
-            resume()
-            // Who is taking requests looks when they are taken.
-            if !isProcessing { finishIfDone() }
-        } else {
-            watchReader()
-        }
-        context.fireChannelWritabilityChanged()
+    func connectionBecameWritable(_ link: Connection) {
+        if unsentCountedBytes == 0 { stallTimer.take()?.cancel() }
+        resume()
+        finishIfDone()
     }
 
     /// Cuts the client off once it has taken nothing for the whole timeout.
     private func watchReader() {
         guard stallTimer == nil else { return }
-        _ = reader.hasTakenMore(unread: unreadByteCount)
-        lookAtReaderLater()
-    }
-
-    private func lookAtReaderLater() {
-        stallTimer = eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: server.settings.stallTimeout))) {
-            if self.reader.hasTakenMore(unread: self.unreadByteCount) {
-                self.lookAtReaderLater()
-            } else {
-                self.context?.close(promise: nil)
-            }
+        let before = link.sentByteCount
+        stallTimer = eventLoop.timer(after: server.settings.stallTimeout) {
+            self.stallTimer = nil
+            if self.link.sentByteCount > before { self.watchReader() } else { self.close() }
         }
     }
 
-    private var unreadByteCount: Int { context?.channel.unsentByteCount ?? 0 }
-
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        guard case .inputClosed? = event as? ChannelEvent else {
-            return context.fireUserInboundEventTriggered(event)
-        }
-        takeArrived()
+    func connectionDidEndInput(_ link: Connection) {
         inputIsClosed = true
         connection.abandoned.set()
-        if phase != .closing {
-            finishIfDone()
-        } else if lastIsSent {
-            context.close(promise: nil)
-        }
+        finishIfDone()
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        context.close(promise: nil)
+    func connectionShouldFlush(_ link: Connection) {
+        flushIsScheduled = false
+        flush()
+        finishIfDone()
     }
 
-    private func closed() {
-        guard phase != .closed else { return }
+    func connection(_ link: Connection, didCloseWith error: NetworkError?) {
         phase = .closed
-        context = nil
-        socket = nil
         stallTimer?.cancel()
         shrinkTimer?.cancel()
         loginTimer?.cancel()
@@ -280,7 +196,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         // Not in a constant: the settings would be copied as a whole.
         if (requestCount >= server.settings.requestLimit && !throwsOnOverload)
             || requestByteCount >= server.settings.requestByteLimit
-            || !isWritable || login == .checking || isPaced
+            || !link.isWritable || login == .checking || isPaced
         {
             return true
         }
@@ -311,25 +227,24 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     }
 
     /// Reads what comes next. If that is the rest of a long request, there is room for all of it from now on.
-    private func readOn(_ context: ChannelHandlerContext) {
-        readIsDue = false
+    private func readOn() {
+        link.isReadingPaused = false
         if phase == .open, arrivingByteCount == 0, decoder.awaitedCount > Self.shortMax {
             arrivingByteCount = max(decoder.awaitedCount, decoder.expandedCount)
             requestSpace.take(arrivingByteCount)
             watchArrival()
         }
-        context.read()
     }
 
     /// Cuts the client off once it has sent nothing more of a long request for the whole timeout: others wait for its room.
     private func watchArrival() {
         let before = decoder.bufferedCount
         arrivalTimer?.cancel()
-        arrivalTimer = eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: server.settings.stallTimeout))) {
-            if self.readIsDue || self.decoder.bufferedCount > before {
+        arrivalTimer = eventLoop.timer(after: server.settings.stallTimeout) {
+            if self.link.isReadingPaused || self.decoder.bufferedCount > before {
                 self.watchArrival()
             } else {
-                self.context?.close(promise: nil)
+                self.close()
             }
         }
     }
@@ -351,13 +266,12 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     /// Takes and reads no more requests for a while. On the event loop.
     func pause(for nanoseconds: UInt64) {
         isPaced = true
-        eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: nanoseconds))) { self.endPause() }
+        eventLoop.schedule(after: nanoseconds) { self.endPause() }
     }
 
     private func endPause() {
         // The timers of several paced connections may be due together; the sockets are polled between their turns.
-        let slicer: TimeSlicer = server.listener.loops.executors[connection.shard].slicer
-        guard !slicer.isOver(.microseconds(60)) else { return slicer.hold(in: .short) { self.endPause() } }
+        guard eventLoop.timeSincePoll < Self.pacedTimeMax else { return eventLoop.afterPoll { self.endPause() } }
         isPaced = false
         resume()
         finishIfDone()
@@ -546,7 +460,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         _ add: (inout FrameEncoder) -> Void
     ) {
         // A huge one is sent in a later turn, when its caller has freed the rows.
-        if eventLoop.inEventLoop, !isHuge {
+        if eventLoop.isCurrent, !isHuge {
             requestCount -= 1
             requestByteCount -= responder.requestByteCount
             requestSpace.giveBack(responder.requestByteCount)
@@ -574,7 +488,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         inbox.requestByteCount += responder.requestByteCount
         let isFirst = inbox.requestCount == 1
         inboxLock.unlock()
-        if isFirst { Outbox.post(to: eventLoop) { self.emptyInbox() } }
+        if isFirst { eventLoop.execute { self.emptyInbox() } }
     }
 
     private func emptyInbox() {
@@ -605,17 +519,17 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         guard !isProcessing else { return scheduleFlush() }
         resume()
         // The last answers leave at once, with all that was answered before them.
-        if requestCount == 0 { flushLast() } else { scheduleFlush() }
+        if requestCount == 0 { link.flushLater() } else { scheduleFlush() }
     }
 
     /// Goes on after a pause, if there was one.
     private func resume() {
-        guard isHeldUp || readIsDue, !pauses(), let context else { return }
+        guard isHeldUp || link.isReadingPaused, phase != .closed, !pauses() else { return }
         process()
-        guard readIsDue, !pauses() else { return }
+        guard link.isReadingPaused, !pauses() else { return }
         // The client couldn't send anything meanwhile.
         if arrivingByteCount > 0 { watchArrival() }
-        readOn(context)
+        readOn()
     }
 
     /// Sends an event if the client asked for its kind.
@@ -629,85 +543,43 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     private func scheduleFlush() {
         guard !isInRead, !flushIsScheduled else { return }
         flushIsScheduled = true
-        if flushesWithOthers() { return }
-        eventLoop.execute {
-            if self.requestCount == 0 { return self.flushAsScheduled() }
-            // The turn may have got something for other shards since.
-            if self.flushesWithOthers() { return }
-            // What other shards have answered meanwhile stands behind this in the loop's queue, and leaves in the same write.
-            self.eventLoop.execute { self.flushAsScheduled() }
-        }
+        if !flushesWithOthers() { link.flushLater() }
     }
 
     /// Leaves the flush to when other shards have had the time to answer what they are given in this turn, if they are given
     /// something and the client has more to wait for anyway.
     private func flushesWithOthers() -> Bool {
         guard othersMayAnswer, requestCount >= Self.manyRequests else { return false }
-        return Outbox.whenReturned { self.flushAsScheduled() }
-    }
-
-    /// Sends the answers of a client that waits for no others.
-    private func flushLast() {
-        if socket?.isDirect == true { batch.add(answered: self) } else { flushAsScheduled() }
-    }
-
-    func flushAsScheduled() {
-        flushIsScheduled = false
-        flush()
-        finishIfDone()
+        return eventLoop.whenReturned { self.link.flushLater() }
     }
 
     private func flush() {
         othersMayAnswer = false
-        guard encoder.pendingCount > 0, phase != .closed, let rest = sendOutput(), let context else { return }
-        let byteCount = rest.readableBytes
+        guard encoder.pendingCount > 0, phase != .closed else { return }
+        let before = link.unsentByteCount
+        encoder.withOutput { link.write($0) }
+        if encoder.isGrown { shrinkLater() }
+        let unsent = link.unsentByteCount
+        guard unsent > before else { return }
         // Who reads slowly may have a thousand short ones, too.
-        let isCounted = byteCount >= AnswerSpace.step || !isWritable || unreadByteCount >= AnswerSpace.step
-        let sent = isCounted ? countedPromise(byteCount) : nil
-        context.writeAndFlush(wrapOutboundOut(rest), promise: sent)
-        if unsentCountedBytes > 0, phase != .closed { watchReader() }
+        if unsent >= AnswerSpace.step || !link.isWritable { countUntilSent(unsent - before) }
     }
 
     /// Counts what is sent among the node's answers until the system has taken all of it, or the client is gone.
-    private func countedPromise(_ byteCount: Int) -> EventLoopPromise<Void> {
-        let space = server.settings.answerSpace
-        let sent = eventLoop.makePromise(of: Void.self)
-        space.take(byteCount)
+    private func countUntilSent(_ byteCount: Int) {
+        server.settings.answerSpace.take(byteCount)
         unsentCountedBytes += byteCount
-        sent.futureResult.whenComplete { _ in
-            space.giveBack(byteCount)
-            self.noteSent(byteCount)
-        }
-        return sent
+        link.whenSent { self.noteSent(byteCount) }
+        watchReader()
     }
 
     private func noteSent(_ byteCount: Int) {
+        server.settings.answerSpace.giveBack(byteCount)
         unsentCountedBytes -= byteCount
         guard unsentCountedBytes == 0, phase == .open || phase == .draining else { return }
-        if isWritable { stallTimer.take()?.cancel() }
-        guard isHeldUp || readIsDue else { return }
-        // Not at once: this may be the middle of a flush.
-        eventLoop.execute {
-            self.resume()
-            self.finishIfDone()
-        }
-    }
-
-    /// Gives the socket what it takes of the encoder's output, and returns the rest for the channel, if there is any.
-    private func sendOutput() -> ByteBuffer? {
-        let hasRest = encoder.withOutput { view in
-            reader.sentByteCount += view.count
-            let rest = socket?.send(view) ?? view
-            guard !rest.isEmpty else { return false }
-            outgoing.clear(minimumCapacity: rest.count)
-            outgoing.writeBytes(rest.buffer)
-            return true
-        }
-        if encoder.isGrown { shrinkLater() }
-        guard hasRest else { return nil }
-        let output = outgoing
-        if output.storageCapacity > Self.keptCapacity { outgoing = ByteBuffer() }
-        return output
+        if link.isWritable { stallTimer.take()?.cancel() }
+        resume()
+        finishIfDone()
     }
 
     /// Whether the connection has memory that only long requests and responses need.
@@ -719,8 +591,7 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         guard phase != .closed else { return }
         if noteKept(bufferCapacity) > Self.keptByteMax { shrink() }
         guard shrinkTimer == nil else { return }
-        let time = TimeAmount.nanoseconds(Int64(clamping: server.settings.longMessageMemoryTime))
-        shrinkTimer = eventLoop.scheduleTask(in: time) {
+        shrinkTimer = eventLoop.timer(after: server.settings.longMessageMemoryTime) {
             self.shrinkTimer = nil
             self.shrink()
             // What waited to be sent, or for its end to come, keeps its memory until the next time.
@@ -752,13 +623,12 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
     /// Refuses new requests; closes once those in work are answered.
     func drain() {
         if phase == .open { phase = .draining }
-        takeArrived()
         flush()
         finishIfDone()
     }
 
     /// Closes at once.
-    func close() { context?.close(promise: nil) }
+    func close() { link.close() }
 
     private func finishIfDone() {
         // What a client has sent before it closed its side is answered, too, if a pause has held it up.
@@ -766,30 +636,14 @@ final class CQLConnectionHandler: ChannelDuplexHandler, ServedConnection, @unche
         if isEnding, requestCount == 0 { finish() }
     }
 
-    /// Sends what is left, then closes. Input is read on, so that the system does not answer it
-    /// with a reset, which would take the last response from the client.
+    /// Sends what is left, then closes.
     private func finish() {
-        guard let context, phase == .open || phase == .draining else { return }
+        guard phase == .open || phase == .draining else { return }
         phase = .closing
         endArrival()
-        let channel = context.channel
-        let eventLoop = eventLoop
-        let sent = eventLoop.makePromise(of: Void.self)
-        context.writeAndFlush(wrapOutboundOut(sendOutput() ?? ByteBuffer()), promise: sent)
+        flush()
+        link.finish()
         // It would go on until the client's process ends, if that doesn't read.
-        if phase == .closing { watchReader() }
-        sent.futureResult.whenComplete { _ in
-            self.lastIsSent = true
-            if self.inputIsClosed {
-                channel.close(promise: nil)
-                return
-            }
-            channel.close(mode: .output, promise: nil)
-            eventLoop.scheduleTask(in: Self.lingerTime) { channel.close(promise: nil) }
-        }
-        if readIsDue {
-            readIsDue = false
-            context.read()
-        }
+        watchReader()
     }
 }

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import CQLProtocol
-internal import NIOCore
-internal import NIOPosix
+package import Reactor
 internal import Synchronization
 
 /// Listens for CQL clients and puts each connection on a shard's event loop.
@@ -10,7 +9,7 @@ package final class CQLServer: Sendable {
     /// What the connections of a server share.
     final class Core: Sendable {
         let settings: CQLServerSettings
-        let loops: ShardLoops
+        let loops: LoopGroup
         /// Of each shard.
         private let handlers: [any CQLRequestHandler]
         let listener: ClientListener<CQLConnectionHandler>
@@ -20,7 +19,7 @@ package final class CQLServer: Sendable {
         init(
             settings: CQLServerSettings,
             handler: any CQLRequestHandler,
-            loops: ShardLoops,
+            loops: LoopGroup,
             requestCounts: [Int] = []
         ) {
             self.settings = settings
@@ -42,17 +41,10 @@ package final class CQLServer: Sendable {
 
         func registry(_ shard: Int) -> ConnectionRegistry<CQLConnectionHandler> { listener.registry(shard) }
 
-        /// Makes an accepted connection a CQL one. Called on the channel's loop.
-        func initialize(_ channel: any Channel) throws {
-            let client = try listener.admit(channel)
+        /// Makes the handler of an accepted connection. Called on the connection's loop.
+        func makeHandler(_ link: Connection, _ client: AcceptedClient) -> CQLConnectionHandler {
             let connection = CQLConnection(id: client.id, shard: client.shard, remoteAddress: client.remoteAddress)
-            try channel.pipeline.syncOperations.addHandler(
-                CQLConnectionHandler(
-                    server: self,
-                    connection: connection,
-                    eventLoop: channel.eventLoop
-                )
-            )
+            return CQLConnectionHandler(server: self, connection: connection, link: link)
         }
     }
 
@@ -76,7 +68,7 @@ package final class CQLServer: Sendable {
     /// - Throws: `TransportError` when a port cannot be had.
     package static func start(
         _ settings: CQLServerSettings,
-        on loops: ShardLoops,
+        on loops: LoopGroup,
         handler: any CQLRequestHandler,
         requestCounts: [Int] = []
     ) async throws -> CQLServer {
@@ -110,7 +102,7 @@ package final class CQLServer: Sendable {
         steers: Bool
     ) throws -> PortListener {
         try core.listener.bind(host: core.settings.host, port: port, for: "CQL", speaking: .cql, isShardAware: steers) {
-            try core.initialize($0)
+            core.makeHandler($0, $1)
         }
     }
 
@@ -129,9 +121,7 @@ package final class CQLServer: Sendable {
         var facts: [CQLShardFacts] = []
         for (shard, executor) in core.loops.executors.enumerated() {
             let core = core
-            let found = executor.eventLoop.makePromise(of: CQLShardFacts.self)
-            executor.execute { found.succeed(core.registry(shard).facts) }
-            if let own = try? await found.futureResult.get() { facts.append(own) }
+            if let own = await executor.run({ core.registry(shard).facts }) { facts.append(own) }
         }
         return facts
     }

@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import NIOCore
-internal import NIOPosix
+internal import Reactor
 internal import Synchronization
 
 /// A client's connection as its listener sees it.
 ///
 /// Used on the connection's event loop only.
-protocol ServedConnection: AnyObject, Sendable {
+protocol ServedConnection: ConnectionDelegate, Sendable {
     var id: UInt64 { get }
-    var eventLoop: any EventLoop { get }
+    var eventLoop: EventLoop { get }
     /// How many requests have arrived.
     var takenCount: Int { get }
     /// Resumes a connection that waited in its shard's `RequestSpace`.
@@ -21,27 +20,26 @@ protocol ServedConnection: AnyObject, Sendable {
 }
 
 /// What the client ports of every protocol have in common: binding, the limits on connections and memory, and a graceful stop.
-final class ClientListener<Connection: ServedConnection>: Sendable {
-    let loops: ShardLoops
+final class ClientListener<Served: ServedConnection>: Sendable {
+    let loops: LoopGroup
     let notices: RareNotices
     private let ownQuota: ConnectionQuota
     private let sharedQuota: ConnectionQuota?
     private let tls: ServerTLS?
     /// A connection stops being writable above this many unsent bytes.
-    let watermark: ChannelOptions.Types.WriteBufferWaterMark
-    private let registries: [ConnectionRegistry<Connection>]
+    private let highWatermark: Int
+    private let registries: [ConnectionRegistry<Served>]
     private let nextID = Atomic<UInt64>(1)
     private let isClosed = Atomic(false)
 
     /// - Parameter requestCounts: the requests that an earlier listener has served, by shard.
-    init(_ limits: some ListenerLimits, loops: ShardLoops, requestCounts: [Int] = []) {
+    init(_ limits: some ListenerLimits, loops: LoopGroup, requestCounts: [Int] = []) {
         self.loops = loops
         notices = RareNotices(limits.notice)
         ownQuota = ConnectionQuota(limit: limits.connectionLimit, origin: "set by native_transport_max_concurrent_connections")
         sharedQuota = limits.sharedQuota
         tls = limits.tls
-        let high = max(limits.responseByteLimit, 2)
-        watermark = .init(low: high / 2, high: high)
+        highWatermark = limits.responseByteLimit
         registries = (0..<loops.count).map { shard in
             ConnectionRegistry(
                 requestCount: shard < requestCounts.count ? requestCounts[shard] : 0,
@@ -52,14 +50,14 @@ final class ClientListener<Connection: ServedConnection>: Sendable {
 
     var connectionCount: Int { ownQuota.count }
 
-    func registry(_ shard: Int) -> ConnectionRegistry<Connection> { registries[shard] }
+    func registry(_ shard: Int) -> ConnectionRegistry<Served> { registries[shard] }
 
     /// Opens a port.
     ///
     /// - Parameters:
     ///   - name: what the port is for, in the error.
     ///   - isShardAware: whether a client's own port chooses its shard.
-    ///   - initialize: adds the protocol's handler to an accepted channel, on that channel's loop.
+    ///   - makeHandler: makes the protocol's handler of an accepted connection, on that connection's loop.
     /// - Throws: `TransportError` when the port can't be bound.
     func bind(
         host: String,
@@ -67,14 +65,11 @@ final class ClientListener<Connection: ServedConnection>: Sendable {
         for name: String,
         speaking wire: ClientProtocol,
         isShardAware: Bool = false,
-        initialize: @escaping @Sendable (any Channel) throws -> Void
+        makeHandler: @escaping @Sendable (Connection, AcceptedClient) -> Served
     ) throws -> PortListener {
         do {
-            return try PortListener(address: .makeAddressResolvingHost(host, port: port), name: name, notices: notices) { socket in
-                self.accept(socket, for: name, isShardAware: isShardAware) { channel in
-                    try self.tls?.protect(channel, speaking: wire)
-                    try initialize(channel)
-                }
+            return try PortListener(address: SocketAddress.resolve(host, port: port)[0], name: name, notices: notices) { socket in
+                self.accept(socket, for: name, isShardAware: isShardAware) { self.serve($0, speaking: wire, makeHandler) }
             }
         } catch {
             throw TransportError.cannotListen(for: name, on: "\(host):\(port)", error)
@@ -86,7 +81,7 @@ final class ClientListener<Connection: ServedConnection>: Sendable {
         _ socket: AcceptedSocket,
         for name: String,
         isShardAware: Bool,
-        initialize: @escaping @Sendable (any Channel) throws -> Void
+        start: @escaping @Sendable (Connection) -> Void
     ) {
         let quotas: [ConnectionQuota] = [ownQuota, sharedQuota].compactMap { $0 }
         if let full = quotas.firstIndex(where: { !$0.acquire() }) {
@@ -95,30 +90,27 @@ final class ClientListener<Connection: ServedConnection>: Sendable {
             sharedQuota?.noteRefusal()
             return socket.refuse()
         }
-        let loop: any EventLoop = isShardAware ? loops.executors[socket.remotePort % loops.count].eventLoop : loops.group.next()
-        socket.serve(on: loop) { [watermark] channel in
-            try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
-            try channel.syncOptions?.setOption(.writeBufferWaterMark, value: watermark)
-            try initialize(channel)
-        }
-        .flatMap { $0.closeFuture }
-        .whenComplete { _ in for quota in quotas { quota.release() } }
+        let loop = isShardAware ? loops.executors[socket.remotePort % loops.count] : loops.next()
+        socket.serve(on: loop, onClose: { for quota in quotas { quota.release() } }, start: start)
     }
 
-    /// Identifies an accepted channel, on that channel's loop.
-    ///
-    /// - Throws: `TransportError` during shutdown; the channel is then to be closed.
-    func admit(_ channel: any Channel) throws -> AcceptedClient {
-        guard !isClosed.load(ordering: .relaxed) else { throw TransportError("the port is closed") }
-        return AcceptedClient(
+    /// Gives an accepted connection its handler, on that connection's loop.
+    func serve(_ connection: Connection, speaking wire: ClientProtocol, _ makeHandler: (Connection, AcceptedClient) -> Served) {
+        guard !isClosed.load(ordering: .relaxed) else { return connection.close() }
+        let client = AcceptedClient(
             id: nextID.wrappingAdd(1, ordering: .relaxed).oldValue,
-            shard: loops.shard(of: channel.eventLoop) ?? 0,
-            remoteAddress: channel.remoteAddress.map { "\($0.ipAddress ?? "?"):\($0.port ?? 0)" } ?? "?"
+            shard: loops.shard(of: connection.loop) ?? 0,
+            remoteAddress: connection.clientAddress
         )
+        let handler = makeHandler(connection, client)
+        registries[client.shard].add(handler)
+        connection.highWatermark = highWatermark
+        connection.delegate = handler
+        tls?.protect(connection, speaking: wire)
     }
 
     /// Runs `body` on every shard's loop, with that shard's connections.
-    func forEachShard(_ body: @escaping @Sendable (ConnectionRegistry<Connection>) -> Void) {
+    func forEachShard(_ body: @escaping @Sendable (ConnectionRegistry<Served>) -> Void) {
         for (registry, executor) in zip(registries, loops.executors) { executor.execute { body(registry) } }
     }
 
@@ -126,7 +118,7 @@ final class ClientListener<Connection: ServedConnection>: Sendable {
     func requestMemory() async -> (used: Int, limit: Int) {
         var sum: (used: Int, limit: Int) = (0, 0)
         for (registry, executor) in zip(registries, loops.executors) {
-            sum.used += (try? await executor.eventLoop.submit { registry.requestSpace.used }.get()) ?? 0
+            sum.used += await executor.run { registry.requestSpace.used } ?? 0
             sum.limit += min(registry.requestSpace.sizeMax, .max - sum.limit)
         }
         return sum
@@ -135,23 +127,20 @@ final class ClientListener<Connection: ServedConnection>: Sendable {
     /// Closes the ports, lets running requests finish, and closes all connections: after `gracePeriod` nanoseconds at the latest.
     func shutdown(ports: [PortListener], gracePeriod: UInt64) async {
         for port in ports { await port.close() }
-        // An accepted channel may still be on its way to its loop, where nobody would close it.
+        // An accepted connection may still be on its way to its loop, where nobody would close it.
         isClosed.store(true, ordering: .relaxed)
         forEachShard { registry in
             for handler in registry.handlers { handler.drain() }
         }
         // All shards begin at once: one after the other, each would have the whole period to itself.
-        let ends = zip(registries, loops.executors).map { registry, executor in
-            let done = executor.eventLoop.makePromise(of: Void.self)
-            executor.execute {
-                registry.whenEmpty { done.succeed(()) }
-                executor.schedule(after: gracePeriod) {
-                    for handler in registry.handlers { handler.close() }
-                }
-            }
-            return done.futureResult
+        for (registry, loop) in zip(registries, loops.executors) {
+            loop.schedule(after: gracePeriod) { for handler in registry.handlers { handler.close() } }
         }
-        for end in ends { try? await end.get() }
+        for (registry, loop) in zip(registries, loops.executors) {
+            await withCheckedContinuation { done in
+                if !loop.submit({ registry.whenEmpty { done.resume() } }) { done.resume() }
+            }
+        }
     }
 }
 
@@ -176,8 +165,8 @@ package struct AcceptedClient: Sendable {
 }
 
 /// The connections of one loop.
-final class ConnectionRegistry<Connection: ServedConnection>: @unchecked Sendable {  // Owner: the loop.
-    private var byID: [UInt64: Connection] = [:]
+final class ConnectionRegistry<Served: ServedConnection>: @unchecked Sendable {  // Owner: the loop.
+    private var byID: [UInt64: Served] = [:]
     private var onEmpty: (() -> Void)?
     /// How many requests came on connections that are closed.
     private(set) var closedRequestCount: Int
@@ -191,11 +180,11 @@ final class ConnectionRegistry<Connection: ServedConnection>: @unchecked Sendabl
         requestSpace = RequestSpace(sizeMax: requestSpaceMax)
     }
 
-    var handlers: [Connection] { Array(byID.values) }
+    var handlers: [Served] { Array(byID.values) }
 
-    func add(_ handler: Connection) { byID[handler.id] = handler }
+    func add(_ handler: Served) { byID[handler.id] = handler }
 
-    func remove(_ handler: Connection) {
+    func remove(_ handler: Served) {
         if byID.removeValue(forKey: handler.id) != nil { closedRequestCount += handler.takenCount }
         guard byID.isEmpty, let action = onEmpty else { return }
         onEmpty = nil

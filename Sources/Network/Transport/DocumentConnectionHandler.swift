@@ -4,42 +4,36 @@ internal import BSON
 internal import Bytes
 internal import Environment
 internal import MongoProtocol
-internal import NIOCore
+internal import Reactor
 
 /// One connection of a `DocumentServer`: runs its commands one at a time, in the order of their arrival.
 ///
 /// Reading goes on while a command runs. That notices a client that closes, and saves the two system calls that pausing and
 /// resuming would add to each request. It pauses once `shortMax` bytes wait.
-final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @unchecked Sendable {
+final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
     // Owner: the connection's event loop, which also runs the task of its command.
-    typealias InboundIn = ByteBuffer
-    typealias OutboundIn = ByteBuffer
-    typealias OutboundOut = ByteBuffer
 
     /// A message that needs more memory than this waits for room in the shard's `RequestSpace`.
     ///
     /// Heartbeats never wait.
     private static let shortMax = 64 << 10
     /// While replies take all their memory, a client that reads none of its own for this long is disconnected.
-    private static let stallTimeoutWhenFull: TimeAmount = .seconds(3)
+    private static let stallTimeoutWhenFull: UInt64 = 3_000_000_000
 
     let id: UInt64
-    let eventLoop: any EventLoop
+    let eventLoop: EventLoop
     private(set) var takenCount = 0
-    private let executor: EventLoopExecutor
+    private let link: Connection
+    private let commands: CommandPool
     private let handler: any DocumentRequestHandler
     private let registry: ConnectionRegistry<DocumentConnectionHandler>
     private let notices: RareNotices
     private let answerSpace: AnswerSpace
     private let largeMessages: LargeMessageSpace
     private let coding: (any Executor)?
-    private let stallTimeout: TimeAmount
+    private let stallTimeout: UInt64
 
-    /// Nil once the connection is closed.
-    private var context: ChannelHandlerContext?
-    private var socket: SocketWriter?
-    /// Received bytes that have not been decoded yet.
-    private var input: ByteBuffer?
+    private var input: MessageBuffer = MessageBuffer()
     /// The size of the message that is arriving or running, for which room has been taken.
     private var admitted: MessageSize?
     /// What it has of `largeMessages`.
@@ -49,141 +43,115 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     /// The task is nil once it has the reply, since it goes on to other connections' commands.
     private var running: (task: Task<Void, Never>?, expectsReply: Bool)?
     /// The running command, until its task takes it.
-    private var command: (content: Result<CommandRequest, DocumentError>, envelope: Envelope, wait: EventLoopFuture<Void>?)?
-    /// The reply of the running command, while it waits for the shard's `CommandPool`.
+    private var command: (content: Result<CommandRequest, DocumentError>, envelope: Envelope)?
+    /// The reply of the running command, while it waits for the loop's flush.
     private var due: (request: Envelope, reply: Document)?
-    /// Holds the running command back until it fires or is cancelled.
-    private var delayTimer: Scheduled<Void>?
+    /// Holds the running command back until `endDelay`.
+    private var delay: (timer: LoopTimer, waiter: UnsafeContinuation<Void, Never>?)?
     /// The command that produces the next reply of a stream, and the envelope that this reply answers.
     private var successor: (envelope: Envelope, request: CommandRequest)?
-    /// The last reply's buffer, which the next one reuses.
-    private var outgoing = ByteBuffer()
     private var isInLine = false
-    private var isWritable = true
-    private var isReadDue = false
+    /// Whether the socket is closed, and whether its commands have ended too.
+    private var isClosed: Bool = false
+    private var isReleased: Bool = false
     private var isInputClosed = false
     private var isDraining = false
-    private var reader = ReaderWatch()
-    private var stallTimer: Scheduled<Void>?
+    private var stallTimer: LoopTimer?
 
     init(
+        _ link: Connection,
         _ client: AcceptedClient,
         handler: any DocumentRequestHandler,
-        listener: ClientListener<DocumentConnectionHandler>,
-        settings: DocumentServerSettings,
+        _ listener: ClientListener<DocumentConnectionHandler>,
+        _ settings: DocumentServerSettings,
+        _ commands: CommandPool,
         _ largeMessages: LargeMessageSpace
     ) {
         id = client.id
-        executor = listener.loops.executors[client.shard]
-        eventLoop = executor.eventLoop
+        self.link = link
+        eventLoop = link.loop
+        self.commands = commands
         self.handler = handler
         registry = listener.registry(client.shard)
         notices = listener.notices
         answerSpace = settings.answerSpace
         self.largeMessages = largeMessages
         coding = settings.coding
-        stallTimeout = .nanoseconds(Int64(clamping: settings.stallTimeout))
+        stallTimeout = settings.stallTimeout
+        commands.addConnection()
     }
 
-    // MARK: Channel events
+    // MARK: Events of the connection
 
-    func handlerAdded(context: ChannelHandlerContext) {
-        self.context = context
-        socket = SocketWriter(context.channel)
-        registry.add(self)
-        executor.commands.addConnection()
-    }
-
-    func handlerRemoved(context: ChannelHandlerContext) {
-        self.context = nil
-        socket = nil
-        stallTimer?.cancel()
-        if isInLine {
-            registry.requestSpace.leave(self)
-            largeMessages.leave(id, givingBack: 0)
-        }
-        cancelAbandonedCommand()
-        if running == nil { release() }
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    func connection(_ connection: Connection, didReceive bytes: ByteView) {
         guard !isDraining else { return }
-        executor.slicer.notePoll()
-        // A client that keeps sending never lets the buffer run empty.
-        if (input?.readerIndex ?? 0) > Self.shortMax { input?.discardReadBytes() }
-        input.setOrWriteImmutableBuffer(unwrapInboundIn(data))
+        input.append(bytes)
         advance()
     }
 
-    func read(context: ChannelHandlerContext) {
-        isReadDue = inputCount >= Self.shortMax && !isMessageArriving
-        if !isReadDue { context.read() }
-    }
+    func connectionBecameWritable(_ connection: Connection) { advance() }
 
-    func channelWritabilityChanged(context: ChannelHandlerContext) {
-        isWritable = context.channel.isWritable
-        if isWritable { advance() } else { watchClient() }
-    }
+    func connectionShouldFlush(_ connection: Connection) { sendReply() }
 
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        guard case .inputClosed? = event as? ChannelEvent else { return context.fireUserInboundEventTriggered(event) }
+    func connectionDidEndInput(_ connection: Connection) {
         isInputClosed = true
         cancelAbandonedCommand()
         advance()
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+    func connection(_ connection: Connection, didCloseWith error: NetworkError?) {
+        isClosed = true
+        stallTimer?.cancel()
+        // A client that leaves with unread bytes, such as a TLS ticket, resets the connection. Its unacknowledged writes still run.
+        if error == nil { isDraining = true }
+        sendReply()
+        connectionDidEndInput(connection)
+    }
 
     // MARK: Requests
 
     /// Starts the next command if it has arrived and may start; closes if no other can come.
     private func advance() {
-        while context != nil, running == nil, mayStart, !isDraining {
+        while running == nil, mayStart, !isDraining {
             if let (envelope, request) = successor.take(), !isInputClosed {
                 run(.success(request), in: envelope)
                 break
             }
             do throws(WireError) {
-                guard let bytes = try nextMessage() else { break }
-                if largeSize > 0, let coding { start(decoding: bytes, on: coding) } else { try start(bytes.decoded()) }
+                guard let length = try nextMessageLength() else { break }
+                defer { input.removeFirst(length) }
+                if largeSize > 0, let coding { start(decoding: length, on: coding) } else { try start(input.message(of: length)) }
             } catch {
                 disconnect(error)
             }
         }
-        guard let context else { return }
-        if running == nil, isDraining || (isInputClosed && mayStart) { return finish(context) }
-        if isReadDue { read(context: context) }
+        if running == nil, isDraining || isClosed || (isInputClosed && mayStart) { return finish() }
+        link.isReadingPaused = input.count >= Self.shortMax && !isMessageArriving
     }
 
-    private var mayStart: Bool { isWritable && !isInLine && (countedReplySize == 0 || !answerSpace.isFull()) }
+    private var mayStart: Bool { link.isWritable && !isInLine && (countedReplySize == 0 || !answerSpace.isFull()) }
 
     private func disconnect(_ error: WireError) {
         notices.tell("A document client was disconnected: \(error)")
         isDraining = true
     }
 
-    private var inputCount: Int { input?.readableBytes ?? 0 }
-
     private var isMessageArriving: Bool { running == nil && admitted != nil }
 
-    private func nextMessage() throws(WireError) -> ByteBuffer? {
+    /// Nil until all of the message has arrived.
+    private func nextMessageLength() throws(WireError) -> Int? {
         if admitted == nil { try admit() }
         guard let size = admitted else { return nil }
-        guard let bytes = input?.readSlice(length: size.length) else {
-            let missing = size.length - inputCount
-            input?.discardReadBytes()
-            input?.reserveCapacity(minimumWritableBytes: missing)
-            watchClient()
-            return nil
-        }
-        // The channel reuses its buffer only if nobody else holds it.
-        if inputCount == 0 { input = nil }
-        return bytes
+        guard input.count < size.length else { return size.length }
+        input.reserve(forMessageOf: size.length)
+        watchClient()
+        return nil
     }
 
     /// Takes room for the next message once its header has arrived, or gets in line for it.
     private func admit() throws(WireError) {
-        let size = try input?.withView { (view) throws(WireError) in try MessageSize(startOfMessage: view) }
+        guard input.count > 0 else { return }
+        let size = try input.withView { (view) throws(WireError) in try MessageSize(startOfMessage: view) }
         guard let size else { return }
         guard size.memory <= Self.shortMax || !handler.isAnonymous else {
             throw WireError("it sent \(size.memory) bytes in one message before logging in; the limit is \(Self.shortMax)")
@@ -212,7 +180,7 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     private func goOn(withLarge size: Int) {
         eventLoop.execute { [self] in
             largeSize = size
-            if context == nil { giveBackRoom() } else { goOn() }
+            if isReleased { giveBackRoom() } else { goOn() }
         }
     }
 
@@ -222,18 +190,17 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     }
 
     /// To decompress and validate 48 MB would hold the shard for a large part of a second.
-    private func start(decoding bytes: ByteBuffer, on coding: any Executor) {
-        let task = Task(executorPreference: executor) { [self] in
+    private func start(decoding length: Int, on coding: any Executor) {
+        let task = Task(executorPreference: eventLoop) { [self, input] in
             let message: Result<WireMessage, WireError> = await withTaskExecutorPreference(coding) {
-                Result { () throws(WireError) in try bytes.decoded() }
+                Result { () throws(WireError) in try input.message(of: length) }
             }
             running = nil
             do throws(WireError) {
                 try start(message.get())
-                if context == nil { cancelAbandonedCommand() }
             } catch {
                 disconnect(error)
-                if context == nil { release() } else { advance() }
+                advance()
             }
         }
         running = (task, false)
@@ -251,20 +218,18 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
 
     private func run(_ content: Result<CommandRequest, DocumentError>, in envelope: Envelope) {
         takenCount += 1
-        var wait: EventLoopFuture<Void>?
-        if case .success(let request) = content, !envelope.isMoreToCome, case let delay = handler.delay(of: request), delay > 0 {
-            delayTimer = eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: delay))) {}
-            wait = delayTimer?.futureResult
+        if case .success(let request) = content, !envelope.isMoreToCome, case let time = handler.delay(of: request), time > 0 {
+            delay = (eventLoop.timer(after: time) { self.endDelay() }, nil)
         }
-        command = (content, envelope, wait)
-        running = (executor.commands.start(self), !envelope.isMoreToCome)
+        command = (content, envelope)
+        running = (commands.start(self), !envelope.isMoreToCome)
         if isInputClosed { cancelAbandonedCommand() }
     }
 
     @inline(__always)
     func runCommand() async {
-        guard let (content, envelope, wait) = command.take() else { return }
-        if let wait { try? await wait.get() }
+        guard let (content, envelope) = command.take() else { return }
+        if delay != nil { await withUnsafeContinuation { delay?.waiter = $0 } }
         switch content {
         case .success(let request):
             let reply: Document = await handler.run(request)
@@ -285,31 +250,39 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
         endDelay()
     }
 
-    func endDelay() { delayTimer.take()?.cancel() }
+    func endDelay() {
+        guard let (timer, waiter) = delay.take() else { return }
+        timer.cancel()
+        waiter?.resume()
+    }
 
     // MARK: Replies
 
     private func complete(_ request: Envelope, reply: Document) {
-        eventLoop.assertInEventLoop()
+        assert(eventLoop.isCurrent)
         running?.task = nil
         due = (request, reply)
         // Large replies would add up in memory.
-        if reply.size <= Self.shortMax { executor.commands.add(replied: self) } else { sendReply() }
+        if reply.size <= Self.shortMax, !isClosed { link.flushLater() } else { sendReply() }
     }
 
     private func complete(_ request: Envelope, encoding reply: Document, on coding: any Executor) async {
         let envelope: Envelope = envelope(answering: request)
         answerSpace.take(reply.size)
-        let output: ByteBuffer = await withTaskExecutorPreference(coding) {
-            var output: ByteBuffer = ByteBuffer()
-            envelope.encode(CommandRequest(body: reply)) { output.writeBytes($0.buffer) }
+        let output: [UInt8] = await withTaskExecutorPreference(coding) {
+            var output: [UInt8] = []
+            envelope.encode(CommandRequest(body: reply)) { output.append(contentsOf: $0.buffer) }
             return output
         }
         answerSpace.giveBack(reply.size)
-        endCommand { send(output) }
+        endCommand {
+            link.write(output)
+            // The whole array stays until its last byte has left.
+            countUntilSent(output.count)
+        }
     }
 
-    func sendReply() {
+    private func sendReply() {
         guard let (request, reply) = due.take() else { return }
         guard !reply.isEmpty else { return endCommand { isDraining = true } }
         let envelope: Envelope = envelope(answering: request)
@@ -318,10 +291,9 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
 
     private func endCommand(_ send: () -> Void) {
         giveBackRoom()
-        // Writing may close the channel or change its writability; the handlers of both must still see a running command.
         send()
         running = nil
-        if context == nil { release() } else { advance() }
+        advance()
     }
 
     private func envelope(answering request: Envelope) -> Envelope {
@@ -334,62 +306,49 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     }
 
     private func send(_ reply: Document, in envelope: Envelope) {
-        guard context != nil else { return }
-        outgoing.clear()
+        guard !isClosed else { return }
+        let before = link.unsentByteCount
         envelope.encode(CommandRequest(body: reply)) { piece in
             // A few more system calls cost less than a copy of a long reply.
-            let isDirect = reply.size > 4 * Self.shortMax && outgoing.readableBytes == 0
-            let rest = isDirect ? socket?.send(piece) ?? piece : piece
-            reader.sentByteCount += piece.count - rest.count
-            outgoing.writeBytes(rest.buffer)
+            if reply.size > 4 * Self.shortMax { link.write(piece) } else { commands.replyBuffer.append(piece) }
         }
-        let output = outgoing
-        if output.storageCapacity > Self.shortMax / 4 { outgoing = ByteBuffer() }
-        send(output)
+        link.write(commands.replyBuffer.view)
+        commands.replyBuffer.removeAll()
+        countUntilSent(link.unsentByteCount - before)
     }
 
-    private func send(_ message: ByteBuffer) {
-        guard let context else { return }
-        var output = message
-        reader.sentByteCount += output.readableBytes
-        output.readWithUnsafeReadableBytes { $0.count - (socket?.send(ByteView($0)).count ?? $0.count) }
-        guard output.readableBytes > 0 else { return }
-        // The whole buffer stays until its last byte has left.
-        let byteCount = message.readableBytes
-        guard byteCount + unreadByteCount >= AnswerSpace.step else {
-            return context.writeAndFlush(wrapOutboundOut(output), promise: nil)
-        }
+    /// Counts the memory of the last reply among the node's answers, if the socket has not taken it.
+    private func countUntilSent(_ byteCount: Int) {
+        guard byteCount > 0, case let unsent = link.unsentByteCount, unsent > 0 else { return }
+        guard max(byteCount, unsent) >= AnswerSpace.step || !link.isWritable else { return }
         answerSpace.take(byteCount)
         countedReplySize += byteCount
-        context.writeAndFlush(wrapOutboundOut(output)).whenComplete { [self] _ in
+        link.whenSent { [self] in
             answerSpace.giveBack(byteCount)
             countedReplySize -= byteCount
-            // In a new turn, since the channel is in the midst of its writes, or is closing.
-            if countedReplySize == 0, running == nil { eventLoop.execute { self.advance() } }
+            if countedReplySize == 0 { advance() }
         }
-        if countedReplySize > 0 { watchClient() }
+        watchClient()
     }
 
     /// Closes the connection if the client holds memory and, for a whole timeout, neither sends more nor reads more.
     ///
     /// - Parameter silence: for how long it has done neither.
-    private func watchClient(silence: TimeAmount = .zero) {
-        guard stallTimer == nil, context != nil else { return }
-        let received = (takenCount, inputCount)
-        _ = reader.hasTakenMore(unread: unreadByteCount)
-        let interval: TimeAmount = min(stallTimeout, .seconds(1))
-        stallTimer = eventLoop.scheduleTask(in: interval) { [self] in
+    private func watchClient(silence: UInt64 = 0) {
+        guard stallTimer == nil, !isClosed else { return }
+        let before = progress
+        let interval = min(stallTimeout, 1_000_000_000)
+        stallTimer = eventLoop.timer(after: interval) { [self] in
             stallTimer = nil
-            guard isMessageArriving || unreadByteCount > 0 else { return }
-            let isAlive = reader.hasTakenMore(unread: unreadByteCount) || (takenCount, inputCount) != received
-            let silence: TimeAmount = isAlive ? .zero : silence + interval
+            guard isMessageArriving || link.unsentByteCount > 0 else { return }
+            let silence = progress == before ? silence + interval : 0
             let isInTheWay: Bool = countedReplySize > 0 && silence >= Self.stallTimeoutWhenFull && answerSpace.isFull()
             if isInTheWay { notices.tell("A document client was disconnected: it reads no replies, and their memory is used up") }
-            if silence < stallTimeout, !isInTheWay { watchClient(silence: silence) } else { context?.close(promise: nil) }
+            if silence < stallTimeout, !isInTheWay { watchClient(silence: silence) } else { link.close() }
         }
     }
 
-    private var unreadByteCount: Int { context?.channel.unsentByteCount ?? 0 }
+    private var progress: (Int, Int, Int) { (takenCount, input.count, link.sentByteCount) }
 
     // MARK: Closing
 
@@ -400,35 +359,38 @@ final class DocumentConnectionHandler: ChannelDuplexHandler, ServedConnection, @
     }
 
     func close() {
+        isDraining = true
         running?.task?.cancel()
-        context?.close(promise: nil)
+        link.close()
         registry.remove(self)
     }
 
     /// Closes once the last reply has been sent.
-    private func finish(_ context: ChannelHandlerContext) {
+    private func finish() {
         isDraining = true
-        guard unreadByteCount > 0 else { return context.close(promise: nil) }
-        watchClient()
-        let channel = context.channel
-        context.writeAndFlush(wrapOutboundOut(ByteBuffer())).whenComplete { _ in channel.close(promise: nil) }
+        guard !isClosed else { return release() }
+        if link.unsentByteCount > 0 { watchClient() }
+        // A driver does not watch its idle connections, so waiting for it to close would only delay a stop.
+        link.finish(linger: input.count > 0 ? Connection.defaultLinger : 0)
     }
 
-    /// Called once the channel is closed and no command runs; a shutdown waits for it.
+    /// Called once the socket is closed and no command runs; a shutdown waits for it.
     private func release() {
+        guard !isReleased else { return }
+        isReleased = true
+        if isInLine {
+            registry.requestSpace.leave(self)
+            largeMessages.leave(id, givingBack: 0)
+        }
         giveBackRoom()
         handler.close()
-        executor.commands.removeConnection()
+        commands.removeConnection()
         registry.remove(self)
     }
 }
 
-extension ByteBuffer {
-    fileprivate func decoded() throws(WireError) -> WireMessage {
-        try withView { (view) throws(WireError) in try WireMessage(view) }
-    }
-
-    fileprivate func withView<Output>(_ body: (ByteView) throws(WireError) -> Output) throws(WireError) -> Output {
-        try withUnsafeReadableBytes { bytes in Result { () throws(WireError) in try body(ByteView(bytes)) } }.get()
+extension MessageBuffer {
+    fileprivate func message(of length: Int) throws(WireError) -> WireMessage {
+        try withView { (view) throws(WireError) in try WireMessage(view.prefix(length)) }
     }
 }

@@ -2,7 +2,7 @@
 
 package import BSON
 package import Environment
-internal import NIOCore
+package import Reactor
 
 /// Answers the commands of one connection.
 package protocol DocumentRequestHandler: AnyObject, Sendable {
@@ -71,18 +71,15 @@ package final class DocumentServer: Sendable {
     /// - Throws: `TransportError` when the port can't be bound.
     package init(
         _ settings: DocumentServerSettings,
-        on loops: ShardLoops,
+        on loops: LoopGroup,
         handler: @escaping @Sendable (AcceptedClient) -> any DocumentRequestHandler
     ) async throws {
         let listener = ClientListener<DocumentConnectionHandler>(settings, loops: loops)
         self.listener = listener
         let largeMessages: LargeMessageSpace = LargeMessageSpace(sizeMax: settings.requestSpaceMax)
+        let pools = loops.executors.map(CommandPool.init)
         portListener = try listener.bind(host: settings.host, port: settings.port, for: "documents", speaking: .documents) {
-            channel in
-            let client = try listener.admit(channel)
-            try channel.pipeline.syncOperations.addHandler(
-                DocumentConnectionHandler(client, handler: handler(client), listener: listener, settings: settings, largeMessages)
-            )
+            DocumentConnectionHandler($0, $1, handler: handler($1), listener, settings, pools[$1.shard], largeMessages)
         }
         port = portListener.port
     }

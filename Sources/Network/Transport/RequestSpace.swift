@@ -2,7 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
-internal import NIOCore
+internal import Reactor
 
 /// What requests of a shard's clients take of the memory, and the connections that wait until it is less.
 ///
@@ -19,7 +19,7 @@ final class RequestSpace: @unchecked Sendable {  // Owner: the shard's event loo
     /// at once, which costs less than one each time that one ends.
     private(set) var isFull = false
     /// In the order in which they came.
-    private var waiting = CircularBuffer<any ServedConnection>()
+    private var waiting: [any ServedConnection] = []
 
     init(sizeMax: Int) { self.sizeMax = sizeMax }
 
@@ -51,7 +51,8 @@ final class RequestSpace: @unchecked Sendable {  // Owner: the shard's event loo
     private func callNext() {
         waiting.first?.eventLoop.execute {
             // Who takes all that there is gets in line anew, behind the others.
-            guard !self.isFull, let next = self.waiting.popFirst() else { return }
+            guard !self.isFull, !self.waiting.isEmpty else { return }
+            let next = self.waiting.removeFirst()
             next.goOn()
             self.callNext()
         }

@@ -8,6 +8,7 @@ internal import Environment
 import Foundation
 import Model
 internal import Node
+internal import Reactor
 import Storage
 import Transport
 
@@ -27,7 +28,7 @@ final class ClusterPart: Sendable {
     static func start(
         _ configuration: Configuration,
         _ node: Node,
-        _ loops: ShardLoops,
+        _ loops: LoopGroup,
         handshakeLimit: Int,
         notice: @escaping @Sendable (String) -> Void
     ) async throws -> ClusterPart? {

@@ -5,6 +5,7 @@ internal import ControlPlane
 internal import Documents
 internal import Environment
 internal import Node
+internal import Reactor
 import Transport
 
 /// Opens the port for MongoDB clients, and connects them to the node's `DocumentService`.
@@ -47,7 +48,7 @@ struct DocumentListener: Sendable {
     /// Starts to listen.
     ///
     /// Returns nil, after a line in the log, if the port is the default and can't be bound.
-    func open(on loops: ShardLoops) async throws -> DocumentServer? {
+    func open(on loops: LoopGroup) async throws -> DocumentServer? {
         do {
             return try await DocumentServer(settings, on: loops) { [service, latencies] in
                 DocumentConnection($0, service, latencies.shards[$0.shard])

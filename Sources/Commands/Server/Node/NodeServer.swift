@@ -8,6 +8,7 @@ internal import Documents
 internal import Environment
 import Model
 package import Node
+internal import Reactor
 import Storage
 internal import TextFormat
 import Transport
@@ -16,7 +17,7 @@ import Transport
 package final class NodeServer: Sendable {
     private let database: Database
     package var node: Node { database.node }
-    private let loops: ShardLoops
+    private let loops: LoopGroup
     private let pools: [ThreadPoolExecutor]
     private let security: SecurityThreads
     private let clients: ServedClients
@@ -32,7 +33,7 @@ package final class NodeServer: Sendable {
 
     private init(
         database: Database,
-        loops: ShardLoops,
+        loops: LoopGroup,
         pools: [ThreadPoolExecutor],
         security: SecurityThreads,
         clients: ServedClients,
@@ -84,7 +85,7 @@ package final class NodeServer: Sendable {
             shardCount: shardCount,
             isClustered: configuration.seeds != nil
         )
-        let loops = ShardLoops(count: shardCount)
+        let loops = try LoopGroup(shards: shardCount)
         let (environment, pools) = environment(configuration, descriptors, shardCount: shardCount, processorCount: processorCount)
         let clients = ServedClients()
         let process = ServerProcess(configuration, processorCount: processorCount)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Access
-package import ArgumentParser
+package import Arguments
 internal import ClientOptions
 internal import Environment
 import Foundation

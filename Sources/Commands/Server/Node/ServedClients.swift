@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CQLProtocol
+internal import Reactor
 import Synchronization
 import Transport
 
@@ -12,7 +13,7 @@ final class ServedClients: Sendable {
     /// What the ports are opened with.
     private struct Listening: Sendable {
         let settings: CQLServerSettings
-        let loops: ShardLoops
+        let loops: LoopGroup
         let handler: any CQLRequestHandler
         let documents: DocumentListener?
     }
@@ -81,7 +82,7 @@ final class ServedClients: Sendable {
     /// - Throws: `TransportError` when one can't be had.
     func begin(
         _ settings: CQLServerSettings,
-        on loops: ShardLoops,
+        on loops: LoopGroup,
         handler: any CQLRequestHandler,
         documents: DocumentListener? = nil
     ) async throws -> CQLServer {

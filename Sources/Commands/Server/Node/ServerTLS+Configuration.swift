@@ -32,6 +32,7 @@ extension ServerTLS {
             to: notice
         )
         tls.watch(on: environment.reading)
+        tls.rotateTicketKeys(on: environment.reading)
         return tls
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import NIOCore
+internal import Reactor
+internal import Synchronization
 
 /// A task that runs one document command after another on its shard, so that a command allocates neither a task nor a stack.
 ///
@@ -15,24 +16,18 @@ final class CommandRunner: TaskExecutor, @unchecked Sendable {  // Owner: the ev
     private var connection: DocumentConnectionHandler?
     /// Set while the task waits for a command.
     private var idle: UnsafeContinuation<Void, Never>?
-    /// Set within `assign`, whose job goes to `firstJob` instead of the event loop.
-    private var isStarting: Bool = false
-    private var firstJob: UnownedJob?
-    private var jobCount: Int = 0
+    /// Atomic, since a command may have child tasks, which other threads resume.
+    private let jobCount: Atomic<Int> = Atomic(0)
 
     init(_ pool: CommandPool) { self.pool = pool }
 
-    /// Prepares to run a connection's command in `start`. The returned task may be cancelled until the command has its reply.
-    func assign(_ connection: DocumentConnectionHandler) -> Task<Void, Never>? {
+    /// Runs a connection's command in a later job. The returned task may be cancelled until the command has its reply.
+    func start(_ connection: DocumentConnectionHandler) -> Task<Void, Never>? {
         self.connection = connection
-        jobCount = 0
-        isStarting = true
+        jobCount.store(0, ordering: .relaxed)
         if let idle = idle.take() { idle.resume() } else { task = Task(executorPreference: self) { await self.serve() } }
-        isStarting = false
         return task
     }
-
-    func start() { if let job = firstJob.take() { run(job) } }
 
     /// Ends an idle task.
     func retire() { idle.take()?.resume() }
@@ -51,15 +46,7 @@ final class CommandRunner: TaskExecutor, @unchecked Sendable {  // Owner: the ev
     }
 
     func enqueue(_ job: consuming ExecutorJob) {
-        let job = UnownedJob(job)
-        if isStarting { firstJob = job } else { pool.eventLoop.execute { self.run(job) } }
-    }
-
-    private func run(_ job: UnownedJob) {
-        jobCount += 1
-        guard pool.slicer.isOver() else { return job.runSynchronously(on: asUnownedTaskExecutor()) }
-        pool.slicer.hold(in: jobCount <= Self.shortJobCount ? .short : .tasks) {
-            job.runSynchronously(on: self.asUnownedTaskExecutor())
-        }
+        let isShort = jobCount.wrappingAdd(1, ordering: .relaxed).newValue <= Self.shortJobCount
+        pool.eventLoop.enqueue(UnownedJob(job), of: asUnownedTaskExecutor(), isShort: isShort)
     }
 }

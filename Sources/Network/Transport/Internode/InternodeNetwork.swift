@@ -4,9 +4,7 @@ package import Bytes
 internal import Cluster
 package import Environment
 package import Model
-internal import NIOCore
-internal import NIOPosix
-internal import NIOSSL
+package import Reactor
 internal import Synchronization
 package import TLS
 
@@ -52,7 +50,7 @@ package final class InternodeNetwork: Network {
     private let peers: [PeerTable]
     private let listener: Mutex<PortListener?>
     /// The incoming connections that have not greeted yet.
-    let handshakes: IdleChannels = IdleChannels()
+    let handshakes: IdleConnections = IdleConnections()
     private let handler = Mutex<Handler?>(nil)
     private let unreachableHandler: Mutex<Handler?> = Mutex(nil)
     private let notices: RareNotices
@@ -65,7 +63,7 @@ package final class InternodeNetwork: Network {
 
     private init(
         _ settings: InternodeSettings,
-        _ loops: ShardLoops,
+        _ loops: LoopGroup,
         _ fileSystem: any FileSystem,
         notice: @escaping @Sendable (String) -> Void
     ) throws {
@@ -74,7 +72,7 @@ package final class InternodeNetwork: Network {
         tls = try settings.certificates.map { try InternodeTLS($0, fileSystem) }
         if let warning = tls?.warning { notice(warning) }
         notices = RareNotices(notice)
-        peers = loops.executors.map { PeerTable($0.eventLoop) }
+        peers = loops.executors.map { PeerTable($0) }
         listener = Mutex(nil)
     }
 
@@ -86,7 +84,7 @@ package final class InternodeNetwork: Network {
     /// - Throws: `TransportError` when the address can't be had, or a certificate can't be used.
     package static func start(
         _ settings: InternodeSettings,
-        on loops: ShardLoops,
+        on loops: LoopGroup,
         fileSystem: any FileSystem = POSIXFileSystem(),
         notice: @escaping @Sendable (String) -> Void
     ) async throws -> InternodeNetwork {
@@ -94,7 +92,7 @@ package final class InternodeNetwork: Network {
         let local: NodeAddress = settings.listenAddress ?? settings.address
         do {
             let listener = try PortListener(address: local.socketAddress, name: "other nodes", notices: network.notices) {
-                network.accept($0, on: loops.group.next())
+                network.accept($0, on: loops.next())
             }
             network.listener.withLock { $0 = listener }
         } catch {
@@ -104,23 +102,17 @@ package final class InternodeNetwork: Network {
     }
 
     /// Runs on the listener's thread, and waits for the loops so that a burst of connections cannot exceed the limit.
-    private func accept(_ socket: AcceptedSocket, on loop: any EventLoop) {
+    private func accept(_ socket: AcceptedSocket, on loop: EventLoop) {
         if handshakes.count >= settings.handshakeLimit {
             tell("Closing idle connections on the internode port: \(settings.handshakeLimit) have not sent a handshake")
-            try? handshakes.closeOldest()?.wait()
+            handshakes.closeOldest()
         }
-        let channel: EventLoopFuture<any Channel> = socket.serve(on: loop) { [self] channel in
-            handshakes.insert(channel)
-            channel.closeFuture.whenComplete { _ in self.handshakes.remove(channel) }
-            let pipeline = channel.pipeline.syncOperations
-            if let tls, settings.isTLSOptional {
-                try pipeline.addHandler(OptionalTLSDetector(tls))
-            } else if let tls {
-                try pipeline.addHandler(NIOSSLServerHandler(context: tls.server))
-            }
-            try pipeline.addHandler(InternodeReceiver(network: self))
+        socket.serve(on: loop) { [self] connection in
+            handshakes.insert(connection)
+            connection.onClose = { self.handshakes.remove(connection) }
+            connection.delegate = InternodeReceiver(network: self, on: connection)
         }
-        _ = try? channel.wait()
+        loop.waitForPostedJobs()
     }
 
     package func send(_ message: [UInt8], to peer: NodeAddress) {
@@ -137,7 +129,7 @@ package final class InternodeNetwork: Network {
     /// The connections of this thread's loop; nil on other threads.
     private var current: PeerTable? {
         // To ask each loop would have all threads count references to the same ones, and wait for each other.
-        guard let shard = Outbox.currentShard, shard < peers.count, peers[shard].loop.inEventLoop else { return nil }
+        guard let shard = EventLoop.currentShard, shard < peers.count, peers[shard].loop.isCurrent else { return nil }
         return peers[shard]
     }
 
@@ -159,7 +151,7 @@ package final class InternodeNetwork: Network {
     func noteUnreachable(_ peer: NodeAddress) { unreachableHandler.withLock { $0 }?.call(peer, .empty) }
 
     /// What a connection from a loop begins with.
-    func hello(from loop: any EventLoop) -> InternodeHello {
+    func hello(from loop: EventLoop) -> InternodeHello {
         let shard = peers.firstIndex { $0.loop === loop }.map { InternodeHello.Shard(index: $0, count: peers.count) }
         return InternodeHello(cluster: settings.cluster, address: address, shard: shard)
     }
@@ -167,12 +159,12 @@ package final class InternodeNetwork: Network {
     /// Takes note that a peer is there, before it is welcomed and sends its first request. If it has just been started, the loops
     /// would else drop their answers until their delays are over.
     func noteGreeting(of peer: NodeAddress) {
-        for table in peers { table.loop.execute { table.connections[peer]?.endDelay() } }
+        for table in peers { _ = table.loop.submit { table.connections[peer]?.endDelay() } }
     }
 
     /// The loop that a node's connection should be on: of two nodes with as many shards each, those of the same number have the
     /// same tokens, so that what comes is mostly for the shard on whose loop it comes. Nil if any loop is as good.
-    func loop(for hello: InternodeHello) -> (any EventLoop)? {
+    func loop(for hello: InternodeHello) -> EventLoop? {
         guard let shard = hello.shard, shard.count == peers.count, shard.index < shard.count else { return nil }
         return peers[Int(shard.index)].loop
     }
@@ -218,17 +210,13 @@ package final class InternodeNetwork: Network {
         unreachableHandler.withLock { $0 = nil }
         await listener.withLock { $0.take() }?.close()
         for table in peers {
-            try? await table.loop.submit { table.closeAll() }.get()
+            await table.loop.run { table.closeAll() }
         }
     }
 }
 
 extension NodeAddress {
-    var socketAddress: SocketAddress {
-        get throws {
-            try SocketAddress(packedIPAddress: ByteBuffer(bytes: ip), port: Int(port))
-        }
-    }
+    var socketAddress: SocketAddress { SocketAddress(ip: ip, port: Int(port)) }
 }
 
 /// The connections that a loop has to other nodes. Used on the loop only.
@@ -236,7 +224,7 @@ final class PeerTable: @unchecked Sendable {  // Owner: the loop.
     /// So many are kept without a look at which of them are used.
     private static let unusedMax = 32
 
-    let loop: any EventLoop
+    let loop: EventLoop
     private(set) var connections: [NodeAddress: PeerConnection] = [:]
     /// When there are so many, those that aren't used are forgotten.
     private var countMax = PeerTable.unusedMax
@@ -245,7 +233,7 @@ final class PeerTable: @unchecked Sendable {  // Owner: the loop.
     private var recent = [PeerConnection?](repeating: nil, count: 16)
     private(set) var isClosed = false
 
-    init(_ loop: any EventLoop) { self.loop = loop }
+    init(_ loop: EventLoop) { self.loop = loop }
 
     func connection(to peer: NodeAddress, _ network: InternodeNetwork) -> PeerConnection {
         let place = (Int(peer.port) + Int(peer.lastByte)) % recent.count

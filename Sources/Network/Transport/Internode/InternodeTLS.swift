@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Environment
-internal import NIOCore
-internal import NIOSSL
+internal import Reactor
 internal import Synchronization
 internal import TLS
 
@@ -27,13 +26,13 @@ package struct InternodeCertificates: Hashable, Sendable {
 final class InternodeTLS: Sendable {
     private struct Contexts: Sendable {
         let credentials: TLSCredentials
-        let client: NIOSSLContext
-        let server: NIOSSLContext
+        let client: TLSContext
+        let server: TLSContext
 
         init(_ files: TLSFiles, _ contents: TLSFiles.Contents) throws(TLSError) {
             credentials = try TLSCredentials(files, contents, roles: [.client, .server])
-            client = try credentials.context(for: .client, minimumVersion: .tlsv13)
-            server = try credentials.context(for: .server, minimumVersion: .tlsv13)
+            client = try TLSContext(credentials, role: .client, minimumVersion: .tls13)
+            server = try TLSContext(credentials, role: .server, minimumVersion: .tls13)
         }
     }
 
@@ -58,9 +57,9 @@ final class InternodeTLS: Sendable {
     }
 
     /// For the next connection to another node.
-    var client: NIOSSLContext { contexts.withLock { $0.client } }
+    var client: TLSContext { contexts.withLock { $0.client } }
     /// For the next connection from another node.
-    var server: NIOSSLContext { contexts.withLock { $0.server } }
+    var server: TLSContext { contexts.withLock { $0.server } }
 
     var expiries: [CertificateExpiry] { contexts.withLock { $0.credentials }.expiries }
 
@@ -91,10 +90,9 @@ final class InternodeTLS: Sendable {
 
     /// Why a connection isn't to be had, in words for who set the cluster up; nil for errors that aren't of TLS,
     /// or that tell only of a connection's end.
-    func reason(_ error: any Error, on channel: any Channel, peerRole: TLSRole) -> String? {
-        guard let failure = HandshakeFailure(error, on: channel) else { return nil }
-        let credentials = contexts.withLock { $0.credentials }
-        let reason = failure.reason(credentials, peerRole: peerRole, own: "this node", now: clock.secondsSinceEpoch())
+    func reason(_ error: NetworkError?) -> String? {
+        guard case .tls(let failure) = error else { return nil }
+        let reason = failure.reason(own: "this node", now: clock.secondsSinceEpoch())
         return failure.isPlainPeer ? reason + "; set the same internode_encryption on all nodes" : reason
     }
 }

@@ -2,20 +2,19 @@
 
 internal import Environment
 internal import Glibc
-internal import NIOCore
-internal import NIOPosix
+internal import Reactor
 internal import Synchronization
 
 /// Accepts the connections of one TCP port on a thread of its own.
 ///
-/// NIO's server channel spins when descriptors run out, and closes for good after most other errors. This one logs any error
-/// and retries with a back-off. It also lets its owner refuse a connection before the next one takes a descriptor.
+/// It logs any error, such as a lack of descriptors, and retries with a back-off. Its owner can refuse a connection before the
+/// next one takes a descriptor.
 final class PortListener: Sendable {
     private static let backlog: Int32 = 1024
     private static let retryNanoseconds: ClosedRange<UInt64> = 1_000_000...100_000_000
 
     let port: Int
-    private let descriptor: Int32
+    private let socket: Socket
     private let name: String
     private let notices: RareNotices
     private let thread: ThreadExecutor
@@ -33,20 +32,15 @@ final class PortListener: Sendable {
         name: String,
         notices: RareNotices,
         accept: @escaping @Sendable (AcceptedSocket) -> Void
-    ) throws {
-        let descriptor: Int32 = socket(address.protocol.rawValue, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard descriptor >= 0 else { throw IOError(errnoCode: errno, reason: "socket") }
-        var isOn: Int32 = 1
-        setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))
-        guard address.withSockAddr({ bind(descriptor, $0, socklen_t($1)) }) == 0, listen(descriptor, Self.backlog) == 0 else {
-            let code: Int32 = errno
-            Glibc.close(descriptor)
-            throw IOError(errnoCode: code, reason: "bind")
-        }
-        self.descriptor = descriptor
+    ) throws(NetworkError) {
+        socket = try Socket(for: address, isBlocking: true)
+        // Accepted sockets inherit the options. Without keepalive, a peer that vanishes would keep its descriptor for ever.
+        for option: Socket.Option in [.reuseAddress, .noDelay, .keepAlive] { socket.set(option) }
+        try socket.bind(to: address)
+        try socket.listen(backlog: Self.backlog)
         self.name = name
         self.notices = notices
-        port = Self.port { getsockname(descriptor, $0, $1) }.port
+        port = socket.localAddress?.port ?? address.port
         thread = ThreadExecutor(name: "accept-\(port)")
         thread.execute { self.run(accept) }
     }
@@ -57,67 +51,61 @@ final class PortListener: Sendable {
     func close() async {
         guard !isClosed.exchange(true, ordering: .sequentiallyConsistent) else { return }
         // Wakes the thread from accept.
-        shutdown(descriptor, Int32(SHUT_RDWR))
+        socket.shutDown()
         await withCheckedContinuation { continuation in thread.execute { continuation.resume() } }
         thread.stop()
-        Glibc.close(descriptor)
+        socket.close()
     }
 
     private func run(_ accept: @escaping @Sendable (AcceptedSocket) -> Void, delay: UInt64 = 0) {
         var delay: UInt64 = delay
         while !isClosed.load(ordering: .sequentiallyConsistent) {
-            var code: Int32 = 0
-            let (socket, remotePort): (Int32, Int) = Self.port {
-                let socket: Int32 = Glibc.accept(descriptor, $0, $1)
-                code = errno
-                return socket
-            }
-            if socket >= 0 {
+            do {
+                accept(AcceptedSocket(socket: try socket.accept(), notices: notices))
                 delay = 0
-                accept(AcceptedSocket(descriptor: socket, remotePort: remotePort))
-            } else if code != EINTR, !isClosed.load(ordering: .sequentiallyConsistent) {
-                notices.tell("Cannot accept a connection for \(name) on port \(port): \(String(cString: strerror(code))); retrying")
+            } catch {
+                guard !isClosed.load(ordering: .sequentiallyConsistent) else { return }
+                notices.tell("Cannot accept a connection for \(name) on port \(port): \(error); retrying")
                 // The socket has stopped listening, as after `ss --kill`.
-                if code == EINVAL { listen(descriptor, Self.backlog) }
+                if case .system(EINVAL) = error { try? socket.listen(backlog: Self.backlog) }
                 let next: UInt64 = min(max(2 * delay, Self.retryNanoseconds.lowerBound), Self.retryNanoseconds.upperBound)
                 return thread.schedule(after: next) { self.run(accept, delay: next) }
             }
-        }
-    }
-
-    /// Runs a system call that fills in an address, and returns its result and that address's port.
-    private static func port(
-        _ call: (UnsafeMutablePointer<sockaddr>?, UnsafeMutablePointer<socklen_t>) -> Int32
-    ) -> (result: Int32, port: Int) {
-        let size: Int = MemoryLayout<sockaddr_storage>.size
-        return withUnsafeTemporaryAllocation(byteCount: size, alignment: 8) { address in
-            address.initializeMemory(as: UInt8.self, repeating: 0)
-            var length: socklen_t = socklen_t(size)
-            let result: Int32 = call(address.bindMemory(to: sockaddr.self).baseAddress, &length)
-            // IPv4 and IPv6 have the port at the same offset, in network byte order.
-            return (result, Int(address[2]) << 8 | Int(address[3]))
         }
     }
 }
 
 /// An accepted connection, which must be either refused or served.
 struct AcceptedSocket {
-    let descriptor: Int32
-    let remotePort: Int
+    fileprivate let socket: Socket
+    fileprivate let notices: RareNotices
 
-    func refuse() { close(descriptor) }
+    var remotePort: Int { socket.remoteAddress?.port ?? 0 }
 
-    /// Makes the socket a channel on `loop`.
+    func refuse() { socket.close() }
+
+    /// Makes the socket a connection of `loop`. There `start` gives it a delegate, or closes it.
     ///
-    /// The connection is closed if `initialize` throws.
-    @discardableResult
-    func serve(on loop: any EventLoop, initialize: @escaping @Sendable (any Channel) throws -> Void) -> EventLoopFuture<any Channel>
-    {
-        ClientBootstrap(group: loop)
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            // Without it, a peer that vanishes would keep its descriptor for ever.
-            .channelOption(.socketOption(.so_keepalive), value: 1)
-            .channelInitializer { channel in channel.eventLoop.makeCompletedFuture { try initialize(channel) } }
-            .withConnectedSocket(descriptor)
+    /// `onClose` runs when the socket is closed, even if it never became a connection.
+    func serve(on loop: EventLoop, onClose: (@Sendable () -> Void)? = nil, start: @escaping @Sendable (Connection) -> Void) {
+        loop.execute {
+            do throws(NetworkError) {
+                let connection = try Connection(socket, on: loop)
+                connection.onClose = onClose
+                start(connection)
+            } catch {
+                notices.tell("Cannot serve a new connection: \(error)")
+                refuse()
+                onClose?()
+            }
+        }
     }
+}
+
+extension Connection {
+    /// The peer's address, for the log.
+    var clientHost: String { socket.remoteAddress?.host ?? "?" }
+
+    /// The peer's address and port.
+    var clientAddress: String { socket.remoteAddress.map { "\($0.host):\($0.port)" } ?? "?" }
 }

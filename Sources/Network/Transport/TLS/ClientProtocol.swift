@@ -4,7 +4,6 @@ internal import BSON
 internal import Bytes
 internal import CQLProtocol
 internal import MongoProtocol
-internal import NIOCore
 
 /// What a client port speaks, as far as it takes to refuse a client without TLS.
 enum ClientProtocol: String {
@@ -20,24 +19,24 @@ enum ClientProtocol: String {
     )
 
     /// The error that answers a request beginning with `start`; nil if too little of it has arrived.
-    func plainRefusal(to start: ByteBuffer) -> ByteBuffer? {
-        var reply: ByteBuffer = ByteBuffer()
+    func plainRefusal(to start: ByteView) -> [UInt8]? {
+        var reply: [UInt8] = []
         switch self {
         case .cql:
-            guard let header = start.getBytes(at: start.readerIndex, length: 4) else { return nil }
-            let stream: Int16 = header.withView { FrameDecoder.stream(of: $0) }
+            guard start.count >= 4 else { return nil }
+            let stream: Int16 = FrameDecoder.stream(of: start)
             var encoder: FrameEncoder = FrameEncoder()
-            encoder.addRefusal(CQLError(.protocolViolation, Self.reason), stream: stream, toVersion: header[0] & 0x7F)
-            encoder.withOutput { _ = reply.writeBytes($0.buffer) }
+            encoder.addRefusal(CQLError(.protocolViolation, Self.reason), stream: stream, toVersion: start[0] & 0x7F)
+            encoder.withOutput { reply.append(contentsOf: $0.buffer) }
         case .documents:
-            guard let operation: Int32 = start.getInteger(at: start.readerIndex + 12, endianness: .little),
-                let id: Int32 = start.getInteger(at: start.readerIndex + 4, endianness: .little)
-            else { return nil }
+            guard start.count >= 16 else { return nil }
+            let id = start.loadLittleEndian(4, as: Int32.self)
+            let operation = start.loadLittleEndian(12, as: Int32.self)
             let body: Document = [
                 "ok": .double(0), "errmsg": .string(Self.reason), "code": .int32(17), "codeName": "ProtocolError",
             ]
             Envelope(WireOperation(rawValue: operation) ?? .message, requestID: id).reply(id: 1)
-                .encode(CommandRequest(body: body)) { reply.writeBytes($0.buffer) }
+                .encode(CommandRequest(body: body)) { reply.append(contentsOf: $0.buffer) }
         case .http: return nil
         }
         return reply

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Environment
-internal import NIOCore
-internal import NIOSSL
 internal import Synchronization
 package import TLS
 
@@ -28,15 +26,16 @@ package final class ServerTLS: Sendable {
 
     struct Loaded: Sendable {
         let credentials: TLSCredentials
-        let context: NIOSSLContext
+        let context: TLSContext
 
         fileprivate init(_ files: TLSFiles, _ contents: TLSFiles.Contents) throws(TLSError) {
             credentials = try TLSCredentials(files, contents, roles: [.server])
-            context = try credentials.context(for: .server)
+            context = try TLSContext(credentials, role: .server)
         }
     }
 
     private static let pollNanoseconds: UInt64 = 1_000_000_000
+    private static let ticketKeyLifetime: UInt64 = 86_400_000_000_000
 
     let settings: Settings
     let clock: any Clock
@@ -131,10 +130,16 @@ package final class ServerTLS: Sendable {
         }
     }
 
-    /// Adds TLS to an accepted channel.
+    /// Replaces the key of the session tickets each day, for as long as this and the executor exist.
     ///
-    /// Call it on the channel's loop, before the protocol's handlers are added.
-    func protect(_ channel: any Channel, speaking wire: ClientProtocol) throws {
-        try channel.pipeline.syncOperations.addHandler(TLSDetector(self, wire))
+    /// OpenSSL never does, and whoever learns that key can decrypt the recorded sessions of TLS 1.2.
+    package func rotateTicketKeys(on executor: any Executor) {
+        executor.schedule(after: Self.ticketKeyLifetime) { [weak self] in
+            guard let self else { return }
+            reloading.withLock { _ in
+                if let fresh = try? Loaded(self.files, self.current.credentials.contents) { self.state.withLock { $0 = fresh } }
+            }
+            rotateTicketKeys(on: executor)
+        }
     }
 }

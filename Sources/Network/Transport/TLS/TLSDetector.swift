@@ -1,26 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import NIOCore
-internal import NIOSSL
+internal import Bytes
+internal import Environment
+internal import Reactor
+internal import TLS
 
-/// The first handler of a connection to a port with TLS.
+/// The first delegate of a connection to a client port with TLS. It steps aside once the client may speak its protocol.
 ///
-/// By the first bytes it starts TLS, steps aside, or refuses the client. The HTTP server refuses by itself, by path.
-final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
-    typealias InboundIn = ByteBuffer
-
+/// By the first bytes it starts TLS, lets a plain client pass, or refuses it. The HTTP server refuses by itself, by path.
+final class TLSDetector: ConnectionDelegate {
     private let tls: ServerTLS
     private let wire: ClientProtocol
-    private var start: ByteBuffer?
-    private var isRefused: Bool = false
+    /// The protocol's delegate.
+    private let next: (any ConnectionDelegate)?
+    private var start: [UInt8] = []
     /// Closes the connection unless its handshake completes.
-    ///
-    /// `TLSAdapter` takes it over.
-    private var timer: Scheduled<Void>?
+    private var timer: LoopTimer?
 
-    init(_ tls: ServerTLS, _ wire: ClientProtocol) {
+    init(_ tls: ServerTLS, _ wire: ClientProtocol, for connection: Connection) {
         self.tls = tls
         self.wire = wire
+        next = connection.delegate
+        // Where TLS is optional, a plain client may stay silent as long as on a port without TLS.
+        if tls.settings.isRequired { startTimer(connection) }
     }
 
     /// Whether `bytes` begin with a ClientHello; nil if more are needed to tell.
@@ -33,68 +35,58 @@ final class TLSDetector: ChannelInboundHandler, RemovableChannelHandler {
         return bytes.count >= pattern.count ? true : nil
     }
 
-    func handlerAdded(context: ChannelHandlerContext) {
-        // Where TLS is optional, a plain client may stay silent as long as on a port without TLS.
-        if tls.settings.isRequired { startTimer(context) }
-    }
-
-    func handlerRemoved(context: ChannelHandlerContext) { timer?.cancel() }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard !isRefused else { return }
-        start.setOrWriteImmutableBuffer(unwrapInboundIn(data))
-        guard let start else { return }
-        startTimer(context)
-        guard let isTLS = Self.isClientHello(start.readableBytesView) else { return }
-        let pipeline: ChannelPipeline.SynchronousOperations = context.pipeline.syncOperations
+    func connection(_ connection: Connection, didReceive bytes: ByteView) {
+        start.append(contentsOf: bytes.buffer)
+        startTimer(connection)
+        guard let isTLS = Self.isClientHello(start) else { return }
         if isTLS {
-            let loaded: ServerTLS.Loaded = tls.current
-            let adapter: TLSAdapter = TLSAdapter(tls, loaded.credentials, wire, handshakeTimer: timer.take())
-            do {
-                try pipeline.addHandlers([NIOSSLServerHandler(context: loaded.context), adapter], position: .after(self))
-            } catch {
-                return context.close(promise: nil)
-            }
+            connection.startTLS(TLSStream(tls.current.context, serverNames: []))
         } else if tls.settings.isRequired, wire != .http {
-            return refuse(start, context)
+            return refuse(connection)
+        } else {
+            stepAside(connection)
         }
-        context.fireChannelRead(NIOAny(start))
-        pipeline.removeHandler(context: context, promise: nil)
+        exchange(&start, with: []).withView { connection.receive($0) }
     }
 
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        guard case .inputClosed? = event as? ChannelEvent else { return context.fireUserInboundEventTriggered(event) }
-        context.close(promise: nil)
+    func connectionDidOpen(_ connection: Connection) { stepAside(connection) }
+
+    func connection(_ connection: Connection, didCloseWith error: NetworkError?) {
+        timer?.cancel()
+        if case .tls(let failure) = error, !failure.isDisconnect {
+            let reason = failure.reason(own: "this node", now: tls.clock.secondsSinceEpoch())
+            tls.notices.tell("The TLS handshake with \(connection.clientHost) on the \(wire.rawValue) port failed: \(reason)")
+        }
+        next?.connection(connection, didCloseWith: error)
     }
 
-    /// Reading goes on until the client closes or the timer fires: unread input would turn the close into a reset, and lose the reply.
-    private func refuse(_ request: ByteBuffer, _ context: ChannelHandlerContext) {
-        guard let refusal = wire.plainRefusal(to: request) else { return }
-        (isRefused, start) = (true, nil)
-        tls.logPlainClient(context, speaking: wire)
-        context.writeAndFlush(NIOAny(refusal)).assumeIsolated().whenComplete { _ in context.close(mode: .output, promise: nil) }
+    private func stepAside(_ connection: Connection) {
+        timer?.cancel()
+        connection.delegate = next
     }
 
-    private func startTimer(_ context: ChannelHandlerContext) {
+    private func refuse(_ connection: Connection) {
+        guard let refusal = start.withView({ wire.plainRefusal(to: $0) }) else { return }
+        tls.logPlainClient(connection, speaking: wire)
+        connection.write(refusal)
+        connection.finish(linger: tls.settings.handshakeTimeout)
+    }
+
+    private func startTimer(_ connection: Connection) {
         guard timer == nil else { return }
-        let channel: any Channel = context.channel
-        timer = context.eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: tls.settings.handshakeTimeout))) {
-            channel.close(promise: nil)
-        }
+        timer = connection.loop.timer(after: tls.settings.handshakeTimeout) { connection.close() }
     }
 }
 
 extension ServerTLS {
-    func logPlainClient(_ context: ChannelHandlerContext, speaking wire: ClientProtocol) {
+    /// Offers TLS on an accepted connection. Call it on the connection's loop, after the protocol's delegate is set.
+    func protect(_ connection: Connection, speaking wire: ClientProtocol) {
+        connection.delegate = TLSDetector(self, wire, for: connection)
+    }
+
+    func logPlainClient(_ connection: Connection, speaking wire: ClientProtocol) {
         notices.tell(
-            "Refused \(context.clientHost) on the \(wire.rawValue) port: it does not use TLS (client_encryption: required)"
+            "Refused \(connection.clientHost) on the \(wire.rawValue) port: it does not use TLS (client_encryption: required)"
         )
     }
-}
-
-extension ChannelHandlerContext {
-    var clientHost: String { remoteAddress?.ipAddress ?? "a client" }
-
-    /// Nil for a plain connection.
-    var tlsVersion: String? { (try? pipeline.syncOperations.nioSSL_tlsVersion()).map { $0 == .tlsv13 ? "TLSv1.3" : "TLSv1.2" } }
 }

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Reactor
+
+/// Counts the connections and the running tasks of one HTTP server.
+final class HTTPServerState: @unchecked Sendable {  // Owner: `loop`.
+    let settings: HTTPServerSettings
+    let gate: HTTPServer.Gate
+    let loop: EventLoop
+    let notices: RareNotices
+    let idleConnections: IdleConnections = IdleConnections()
+    var isClosing: Bool = false
+
+    private let name: String
+    private var connectionCount: Int = 0
+    private var taskCount: Int = 0
+    private var hasWaitEnded: Bool = false
+    private var waiters: [CheckedContinuation<Void, Never>] = []
+
+    init(_ settings: HTTPServerSettings, name: String, gate: @escaping HTTPServer.Gate, loop: EventLoop) {
+        self.settings = settings
+        self.name = name
+        self.gate = gate
+        self.loop = loop
+        notices = RareNotices(settings.notice)
+    }
+
+    /// Serves a new connection. At the limit it replaces an idle one, or is closed if there is none.
+    func admit(_ connection: Connection) {
+        let limit = settings.connectionLimit
+        if connectionCount >= limit {
+            guard idleConnections.closeOldest() else {
+                notices.tell("Refusing connections for \(name): \(limit) running commands is the limit")
+                return connection.close()
+            }
+            notices.tell("Closing idle connections for \(name): \(limit) connections is the limit")
+        }
+        connectionCount += 1
+        idleConnections.insert(connection)
+        connection.onClose = { [self] in
+            connectionCount -= 1
+            idleConnections.remove(connection)
+        }
+        connection.delegate = HTTPConnectionHandler(connection, server: self)
+        settings.tls?.protect(connection, speaking: .http)
+    }
+
+    /// Runs `work` in a task, and `then` with its result on the loop.
+    func run<Value: Sendable>(_ work: @escaping @Sendable () async -> Value, then: @escaping @Sendable (Value) -> Void) {
+        taskCount += 1
+        Task {
+            let value = await work()
+            loop.execute { [self] in
+                then(value)
+                taskCount -= 1
+                if taskCount == 0, !waiters.isEmpty { endWait() }
+            }
+        }
+    }
+
+    /// Waits until no task runs, for at most `timeout` nanoseconds. Call it from any thread, before stopping the loop.
+    func waitForTasks(timeout: UInt64) async {
+        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
+            let isPosted = loop.submit { [self] in
+                waiters.append(continuation)
+                // An earlier caller may be stopping the loop, which would drop the timer.
+                if taskCount == 0 || hasWaitEnded { return endWait() }
+                loop.schedule(after: timeout) { self.endWait() }
+            }
+            if !isPosted { continuation.resume() }
+        }
+    }
+
+    private func endWait() {
+        hasWaitEnded = true
+        for waiter in exchange(&waiters, with: []) { waiter.resume() }
+    }
+}
