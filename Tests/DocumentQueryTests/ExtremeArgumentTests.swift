@@ -45,6 +45,7 @@ import Testing
         #expect(Set(samples(of: kind).map(\.name)) == Set(kind.names))
         for sample in samples(of: kind) {
             let error: DocumentError? = run(sample.request)
+            if !S2Library.isAvailable, error?.message.contains("S2 geometry library") == true { continue }
             #expect(
                 (error != nil) == Self.refused.contains(sample.name),
                 "\(ExtendedJSON.text(sample.call)): \(error?.message ?? "")"

@@ -49,7 +49,7 @@ private struct RandomShapes {
         try IndexDefinition(specification: ["key": .document(key), "name": "i"])
     }
 
-    @Test(arguments: ["2d", "2dsphere"]) func coveringsHoldEveryMatch(kind: String) throws {
+    @Test(arguments: S2Library.isAvailable ? ["2d", "2dsphere"] : ["2d"]) func coveringsHoldEveryMatch(kind: String) throws {
         let index = try index(["g": .string(kind)])
         var matches = 0
         for seed in 0..<Effort.seeds(3) {
@@ -86,6 +86,7 @@ private struct RandomShapes {
         }
         #expect(try terms("text", "The running Cafés' e-mails, and ΣΟΦΌΣ") == "cafe e mail run σοφοσ")
         #expect(try terms("2d", [10.75, 59.9]) == "188dd92c17f38637")
+        guard S2Library.isAvailable else { return }
         #expect(try terms("2dsphere", [10.75, 59.9]) == "46416e927e8a2517")
         let cells = ["464144", "46414c", "464164", "464169", "46417b", "4646b4", "4646d0", "4646ec"].map { $0 + "0000000000" }
         #expect(

@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct StoppedFilterTests {
     /// A scan takes each outcome for final, so a stop must come as an error.
-    @Test func aGeoFilterThatIsStoppedGivesNoOutcome() throws {
+    @Test(.enabled(if: S2Library.isAvailable)) func aGeoFilterThatIsStoppedGivesNoOutcome() throws {
         let points: [Value] = (0..<500).map { .array([.double(Double($0) / 100), .double(1)]) }
         let line: Document = ["type": "LineString", "coordinates": .array(points)]
         let crossing: Document = [

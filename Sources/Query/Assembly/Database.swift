@@ -49,6 +49,7 @@ package final class Database: Sendable {
         // ScyllaDB's Go driver ignores shards if this is 0. Each further bit would double a shard's token ranges.
         options.ignoredTokenBits = max(options.ignoredTokenBits, 1)
         options.store.termExtractors = CollectionTables.extractors
+        try Self.checkIndexesAreSupported(in: options.dataDirectory, environment.fileSystem)
         node = try Node.open(
             environment: environment,
             options: options,
@@ -70,6 +71,17 @@ package final class Database: Sendable {
         documents = DocumentService(node: node, settings: settings.documents, admission: admission)
         batches = BatchReplayer(node, notice: settings.notice)
         notice = settings.notice
+    }
+
+    /// Refuses a data folder with an index that this build cannot maintain, before anything in it changes.
+    private static func checkIndexesAreSupported(in folder: String, _ fileSystem: any FileSystem) throws(DocumentError) {
+        // `Node.open` reports a folder that cannot be read, with better advice.
+        guard !CollectionTables.supportsAllIndexes,
+            let contents = try? FolderContents(fileSystem, root: folder, systemSchema: QueryProcessor.systemSchema)
+        else { return }
+        for table in contents.schema.tables where !CollectionTables.isHidden(table) {
+            try CollectionTables.checkIndexesAreSupported(of: table)
+        }
     }
 
     /// Finishes what a crash interrupted and starts the periodic jobs.

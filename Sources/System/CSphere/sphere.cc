@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+#include "has_s2.h"
+
+#if THOLOS_HAS_S2
+
 // S2's debug checks abort the process. Debian's build has them, so nothing that failed validation here may reach the library.
 #ifndef NDEBUG
 #define NDEBUG
@@ -20,6 +24,18 @@
 #include <s2/s2polygon.h>
 #include <s2/s2polyline.h>
 
+#ifdef ABSL_DECLARE_FLAG
+#include <absl/flags/flag.h>
+#endif
+
+// swiftc links the libraries that this section names. Package.swift cannot decide that: SwiftPM caches what a manifest has found,
+// even across clean builds.
+[[gnu::used, gnu::section(".swift1_autolink_entries")]] static const char libraries[] =
+#ifdef ABSL_DECLARE_FLAG
+    "-labsl_flags_internal\0"
+#endif
+    "-ls2";
+
 struct SphereShape {
     std::vector<S2Point> points;
     std::vector<S2Cap> caps;
@@ -29,8 +45,8 @@ struct SphereShape {
 
 namespace {
 
-// Shapes are validated once, with an error instead of an abort.
-[[maybe_unused]] const bool validates = FLAGS_s2debug = false;
+// Shapes are validated once, with an error instead of an abort. The flag is a bool in S2 0.10, and an Abseil flag later.
+[[maybe_unused]] const bool validates = (absl::SetFlag(&FLAGS_s2debug, false), false);
 
 bool (*meter)(ptrdiff_t) = nullptr;
 
@@ -146,6 +162,8 @@ bool rehearse(const std::vector<std::unique_ptr<S2Loop>> &loops, ptrdiff_t &pair
 
 }  // namespace
 
+bool sphere_is_available(void) { return true; }
+
 void sphere_set_meter(bool (*function)(ptrdiff_t)) { meter = function; }
 
 SphereShape *sphere_new(void) { return new SphereShape; }
@@ -258,3 +276,5 @@ bool sphere_contains_cell(const SphereShape *shape, uint64_t id) {
     return any(shape->caps, [&](const auto &cap) { return cap.Contains(cell); })
         || any(shape->polygons, [&](const auto &polygon) { return polygon->Contains(cell); });
 }
+
+#endif

@@ -92,6 +92,7 @@ enum Geometry: Sendable {
             self = .point(try Self.point(object))
             return
         }
+        try S2Library.require(for: "a GeoJSON shape")
         let shape = GlobeShape()
         if object["type"] == "GeometryCollection" {
             for member in try Self.list(object.field("geometries"), of: "geometries") {

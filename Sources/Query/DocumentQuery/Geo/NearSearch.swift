@@ -48,6 +48,7 @@ final class NearSearch: Sendable {
             }
             (center, metric) = (try Geometry.point(object), .meters)
         }
+        if metric != .plane { try S2Library.require(for: isStage ? "$geoNear on a sphere" : "$nearSphere, or $near with GeoJSON,") }
         let unit = metric == .radians ? Self.earthRadius : 1
         (self.path, self.isStage, limits) = (path, isStage, ((min ?? 0) * unit, (max ?? .infinity) * unit))
     }

@@ -51,6 +51,7 @@ enum Region: Sendable {
     init(_ field: Field) throws(DocumentError) {
         try charge(field.payload.count)
         guard let values = field.container.map(Array.init) else { throw field.unexpected("an array or a document") }
+        if field.name == "$centerSphere" || field.name == "$geometry" { try S2Library.require(for: field.name) }
         switch field.name {
         case "$box":
             guard values.count >= 2 else { throw field.unexpected("two corners") }

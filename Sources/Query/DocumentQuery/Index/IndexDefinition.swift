@@ -55,12 +55,18 @@ package final class IndexDefinition: Sendable {
 
     /// Nil for bytes that `stored` of this version did not give.
     package convenience init?(stored: [UInt8]) {
-        guard stored.count > 5, stored[0] == Self.extractorVersion,
-            case let end = 1 + Int(stored.withView { $0.loadLittleEndian(1, as: UInt32.self) }), end <= stored.count,
-            let document = stored.withView({ try? Document(validating: $0[1..<end]) }),
-            let definition = try? IndexDefinition(specification: document)
+        guard let document = Self.specification(stored: stored), let definition = try? IndexDefinition(specification: document)
+        else {
+            return nil
+        }
+        self.init(definition, keyVersion: Array(stored[(1 + document.size)...]))
+    }
+
+    static func specification(stored: [UInt8]) -> Document? {
+        guard stored.count > 5, stored[0] == extractorVersion,
+            case let end = 1 + Int(stored.withView { $0.loadLittleEndian(1, as: UInt32.self) }), end <= stored.count
         else { return nil }
-        self.init(definition, keyVersion: Array(stored[end...]))
+        return stored.withView { try? Document(validating: $0[1..<end]) }
     }
 
     /// A copy. With other parts it is sparse, as the part of a wildcard index is.

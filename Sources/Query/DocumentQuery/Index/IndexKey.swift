@@ -113,6 +113,7 @@ struct IndexKey {
 
     /// Its options are only shown: all versions and levels have the same terms.
     private mutating func addGlobe(_ given: [String: Value]) throws(DocumentError) {
+        try S2Library.require(for: "a 2dsphere index")
         guard let version = (given["2dsphereIndexVersion"] ?? 3).asExactInt64 else {
             throw DocumentError(.badValue, "2dsphereIndexVersion must be a whole number")
         }

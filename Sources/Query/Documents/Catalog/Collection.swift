@@ -84,6 +84,7 @@ final class Collection: Sendable {
         guard definition["v"] == CollectionTables.version,
             let receipts = schema.table(table.keyspace, CollectionTables.receiptsName)
         else { throw unreadable }
+        try CollectionTables.checkIndexesAreSupported(of: table)
         self.namespace = namespace
         self.table = table
         self.receipts = receipts

@@ -20,6 +20,9 @@ typedef struct {
 // A union of points, lines, polygons and caps.
 typedef struct SphereShape SphereShape;
 
+// False in a build without S2, where each of the other functions stops the process.
+bool sphere_is_available(void);
+
 // Sets the function that is told of work before it is done, in units of about 10 ns. Call it once, before anything else.
 // When it returns false, the running call ends soon with a meaningless result.
 void sphere_set_meter(bool (*meter)(ptrdiff_t units));

@@ -59,6 +59,7 @@ struct Restore: Sendable {
     private init(_ schema: Schema, originals: Schema?, mark: String?, replaces: Bool, _ context: AdminContext) throws {
         var schema = schema
         for var table in schema.baseTables {
+            do { try CollectionTables.checkIndexesAreSupported(of: table) } catch { throw AdminFailure(.badRequest, error.message) }
             // With --as, only its storage id still names the original.
             table = table.changing(masks: context.node.masks(restoring: originals?.table(storageID: table.storageID) ?? table))
             // A merge may link SSTables, whose index entries have the saved collations.

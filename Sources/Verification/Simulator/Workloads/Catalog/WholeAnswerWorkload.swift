@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Documents
 internal import Environment
 
 /// A document that matches during a whole request is in its answer exactly once, or the request fails.
@@ -60,6 +61,7 @@ final class WholeAnswerWorkload: Workload {
         all.append((["sides.$**": 1], plain, either))
         all.append((["words": "text"], plain, { ["$text": ["$search": .string("a\($0)x0 a\($0)x1")]] }))
         all.append((["flat": "2d"], plain, { ["flat": ["$geoWithin": ["$box": box($0)]]] }))
+        guard CollectionTables.supportsAllIndexes else { return all }
         all.append((["place": "2dsphere"], plain, { ["place": ["$geoWithin": ["$centerSphere": circle($0)]]] }))
         return all
     }
