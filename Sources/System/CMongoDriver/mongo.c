@@ -3,19 +3,13 @@
 #include "tholos_mongo.h"
 
 #include <dlfcn.h>
-#include <mongoc/mongoc.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
-#define FUNCTIONS(X) \
-    X(bson_append_int32) X(bson_destroy) X(bson_get_data) X(bson_has_field) X(bson_init) X(bson_init_static) \
-    X(mongoc_client_command_with_opts) X(mongoc_client_destroy) X(mongoc_client_new_from_uri_with_error) \
-    X(mongoc_client_select_server) X(mongoc_client_session_append) X(mongoc_client_session_destroy) \
-    X(mongoc_client_start_session) X(mongoc_init) X(mongoc_log_set_handler) X(mongoc_read_prefs_get_mode) \
-    X(mongoc_server_description_destroy) X(mongoc_server_description_id) X(mongoc_session_opts_destroy) \
-    X(mongoc_session_opts_new) X(mongoc_session_opts_set_causal_consistency) X(mongoc_uri_destroy) X(mongoc_uri_get_database) \
-    X(mongoc_uri_get_option_as_int32) X(mongoc_uri_get_read_prefs_t) X(mongoc_uri_new_with_error) \
-    X(mongoc_uri_set_option_as_int32) X(mongoc_uri_set_password)
+#include "libmongoc.h"
 
-#define DECLARE(name) __typeof__(name) *name;
+#define DECLARE(result, name, parameters) result (*name) parameters;
 static struct { FUNCTIONS(DECLARE) } library;
 
 struct tholos_mongo {
@@ -30,15 +24,24 @@ struct tholos_mongo {
 static _Thread_local char unknown_option[128];
 
 // The library's log may quote the address with its password, so only the names of ignored options are kept.
-static void note(mongoc_log_level_t level, const char *domain, const char *message, void *context) {
+static void note(unsigned level, const char *domain, const char *message, void *context) {
     if (strstr(message, "Unsupported URI option") == message) snprintf(unknown_option, sizeof unknown_option, "%s", message);
 }
 
 const char *tholos_mongo_load(void) {
     static void *handle;
+    // Version 1 comes first, because it also speaks to older servers.
     handle = dlopen("libmongoc-1.0.so.0", RTLD_NOW | RTLD_LOCAL);
-    if (!handle) return dlerror();
-#define LOAD(name) if (!(library.name = dlsym(handle, #name))) return dlerror();
+    if (!handle) {
+        static char reasons[1024];
+        int length = snprintf(reasons, sizeof reasons, "%.500s; ", dlerror());
+        handle = dlopen("libmongoc2.so.2", RTLD_NOW | RTLD_LOCAL);
+        if (!handle) {
+            snprintf(reasons + length, sizeof reasons - length, "%s", dlerror());
+            return reasons;
+        }
+    }
+#define LOAD(result, name, parameters) if (!(library.name = dlsym(handle, #name))) return dlerror();
     FUNCTIONS(LOAD)
     library.mongoc_init();
     library.mongoc_log_set_handler(note, NULL);

@@ -11,7 +11,8 @@ import pytest
 @pytest.fixture(scope="module")
 def program(tmp_path_factory):
     path = tmp_path_factory.mktemp("libmongoc") / "client"
-    flags = subprocess.check_output(["pkg-config", "--cflags", "--libs", "libmongoc-1.0"], text=True).split()
+    package = "mongoc2" if subprocess.call(["pkg-config", "--exists", "mongoc2"]) == 0 else "libmongoc-1.0"
+    flags = subprocess.check_output(["pkg-config", "--cflags", "--libs", package], text=True).split()
     subprocess.run(["clang", pathlib.Path(__file__).with_name("libmongoc_client.c"), "-o", path, *flags], check=True)
     return path
 
