@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Admin
-import ArgumentParser
+import Arguments
 import Environment
 import Model
 import Server
@@ -19,10 +19,6 @@ struct ServerOnly: AsyncParsableCommand {
         TimeZoneNames.shared.useSystemFiles()
         let arguments = Array(CommandLine.arguments.dropFirst())
         if arguments.first == "serve" { AllocatorSettings.apply() }
-        do {
-            await main(try AdminCommand.translated(arguments))
-        } catch {
-            exit(withError: error)
-        }
+        await main(try AdminCommand.translated(arguments))
     }
 }

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Admin
-import ArgumentParser
+import Arguments
 import Bench
 import Export
+import Glibc
 import Import
 import Model
 import SSTableTool
@@ -29,25 +30,12 @@ struct Tholos: AsyncParsableCommand {
         ]
     )
 
-    /// Exit code 2 says that the arguments were wrong, as for most tools; the library's is 64.
     static func main() async {
+        // A closed pipe is an error of the write, which each tool handles. The libraries leave signals to their host.
+        signal(SIGPIPE, SIG_IGN)
         TimeZoneNames.shared.useSystemFiles()
-        do {
-            if CommandLine.arguments.dropFirst().first == "serve" { AllocatorSettings.apply() }
-            var command = try parseAsRoot(AdminCommand.translated(Array(CommandLine.arguments.dropFirst())))
-            if var asynchronous = command as? any AsyncParsableCommand {
-                try await asynchronous.run()
-            } else {
-                try command.run()
-            }
-        } catch {
-            guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
-            OutputStream(descriptor: 2).write(fullMessage(for: error) + "\n")
-            exit(withError: ExitCode(2))
-        }
+        let arguments = Array(CommandLine.arguments.dropFirst())
+        if arguments.first == "serve" { AllocatorSettings.apply() }
+        await main(try AdminCommand.translated(arguments))
     }
 }
-
-/// Replaces ArgumentParser's validation of declarations in the quick build; see `withoutValidation` in Package.swift.
-@_cdecl("tholos_skip_validation")
-func skipValidation() {}

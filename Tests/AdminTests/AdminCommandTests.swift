@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
-import ArgumentParser
+import Arguments
 import Glibc
 import Testing
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
-internal import ArgumentParser
+internal import Arguments
 internal import ClientOptions
 
 /// How the nodes of the cluster are, and what is done to them.

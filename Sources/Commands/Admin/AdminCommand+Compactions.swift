@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
-internal import ArgumentParser
+internal import Arguments
 
 /// Compactions that have run, that run, and those that may. What is changed holds until the next start.
 extension AdminCommand {

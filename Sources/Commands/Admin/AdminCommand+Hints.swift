@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
-internal import ArgumentParser
+internal import Arguments
 
 /// Writes that other nodes miss, and that this one keeps for them. What is changed holds until it is started again;
 /// settings in tholos.yaml hold for good.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
-package import ArgumentParser
+package import Arguments
 internal import Bytes
 internal import Client
 internal import ClientOptions
@@ -195,7 +195,7 @@ extension ConnectedCommand {
 
 extension AdminSubcommand {
     /// A command without arguments has the same name at the admin port, unless it says otherwise.
-    var request: AdminRequest { AdminRequest(command: Self._commandName) }
+    var request: AdminRequest { AdminRequest(command: Self.commandName) }
 
     var warnings: [String] { [] }
 

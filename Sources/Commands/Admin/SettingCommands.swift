@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
-internal import ArgumentParser
+internal import Arguments
 internal import TextFormat
 
 /// The commands that show settings, and change them for the whole cluster.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ArgumentParser
+package import Arguments
 internal import ClientOptions
 internal import Environment
 internal import Model

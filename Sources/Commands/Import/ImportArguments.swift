@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ArgumentParser
+package import Arguments
 internal import Client
 internal import ClientOptions
 internal import ToolSupport

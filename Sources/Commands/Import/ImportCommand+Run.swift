@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ArgumentParser
+internal import Arguments
 internal import Assembly
 internal import Bytes
 internal import Client

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ArgumentParser
+internal import Arguments
 
 /// Keeps a URL from being taken for a relative path, which would put the data of `s3://bucket/x` into a local folder `s3:`.
 package enum LocalPath {

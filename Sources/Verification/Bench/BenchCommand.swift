@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ArgumentParser
+package import Arguments
 
 /// `tholos bench`: programs that measure what the layers below the network cost.
 ///

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ArgumentParser
+internal import Arguments
 
 /// `tholos bench compaction`: what strategies cost in writes and room, under uniform overwrites.
 struct CompactionBench: AsyncParsableCommand {

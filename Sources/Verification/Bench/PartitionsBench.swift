@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ArgumentParser
+internal import Arguments
 internal import ClientOptions
 
 /// `tholos bench partitions`: what reads of one shard cost by the size of their partition and over deletions.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
-internal import ArgumentParser
+internal import Arguments
 internal import Bytes
 import Model
 internal import S3

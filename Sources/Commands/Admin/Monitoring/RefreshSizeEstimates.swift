@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
-internal import ArgumentParser
+internal import Arguments
 
 /// A node computes its estimates at each read, so this only reports the statistics that they come from.
 struct RefreshSizeEstimates: AdminSubcommand {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ArgumentParser
+internal import Arguments
 
 extension ExportCommand {
     /// Refuses the options of `--follow` without it, and those that it cannot obey.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import ArgumentParser
+package import Arguments
 internal import Model
 
 /// What a number counts in a timestamp, date or time column (`--time-unit`).

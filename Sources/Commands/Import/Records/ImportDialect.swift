@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ArgumentParser
+internal import Arguments
 
 /// A program whose way of writing CSV is known.
 package enum ImportDialect: String, CaseIterable, Sendable, ExpressibleByArgument {

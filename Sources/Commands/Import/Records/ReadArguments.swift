@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ArgumentParser
+internal import Arguments
 
 /// The arguments that say how the files of an import are written.
 package struct ReadArguments: ParsableArguments {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import ArgumentParser
+internal import Arguments
 internal import Bytes
 internal import CQL
 internal import CassandraSSTable

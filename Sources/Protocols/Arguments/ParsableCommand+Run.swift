@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+extension ParsableCommand {
+    /// The validated command that the arguments select: this one, or one below it.
+    ///
+    /// - Throws: `Termination`, for a mistake and for a request such as `--help`.
+    package static func parseAsRoot(_ arguments: [String]) throws -> any ParsableCommand {
+        var parser = Parser(root: self, arguments: arguments)
+        return try parser.parse()
+    }
+
+    /// `parseAsRoot` for a command without subcommands.
+    package static func parse(_ arguments: [String]) throws -> Self {
+        guard let command = try parseAsRoot(arguments) as? Self else {
+            throw ValidationError("The arguments select a subcommand of \(commandName).")
+        }
+        return command
+    }
+
+    /// Parses the arguments and runs their command. Any error, also one in making the arguments, is printed and ends the process.
+    @MainActor
+    package static func main(_ arguments: @autoclosure () throws -> [String]) async {
+        let root = CommandPath(command: self)
+        do {
+            var parser = Parser(root: self, arguments: try arguments())
+            do {
+                try await run(parser.parse())
+            } catch is HelpRequest {
+                throw Termination(answer: HelpPage(parser.path).text)
+            }
+        } catch {
+            Termination(after: error, in: root).exit()
+        }
+    }
+
+    @MainActor
+    private static func run(_ command: sending any ParsableCommand) async throws {
+        guard var asynchronous = command as? any AsyncParsableCommand else {
+            var command = command
+            return try command.run()
+        }
+        try await asynchronous.run()
+    }
+}

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// One command of the path, and the words that belong to it.
+struct CommandMatch {
+    /// A word for a parameter, and the name under which it was given.
+    private struct Assignment {
+        let parameter: Parameter
+        var name: String?
+        let word: String
+    }
+
+    let path: CommandPath
+    private let command: any ParsableCommand
+    private let signature: Signature
+    private var assignments: [Assignment] = []
+
+    init(_ path: CommandPath) {
+        self.path = path
+        command = path.command.init()
+        signature = Signature(of: command)
+    }
+
+    /// Removes this command's options and their values from `words`, wherever they stand.
+    mutating func takeOptions(from words: inout [Word]) throws(Mistake) {
+        var options: [String: Parameter] = [:]
+        for parameter in signature.parameters {
+            for name in parameter.allNames { options[name] = parameter }
+        }
+        var unread = words[...]
+        var others: [Word] = []
+        while let word = unread.popFirst() {
+            let isCluster = options[word.optionName ?? ""] == nil && word.letters.contains { options[$0.text] != nil }
+            for part in isCluster ? word.letters : [word] {
+                guard case .option(let name, let attached) = part.form, let option = options[name] else {
+                    others.append(part)
+                    continue
+                }
+                let value = try Self.value(of: option, named: name, attached: attached, from: &unread)
+                assignments.append(Assignment(parameter: option, name: name, word: value))
+            }
+        }
+        words = others
+    }
+
+    private static func value(
+        of option: Parameter,
+        named name: String,
+        attached: String?,
+        from unread: inout ArraySlice<Word>
+    ) throws(Mistake) -> String {
+        guard case .option(let parsing) = option.kind else {
+            if let attached { throw .valueForFlag(name, value: attached) }
+            return name
+        }
+        if let attached { return attached }
+        guard let next = unread.popFirst(), next.form == .value || parsing == .unconditional else {
+            throw .missingValue(of: option, named: name)
+        }
+        return next.text
+    }
+
+    /// Gives values to the positional arguments, and returns those that are left.
+    mutating func takePositionals(from values: [String]) -> [String] {
+        var unread = values[...]
+        for parameter in signature.parameters where parameter.kind == .positional {
+            let taken = parameter.rule.isRepeated ? unread : unread.prefix(1)
+            assignments += taken.map { Assignment(parameter: parameter, word: $0) }
+            unread = unread.dropFirst(taken.count)
+        }
+        return Array(unread)
+    }
+
+    /// Converts the words, and validates the option groups and then the command.
+    func complete(after validated: inout ValidatedArguments) throws -> any ParsableCommand {
+        for assignment in assignments {
+            do {
+                try assignment.parameter.rule.store(assignment.word)
+            } catch {
+                throw Mistake.invalidValue(assignment.word, of: assignment.parameter, named: assignment.name, cause: error)
+            }
+        }
+        for step in signature.steps {
+            switch step {
+            case .require(let parameter):
+                guard assignments.contains(where: { $0.parameter.label == parameter.label }) else {
+                    throw Mistake.missing(parameter)
+                }
+            case .resolve(let resolve):
+                try resolve(&validated)
+            }
+        }
+        var command = command
+        try command.validate()
+        validated.append(command)
+        return command
+    }
+}
