@@ -63,7 +63,8 @@ final class PointReadTrip: @unchecked Sendable {  // Owner: the shard that it is
         self.statement = statement
         self.completion = completion
         reader = statement.pointReader(onShard: thereIndex)
-        thereExecutor.execute { self.read() }
+        // Waking a shard costs more than reading its row here.
+        if !thereExecutor.runIfIdle({ read() }) { thereExecutor.execute { self.read() } }
     }
 
     private func read() {
@@ -90,6 +91,8 @@ final class PointReadTrip: @unchecked Sendable {  // Owner: the shard that it is
 
     /// The row has to come from the disk, or to wait for memory. That takes so long that another object for it doesn't matter.
     private func wait(_ request: PointRequest, after error: CQLError? = nil) {
+        // A borrowed turn may use only the store.
+        guard thereExecutor.isCurrent else { return thereExecutor.execute { self.wait(request, after: error) } }
         guard let statement, let completion else { return }
         let later = key.withView { view in
             LaterPointRead(
