@@ -137,3 +137,13 @@ def test_a_restore_needs_only_the_replicas_that_a_new_keyspace_gets(start, tmp_p
     assert "is down" in subprocess.run([*restore, "spread"], capture_output=True, text=True, check=False).stderr
     output_of(*restore, "shop")
     assert is_colocated(kept[0], "copy") and sorted(row["k"] for row in rows(kept[0], "SELECT k FROM copy.t")) == KEYS
+
+
+def test_a_database_whose_name_cql_would_not_create_can_be_altered(start):
+    node = start("lone")
+    for name in ("my-app", "café", "x" * 60):
+        with node.connect() as client:
+            client[name].c.insert_one({})
+        cql(node, f'ALTER KEYSPACE "{name}" WITH {TWO} AND colocated = true')
+        assert "'datacenter1': '2'" in cql(node, f'DESCRIBE KEYSPACE "{name}"')
+        assert is_colocated(node, f'"{name}"')

@@ -50,7 +50,8 @@ extension SchemaPlanner {
         let name = statement.keyspace.name
         if Self.sharedKeyspaces.contains(name) { return try alterShared(statement) }
         try protect(name, "ALTER", "<keyspace \(name)>")
-        try Self.checkKeyspaceName(name)
+        // MongoDB's clients create databases with names that CQL would not.
+        if schema.usableKeyspace(name) == nil { try Self.checkKeyspaceName(name) }
         let properties = try Self.properties(statement.properties)
         guard let old = schema.usableKeyspace(name) else {
             if statement.ifExists { return .nothing }
