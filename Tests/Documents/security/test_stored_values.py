@@ -131,3 +131,20 @@ def test_the_keys_of_a_damaged_block_are_only_for_readers(node):
         with cql(node, role) as session:
             row = session.execute("SELECT last_key FROM system_views.quarantined_blocks").one()
             assert (row.last_key is not None) == is_shown, role
+
+
+def test_a_grant_on_all_keyspaces_shows_no_password_verifier(node):
+    select = "SELECT is_superuser, salted_hash FROM system_auth.roles WHERE role = 'cassandra'"
+    with cql(node, "cassandra") as root, cql(node, "clerk") as clerk:
+        verifier = root.execute(select).one().salted_hash
+        assert verifier.startswith("SCRAM")
+        for statement in [select, clerk.prepare(select)]:
+            result = clerk.execute(statement)
+            assert result.one() == (True, None)
+            assert "GRANT SELECT ON system_auth.roles" in result.response_future.warnings[0]
+        assert not list(clerk.execute("SELECT role FROM system_auth.roles WHERE salted_hash > 'S' ALLOW FILTERING"))
+        assert not clerk.execute("SELECT role FROM system_auth.roles").response_future.warnings
+        for resource in ["system_auth.roles", "KEYSPACE system_auth"]:
+            root.execute(f"GRANT SELECT ON {resource} TO clerk")
+            assert clerk.execute(select).one().salted_hash == verifier
+            root.execute(f"REVOKE SELECT ON {resource} FROM clerk")

@@ -26,7 +26,25 @@ enum SystemAuth {
         ]
     )
 
-    static func append(_ roles: Roles, of table: String, to rows: inout VirtualRows) {
+    static let hiddenVerifiersWarning: String =
+        "salted_hash is shown as null: reading password verifiers needs GRANT SELECT ON system_auth.roles"
+
+    /// Whether a table has password verifiers that a caller may not see.
+    ///
+    /// A grant on all keyspaces is usual for reports, and must not let them guess passwords offline.
+    static func hidesVerifiers(of table: TableSchema, from principal: Principal, in schema: @autoclosure () -> Schema) -> Bool {
+        guard table.keyspace == keyspace.name, table.name == "roles", principal.login?.checksPermissions == true else {
+            return false
+        }
+        let privileges = Privileges(principal, in: schema())
+        let resources = sequence(first: Resource.table(keyspace: table.keyspace, name: table.name), next: \.parent)
+        let isGranted = resources.contains { resource in
+            resource != .allKeyspaces && privileges.roles.contains { $0.grants[resource]?.contains(.select) == true }
+        }
+        return !isGranted && !privileges.isSuperuser
+    }
+
+    static func append(_ roles: Roles, of table: String, hidingVerifiers: Bool, to rows: inout VirtualRows) {
         for role in roles.all {
             let name = ValueCoding.text(role.name)
             switch table {
@@ -36,7 +54,7 @@ enum SystemAuth {
                     "is_superuser": ValueCoding.boolean(role.isSuperuser),
                 ]
                 row["member_of"] = role.memberOf.isEmpty ? nil : SystemTables.set(Array(role.memberOf))
-                row["salted_hash"] = role.verifier.map { ValueCoding.text($0.text) }
+                row["salted_hash"] = hidingVerifiers ? nil : role.verifier.map { ValueCoding.text($0.text) }
                 rows.append(row)
             case "role_members": for group in role.memberOf { rows.append(["role": ValueCoding.text(group), "member": name]) }
             case "role_permissions", "resource_role_permissons_index":

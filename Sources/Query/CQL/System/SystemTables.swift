@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Access
 internal import Bytes
 internal import Cluster
 internal import Environment
@@ -18,6 +19,8 @@ struct SystemTables {
     let damages: [Quarantine.Damage]
     /// Whether the caller may see the keys of a damaged block.
     var showsKeys: (Quarantine.Damage) -> Bool = { _ in true }
+    /// Who reads the tables.
+    var principal: Principal = .unrestricted
     /// How far an index is built.
     let progress: @Sendable (IndexSchema, TableSchema) -> IndexBuilds.Progress
     /// How far a view is built.
@@ -62,7 +65,9 @@ struct SystemTables {
             if table.name == "built_views" || table.name == "view_builds_in_progress" {
                 appendViewBuilds(schema, areBuilt: table.name == "built_views", to: &rows)
             }
-        case "system_auth": SystemAuth.append(schema.roles, of: table.name, to: &rows)
+        case "system_auth":
+            let hides = SystemAuth.hidesVerifiers(of: table, from: principal, in: schema)
+            SystemAuth.append(schema.roles, of: table.name, hidingVerifiers: hides, to: &rows)
         case "system_distributed":
             if table.name == "view_build_status" { appendViewStatus(schema, to: &rows) }
         case "system_schema":
@@ -409,6 +414,7 @@ extension QueryProcessor {
             progress: { [node] index, table in node.progress(of: index, table) },
             viewProgress: { [node] view in node.viewBuilder.progress(of: view) }
         )
+        tables.principal = origin.caller.principal
         tables.showsKeys = { [gate] in gate.showsKeys(of: $0, origin) }
         return tables
     }

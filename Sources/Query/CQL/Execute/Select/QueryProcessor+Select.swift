@@ -88,8 +88,18 @@ extension QueryProcessor {
             ? SlowStatements(self).memtable(for: plan.table, origin)
                 ?? systemTables(origin).memtable(for: plan.table, schema: schema(origin), within: request.pieces.map(\.bounds))
             : nil
+        var completion = completion
+        if virtual != nil, plan.slots.contains(where: { $0.name == "salted_hash" }),
+            SystemAuth.hidesVerifiers(of: plan.table, from: origin.caller.principal, in: schema(origin))
+        {
+            completion = { [completion] outcome in
+                var outcome = outcome
+                outcome.warnings.append(SystemAuth.hiddenVerifiersWarning)
+                completion(outcome)
+            }
+        }
         var question =
-            remote == nil && origin.meter == nil && plan.isShareable && plan.restrictions.namesPartitions
+            virtual == nil && remote == nil && origin.meter == nil && plan.isShareable && plan.restrictions.namesPartitions
                 && request.pieces.count <= ReadQuestion.piecesMax && !origin.readsAtomically
             ? request.question(statement, parameters) : nil
         question?.endsAtEmptyPage = origin.endsAtEmptyPage
