@@ -16,6 +16,10 @@ package final class TLSContext: @unchecked Sendable {  // OpenSSL locks what cha
     private static let signatures: String =
         "ECDSA+SHA256:rsa_pss_rsae_sha256:RSA+SHA256:ECDSA+SHA384:rsa_pss_rsae_sha384:RSA+SHA384:"
         + "rsa_pss_rsae_sha512:RSA+SHA512:ECDSA+SHA512:ed25519"
+    /// OpenSSL's default also has finite fields of up to 8,192 bits, with which any client could keep a shard busy.
+    private static let groups: String = "X25519:P-256:P-384:P-521"
+    /// OpenSSL knows these from 3.5 on. A client sends a key share for each group with a star.
+    private static let postQuantumGroups: String = "*X25519MLKEM768/*" + groups
     /// Debian's and Red Hat's. A bundled OpenSSL knows only the paths of the system that built it.
     private static let systemBundles: [String] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"]
     /// Bounds the memory for clients of TLS 1.2 that resume without tickets.
@@ -39,11 +43,15 @@ package final class TLSContext: @unchecked Sendable {  // OpenSSL locks what cha
 
     deinit { SSL_CTX_free(handle) }
 
-    /// The defaults differ between distributions. Only the key exchange keeps its default, which is post-quantum from OpenSSL 3.5.
+    /// Makes a server of TLS 1.3 check the certificate of every connection. Call it before the first one.
+    package func disableResumption() { SSL_CTX_set_num_tickets(handle, 0) }
+
+    /// The defaults differ between distributions, so none is relied on.
     private func chooseProtocol(from minimumVersion: TLSVersion) throws(TLSError) {
         // Higher levels refuse short RSA keys and SHA-1 certificates, which must keep working. `TLSStream` refuses MD5.
         SSL_CTX_set_security_level(handle, 0)
-        SSL_CTX_set_options(handle, tholos_no_renegotiation())
+        // Without renegotiation, a server need not offer its secure form.
+        SSL_CTX_set_options(handle, tholos_no_renegotiation() | tholos_legacy_server_connect())
         // An idle connection would otherwise keep 34 KB of buffers.
         tholos_set_mode(handle, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN)
         tholos_set_session_limit(handle, Self.cachedSessionsMax)
@@ -52,9 +60,11 @@ package final class TLSContext: @unchecked Sendable {  // OpenSSL locks what cha
         guard tholos_set_minimum_version(handle, minimumVersion == .tls13 ? TLS1_3_VERSION : TLS1_2_VERSION) == 1,
             SSL_CTX_set_cipher_list(handle, Self.ciphersOfTLS12) == 1,
             SSL_CTX_set_ciphersuites(handle, Self.ciphersOfTLS13) == 1,
+            tholos_set_groups(handle, Self.postQuantumGroups) == 1 || tholos_set_groups(handle, Self.groups) == 1,
             tholos_set_signatures(handle, Self.signatures) == 1,
             SSL_CTX_set_session_id_context(handle, sessionName, UInt32(sessionName.count)) == 1
         else { throw TLSError("cannot set up TLS: \(OpenSSL.takeErrors().text)") }
+        ERR_clear_error()
     }
 
     private func loadIdentity() throws(TLSError) {

@@ -135,6 +135,9 @@ package final class TLSStream {
             let certificate = Certificate(retaining: X509_STORE_CTX_get_current_cert(check))
             if isRoot || !certificate.hasForgeableSignature { return true }
             X509_STORE_CTX_set_error(check, X509_V_ERR_CA_MD_TOO_WEAK)
+        } else if X509_STORE_CTX_get_error(check) == X509_V_ERR_CERT_NOT_YET_VALID {
+            // Only the alert for an expired certificate tells the peer to look at dates and clocks.
+            X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_HAS_EXPIRED)
         }
         let connection = OpaquePointer(X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx()))
         let leaf = Certificate(retaining: X509_STORE_CTX_get0_cert(check))

@@ -129,7 +129,9 @@ final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
         link.isReadingPaused = input.count >= Self.shortMax && !isMessageArriving
     }
 
-    private var mayStart: Bool { link.isWritable && !isInLine && (countedReplySize == 0 || !answerSpace.isFull()) }
+    private var mayStart: Bool { !isInLine && (isClosed || hasRoomForReply) }
+
+    private var hasRoomForReply: Bool { link.isWritable && (countedReplySize == 0 || !answerSpace.isFull()) }
 
     private func disconnect(_ error: WireError) {
         notices.tell("A document client was disconnected: \(error)")

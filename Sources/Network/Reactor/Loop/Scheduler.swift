@@ -126,7 +126,16 @@ final class Scheduler {
             guard hasReadyWork || hasLongWork else { return }
             time = now
         } while !isSliceOver(at: time)
+        holdLongTasks()
         flush()
+    }
+
+    /// A task that has filled the slice must not begin the next one ahead of the requests that the poll brings.
+    private func holdLongTasks() {
+        for _ in 0..<ready.count {
+            guard let job = ready.popFirst() else { return }
+            if case .task(_, _, isShort: false) = job { longTasks.jobs.append(job) } else { ready.append(job) }
+        }
     }
 
     /// Closes the connections, runs the jobs that are left, and drops the timers.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import CSockets
 internal import Glibc
 
 /// A TCP socket, which closes with its last reference at the latest. No child process inherits it.
@@ -79,12 +78,14 @@ package class Socket: @unchecked Sendable {  // Owner: one thread at a time, exc
         var code: Int32 = 0
         let address = SocketAddress.filled { address, length in
             repeat {
-                accepted = tholos_accept4(descriptor, address, length, Int32(SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue))
+                accepted = Glibc.accept(descriptor, address, length)
                 code = errno
             } while accepted < 0 && code == EINTR
             return accepted
         }
         guard accepted >= 0 else { throw .system(code) }
+        // Only a node accepts, and it starts no child process that could inherit the socket before this.
+        _ = fcntl(accepted, F_SETFD, FD_CLOEXEC)
         return Socket(descriptor: accepted, remoteAddress: address)
     }
 

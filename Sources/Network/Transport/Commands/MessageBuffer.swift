@@ -22,7 +22,8 @@ struct MessageBuffer {
     /// Makes room for a whole message, so that it is not copied as it grows.
     mutating func reserve(forMessageOf length: Int) {
         compact()
-        bytes.reserveCapacity(length)
+        // Its last read may bring the start of the next message.
+        bytes.reserveCapacity(length + min(length / 4, 512 << 10))
     }
 
     func withView<Output, Failure: Error>(_ body: (ByteView) throws(Failure) -> Output) throws(Failure) -> Output {

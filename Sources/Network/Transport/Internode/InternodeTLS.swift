@@ -33,6 +33,7 @@ final class InternodeTLS: Sendable {
             credentials = try TLSCredentials(files, contents, roles: [.client, .server])
             client = try TLSContext(credentials, role: .client, minimumVersion: .tls13)
             server = try TLSContext(credentials, role: .server, minimumVersion: .tls13)
+            server.disableResumption()
         }
     }
 
