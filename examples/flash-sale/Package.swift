@@ -1,4 +1,4 @@
-// swift-tools-version: 6.2
+// swift-tools-version: 6.3
 // SPDX-License-Identifier: Apache-2.0
 
 import PackageDescription
@@ -10,20 +10,16 @@ let tholos: String =
 
 let package = Package(
     name: "flash-sale",
-    dependencies: [
-        .package(url: tholos, branch: "main"),
-        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1"),
-    ],
+    dependencies: [.package(url: tholos, branch: "main")],
     targets: [
         .executableTarget(
             name: "FlashSale",
             dependencies: [
-                .product(name: "Hummingbird", package: "hummingbird"),
                 // A package is named after the last part of its URL.
                 .product(
                     name: "TholosEmbedded",
                     package: String(tholos.split(separator: "/").last ?? "").replacing(".git", with: "")
-                ),
+                )
             ]
         )
     ]

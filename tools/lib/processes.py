@@ -55,10 +55,10 @@ class Process:
         assert self.process, "the process has not been started"
         return self.process
 
-    def spawn(self, *command: object, folder: Path | None = None) -> None:
+    def spawn(self, *command: object, folder: Path | None = None, stdin: int | None = None) -> None:
         with self.log.open("ab") as log:
             self.log_start = log.tell()
-            self.process = subprocess.Popen(list(map(str, command)), cwd=folder, stdout=log, stderr=log)
+            self.process = subprocess.Popen(list(map(str, command)), cwd=folder, stdin=stdin, stdout=log, stderr=log)
 
     def read_log(self) -> str:
         """The output since the last start."""

@@ -1,54 +1,103 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
-import Hummingbird
 import TholosEmbedded
 
+/// A till of the shop: it reads commands from standard input, and prints the answers and the sales of all tills.
 @main struct FlashSale {
-    static func main() async throws {
-        let arguments = CommandLine.arguments
-        guard arguments.count >= 4, let port = Int(arguments[1]), ["--folder", "--hosts"].contains(arguments[2]) else {
-            print("usage: FlashSale PORT --folder PATH, or FlashSale PORT --hosts HOST...")
-            exit(2)
+    private static let commands: String = "offer ITEM COUNT, stock ITEM, or buy ITEM ORDER..."
+    private static let concurrentOrdersMax: Int = 8
+
+    static func main() async {
+        do {
+            let session = try await openSession(Array(CommandLine.arguments.dropFirst()))
+            try await serve(Shop(session))
+            await session.close()
+        } catch {
+            fail("FlashSale: \(error)", code: 1)
         }
-        let session =
-            if arguments[2] == "--folder" {
-                try await TholosSession.open(folder: arguments[3])
-            } else {
-                try await TholosSession.connect(hosts: Array(arguments[3...]))
-            }
-        let router = routes(of: try await Shop(session))
-        try await Application(router: router, configuration: .init(address: .hostname("127.0.0.1", port: port))).runService()
-        await session.close()
     }
 
-    private static func routes(of shop: Shop) -> Router<BasicRequestContext> {
-        let router = Router()
-        router.put("items/:item/stock/:count") { _, context -> HTTPResponse.Status in
-            try await shop.offer(context.parameters.require("item"), stock: context.parameters.require("count", as: Int.self))
-            return .noContent
+    private static func openSession(_ arguments: [String]) async throws -> TholosSession {
+        switch (arguments.first, arguments.count) {
+        case ("--folder", 2): try await TholosSession.open(folder: arguments[1])
+        case ("--hosts", 2...): try await TholosSession.connect(hosts: Array(arguments.dropFirst()))
+        default: fail("usage: FlashSale --folder PATH, or FlashSale --hosts HOST...", code: 2)
         }
-        router.get("items/:item/stock") { _, context -> String in
-            guard let stock = try await shop.stock(of: context.parameters.require("item")) else { throw HTTPError(.notFound) }
-            return "\(stock)\n"
-        }
-        router.put("items/:item/orders/:order") { _, context -> HTTPResponse.Status in
-            let order = try Order(id: context.parameters.require("order"), item: context.parameters.require("item"))
-            return try await shop.buy(order) ? .created : .conflict
-        }
-        router.get("sales") { _, _ -> Response in
-            let sales = try await shop.sales()
-            let body = ResponseBody { writer in
-                // A first line sends the headers, and tells the client that it will miss no order from now on.
-                try await writer.write(ByteBuffer(string: "\n"))
+    }
+
+    /// Runs until the input ends, or the stream of sales fails.
+    private static func serve(_ shop: Shop) async throws {
+        let sales = try await shop.sales()
+        say("ready: \(commands)")
+        try await withThrowingTaskGroup { group in
+            group.addTask {
                 for try await sale in sales {
-                    let json = String(decoding: try JSONEncoder().encode(sale.document), as: UTF8.self)
-                    try await writer.write(ByteBuffer(string: json + "\n"))
+                    if let order = sale.document { say("sale \(order.id) \(order.item)") }
                 }
-                try await writer.finish(nil)
             }
-            return Response(status: .ok, headers: [.contentType: "application/x-ndjson"], body: body)
+            group.addTask {
+                for await line in inputLines() {
+                    do { try await run(line, in: shop) } catch { say("error: \(error)") }
+                }
+            }
+            try await group.next()
+            group.cancelAll()
         }
-        return router
+    }
+
+    private static func run(_ line: String, in shop: Shop) async throws {
+        let words = line.split(whereSeparator: \.isWhitespace).map(String.init)
+        switch (words.first, words.count) {
+        case (nil, _):
+            break
+        case ("offer", 3):
+            guard let count = Int(words[2]), count >= 0 else { return say("error: expected a count of 0 or more, got \(words[2])") }
+            try await shop.offer(words[1], stock: count)
+            say("offered \(words[1]) \(count)")
+        case ("stock", 2):
+            let stock = try await shop.stock(of: words[1])
+            say("stock \(words[1]) \(stock?.description ?? "unknown")")
+        case ("buy", 3...):
+            await buy(words.dropFirst(2).map { Order(id: $0, item: words[1]) }, in: shop)
+        default:
+            say("error: expected \(commands), got \(line)")
+        }
+    }
+
+    /// The orders race with each other, as those of a web service would.
+    private static func buy(_ orders: [Order], in shop: Shop) async {
+        await withTaskGroup(of: Void.self) { group in
+            for (index, order) in orders.enumerated() {
+                if index >= concurrentOrdersMax { await group.next() }
+                group.addTask {
+                    do {
+                        say(try await shop.buy(order) ? "accepted \(order.id)" : "refused \(order.id)")
+                    } catch {
+                        say("retry \(order.id) (\(error))")
+                    }
+                }
+            }
+        }
+    }
+
+    /// `readLine` blocks, so it gets its own thread.
+    private static func inputLines() -> AsyncStream<String> {
+        AsyncStream { lines in
+            Thread.detachNewThread {
+                while let line = readLine() { lines.yield(line) }
+                lines.finish()
+            }
+        }
+    }
+
+    /// `print` would hold a line back if the output is a pipe.
+    private static func say(_ line: String, to output: FileHandle = .standardOutput) {
+        try? output.write(contentsOf: Data("\(line)\n".utf8))
+    }
+
+    private static func fail(_ message: String, code: Int32) -> Never {
+        say(message, to: .standardError)
+        exit(code)
     }
 }

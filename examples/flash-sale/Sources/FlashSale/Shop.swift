@@ -13,7 +13,7 @@ struct Order: Codable {
     let item: String
 }
 
-/// All that the service does with the database, which is the same on a folder and on a cluster.
+/// All that the program does with the database, which is the same on a folder and on a cluster.
 struct Shop {
     private let session: TholosSession
     private let items: TholosCollection<Item>
@@ -45,6 +45,6 @@ struct Shop {
         }
     }
 
-    /// The orders from now on, through any instance of the service.
+    /// The orders from now on, through any instance of the program.
     func sales() async throws -> TholosChangeStream<Order> { try await orders.watch([["$match": ["operationType": "insert"]]]) }
 }
