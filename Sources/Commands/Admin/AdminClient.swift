@@ -3,9 +3,8 @@
 import AdminProtocol
 internal import Client
 import Foundation
-import NIOCore
-import NIOHTTP1
-import NIOPosix
+internal import HTTPProtocol
+internal import Reactor
 
 /// What is asked of a node.
 struct AdminRequest: Sendable, Equatable {
@@ -34,15 +33,8 @@ struct AdminClient: Sendable {
     let port: Int
     var security = ConnectionSecurity()
 
-    /// A node that confirms nothing for 30 seconds is taken as lost, in milliseconds: there are commands that take hours, and who
-    /// loses power can't say that it goes.
-    private static let silenceMax: ChannelOptions.Types.SocketOption.Value = 30_000
-    /// After how many seconds of waiting it is asked whether it is there, and how often then.
-    private static let probeInterval: ChannelOptions.Types.SocketOption.Value = 10
-    /// TCP_KEEPIDLE, TCP_KEEPINTVL and TCP_USER_TIMEOUT of tcp(7).
-    private static let idle = ChannelOptions.Types.SocketOption(level: .tcp, name: .init(rawValue: 4))
-    private static let interval = ChannelOptions.Types.SocketOption(level: .tcp, name: .init(rawValue: 5))
-    private static let silence = ChannelOptions.Types.SocketOption(level: .tcp, name: .init(rawValue: 18))
+    private static let loops: SharedLoops = SharedLoops(countMax: 1)
+    private static let connectSeconds: UInt64 = 5
 
     /// More than any answer has: that of a backup may hold a row of 1 GiB, in base64.
     private static let answerLimit = 3 << 29
@@ -92,139 +84,55 @@ struct AdminClient: Sendable {
         }
     }
 
-    /// NIO's shared group has a thread and three descriptors for each core, which may exceed `ulimit -n`.
-    static let group: MultiThreadedEventLoopGroup = .init(numberOfThreads: 1)
-
     private func send(
         _ path: String,
         _ body: [UInt8]
     ) async throws(AdminError) -> (Int, [UInt8]) {
-        let group = AdminClient.group
-        let head = try head(path, body.count)
-        let bootstrap = ClientBootstrap(group: group)
-            .connectTimeout(.seconds(5))
-            .channelOption(.socketOption(.so_keepalive), value: 1)
-            .channelOption(AdminClient.idle, value: AdminClient.probeInterval)
-            .channelOption(AdminClient.interval, value: AdminClient.probeInterval)
-            .channelOption(AdminClient.silence, value: AdminClient.silenceMax)
-        let channel: any Channel
-        do {
-            channel = try await bootstrap.connect(host: host, port: port).get()
-        } catch {
-            throw .noAnswer(host: host, port: port, reason: AdminClient.reason(error))
+        let request = try head(path, body.count) + body
+        let reason: String
+        switch await roundTrip(request) {
+        case .response(let status, let answer): return (status, answer)
+        case .notHTTP: throw .notANode(host: host, port: port, found: "it doesn't speak HTTP")
+        case .tooLarge: reason = "the response is above the limit of \(AdminClient.answerLimit) bytes"
+        case .closedEarly: reason = "the connection closed before the response; the node may have stopped"
+        case .failed(.connectTimeout): reason = "no answer within \(AdminClient.connectSeconds) s"
+        case .failed(let error):
+            if let failure = security.tlsFailure(error, at: place) { throw .tls(failure.message) }
+            reason = error.description.lowercased()
         }
-        defer { channel.close(promise: nil) }
-        let tls: TLSSession
-        do {
-            tls = try await security.startTLS(on: channel, host: host, port: port, timeout: .seconds(10))
-        } catch {
-            throw .tls(error.message)
-        }
-        let promise = channel.eventLoop.makePromise(of: (Int, [UInt8]).self)
-        channel.eventLoop.submit {
-            guard channel.isActive else { throw ConnectionLost() }
-            let pipeline = channel.pipeline.syncOperations
-            try pipeline.addHTTPClientHandlers()
-            try pipeline.addHandler(AnswerHandler(head, body, promise, limit: AdminClient.answerLimit))
-        }.cascadeFailure(to: promise)
-        do {
-            return try await promise.futureResult.get()
-        } catch is HTTPParserError {
-            throw .notANode(host: host, port: port, found: "it doesn't speak HTTP")
-        } catch {
-            if let failure = tls.failure { throw .tls(failure.message) }
-            throw .noAnswer(host: host, port: port, reason: AdminClient.reason(error))
+        throw .noAnswer(host: host, port: port, reason: reason)
+    }
+
+    private func roundTrip(_ request: [UInt8]) async -> HTTPResponseReader.Outcome {
+        let loop: EventLoop
+        do { loop = try AdminClient.loops.next() } catch { return .failed(error) }
+        let dialer = security.dialer(host: host, port: port, timeout: AdminClient.connectSeconds * 1_000_000_000)
+        return await withCheckedContinuation { (continuation: CheckedContinuation<HTTPResponseReader.Outcome, Never>) in
+            dialer.connect(on: loop) { result in
+                switch result {
+                case .success(let connection):
+                    connection.delegate = HTTPResponseReader(bodyLimit: AdminClient.answerLimit) { continuation.resume(returning: $0) }
+                    connection.write(request)
+                case .failure(let error): continuation.resume(returning: .failed(error))
+                }
+            }
         }
     }
 
-    private func head(_ path: String, _ count: Int) throws(AdminError) -> HTTPRequestHead {
-        var headers = HTTPHeaders()
-        headers.add(name: "host", value: place)
+    private func head(_ path: String, _ count: Int) throws(AdminError) -> [UInt8] {
+        var head = HTTPHead(.request(method: "POST", target: path))
+        head.add("host", place)
         // Proves that no web page sends this, so the node accepts any of its DNS names.
-        headers.add(name: "sec-tholos-client", value: "admin")
+        head.add("sec-tholos-client", "admin")
         if let login = security.credentials {
             guard !login.user.contains(":") else {
                 throw .refused(AdminFailure(.badRequest, "a user name with ':' cannot log in to the admin port"))
             }
-            headers.add(name: "authorization", value: "Basic " + Data("\(login.user):\(login.password)".utf8).base64EncodedString())
+            head.add("authorization", "Basic " + Data("\(login.user):\(login.password)".utf8).base64EncodedString())
         }
-        headers.add(name: "content-type", value: "application/json")
-        headers.add(name: "content-length", value: String(count))
-        headers.add(name: "connection", value: "close")
-        return HTTPRequestHead(version: .http1_1, method: .POST, uri: path, headers: headers)
-    }
-
-    /// Why nobody answers, in a few words.
-    private static func reason(_ error: any Error) -> String {
-        if let failure = error as? NIOConnectionError {
-            if failure.dnsAError != nil || failure.dnsAAAAError != nil, failure.connectionErrors.isEmpty {
-                return "no such host"
-            }
-            return failure.connectionErrors.first.map { reason($0.error) } ?? "not reached"
-        }
-        if let failure = error as? IOError {
-            return String(cString: strerror(failure.errnoCode)).lowercased()
-        }
-        if case ChannelError.connectTimeout = error { return "no answer within 5 s" }
-        return "\(error)"
-    }
-}
-
-/// The answer ended too early.
-private struct ConnectionLost: Error, CustomStringConvertible {
-    let description = "the connection closed before the response; the node may have stopped"
-}
-
-/// Sends one request and gathers its answer.
-private final class AnswerHandler: ChannelInboundHandler {
-    typealias InboundIn = HTTPClientResponsePart
-    typealias OutboundOut = HTTPClientRequestPart
-
-    private let request: HTTPRequestHead
-    private let requestBody: [UInt8]
-    private let limit: Int
-    private var promise: EventLoopPromise<(Int, [UInt8])>?
-    private var status = 0
-    private var body: [UInt8] = []
-
-    init(
-        _ request: HTTPRequestHead,
-        _ requestBody: [UInt8],
-        _ promise: EventLoopPromise<(Int, [UInt8])>,
-        limit: Int
-    ) {
-        self.request = request
-        self.requestBody = requestBody
-        self.promise = promise
-        self.limit = limit
-    }
-
-    func handlerAdded(context: ChannelHandlerContext) {
-        context.write(wrapOutboundOut(.head(request)), promise: nil)
-        let buffer = context.channel.allocator.buffer(bytes: requestBody)
-        context.write(wrapOutboundOut(.body(.byteBuffer(buffer))), promise: nil)
-        context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
-    }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        switch unwrapInboundIn(data) {
-        case .head(let head): status = Int(head.status.code)
-        case .body(let part):
-            guard body.count + part.readableBytes <= limit else { return finish(.failure(ConnectionLost())) }
-            body.append(contentsOf: part.readableBytesView)
-        case .end: finish(.success((status, body)))
-        }
-    }
-
-    func channelInactive(context: ChannelHandlerContext) { finish(.failure(ConnectionLost())) }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        finish(.failure(error))
-        context.close(promise: nil)
-    }
-
-    private func finish(_ result: Result<(Int, [UInt8]), any Error>) {
-        promise?.completeWith(result)
-        promise = nil
+        head.add("content-type", "application/json")
+        head.add("content-length", String(count))
+        head.add("connection", "close")
+        do { return try head.encoded() } catch { throw .noAnswer(host: host, port: port, reason: error.description) }
     }
 }

@@ -2,8 +2,6 @@
 
 import Environment
 import Glibc
-import NIOCore
-import NIOPosix
 import Synchronization
 
 /// The standard streams.
@@ -36,12 +34,12 @@ final class ProgressLine: Sendable {
     func start() {
         guard Terminal.isSeen else { return }
         let line = line
-        let loop = AdminClient.group.any()
         task.withLock { task in
             task = Task {
                 var isShown = false
                 while !Task.isCancelled {
-                    try? await loop.scheduleTask(in: .milliseconds(500)) {}.futureResult.get()
+                    // tidy: sleep: a command-line tool is outside of the simulator
+                    try? await Task.sleep(for: .milliseconds(500))
                     guard !Task.isCancelled, let text = await line(), !Task.isCancelled else { continue }
                     isShown = true
                     Terminal.write(ProgressLine.written(text, width: Terminal.width), toError: true)

@@ -4,8 +4,6 @@ import AdminProtocol
 import Environment
 import Foundation
 import Model
-import NIOCore
-import NIOPosix
 
 /// `backup --follow`: adds a round to the history of a backup every few seconds.
 ///
@@ -117,7 +115,8 @@ final class BackupFollower {
                 lastProblem = problem
             }
             let pause = max(Self.interval - Int64((clock.monotonicNanoseconds() - start) / 1_000_000), 0)
-            try await AdminClient.group.any().scheduleTask(in: .milliseconds(pause)) {}.futureResult.get()
+            // tidy: sleep: a command-line tool is outside of the simulator
+            try await Task.sleep(for: .milliseconds(pause))
         }
     }
 
