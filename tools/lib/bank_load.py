@@ -16,9 +16,9 @@ BALANCE = 100
 class Bank:
     """Every snapshot has the same total, and the stream has each committed transfer once, whole and in order."""
 
-    def __init__(self, hosts: list[str], threads: int, pause: float) -> None:
-        """All nodes must be up: the first stream of a database needs them."""
-        self.client: Any = pymongo.MongoClient(hosts, socketTimeoutMS=15_000, serverSelectionTimeoutMS=15_000)
+    def __init__(self, hosts: list[str], threads: int, pause: float, **options: Any) -> None:
+        """All nodes must be up: the first stream of a database needs them. `options` go to pymongo."""
+        self.client: Any = pymongo.MongoClient(hosts, socketTimeoutMS=15_000, serverSelectionTimeoutMS=15_000, **options)
         self.accounts: Any = self.client.bank.accounts
         self.pause = pause
         self.faults: list[str] = []

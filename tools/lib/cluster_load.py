@@ -7,6 +7,7 @@ import json
 import logging
 import os
 import shutil
+import ssl
 import tempfile
 import threading
 import time
@@ -39,7 +40,7 @@ def say(text: str) -> None:
 class Nodes(LocalCluster):
     """Nodes on free ports, on loopback or apart. Their folder is kept, with the logs, unless the run has passed."""
 
-    def __init__(self, binary: str, is_apart: bool = False) -> None:
+    def __init__(self, binary: str, is_apart: bool = False, uses_tls: bool = False, shards: int = 1) -> None:
         super().__init__(Path(tempfile.mkdtemp(prefix="tholos-load-")), APART_NET if is_apart else NET, binary)
         self.is_apart = is_apart
         self.members = [1, 2, 3]
@@ -51,12 +52,31 @@ class Nodes(LocalCluster):
             "document_port": self.document_port,
             "admin_port": self.admin_port,
             "storage_port": storage_port,
-            "num_shards": 1,
-            "memory": "512MiB",
+            "num_shards": shards,
+            "memory": f"{512 * shards}MiB",
         }
         if is_apart:
             settings |= {"admin_address": "0.0.0.0", "document_address": "0.0.0.0"}
+        self.authority = str(self.folder / "authority.pem") if uses_tls else None
+        self.pymongo_options: dict[str, Any] = {"tlsCAFile": self.authority} if uses_tls else {}
+        if uses_tls:
+            certificate, key = self.make_certificate()
+            settings |= {"client_encryption": "required", "client_certificate": certificate, "client_key": key}
+            settings |= {"internode_encryption": "all", "internode_certificate": certificate, "internode_key": key}
+            settings |= {"internode_authority": self.authority}
         (self.folder / "tholos.yaml").write_text("".join(f"{name}: {value}\n" for name, value in settings.items()))
+
+    def make_certificate(self) -> tuple[Path, Path]:
+        """Makes the authority, and returns one certificate for all members, with its key."""
+        certificate, key, authority_key = (self.folder / name for name in ["member.pem", "member.key", "authority.key"])
+        request = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "365"]
+        usage = ["-addext", "keyUsage=keyCertSign"]
+        output_of(*request, *usage, "-subj", "/CN=authority", "-keyout", authority_key, "-out", self.authority)
+        names = ",".join(f"IP:{self.address(number)}" for number in self.members)
+        extensions = ["-addext", f"subjectAltName={names}", "-addext", "basicConstraints=CA:FALSE"]
+        signer = ["-CA", self.authority, "-CAkey", authority_key]
+        output_of(*request, *extensions, *signer, "-subj", "/CN=member", "-keyout", key, "-out", certificate)
+        return certificate, key
 
     def __enter__(self) -> "Nodes":
         try:
@@ -76,10 +96,14 @@ class Nodes(LocalCluster):
     def address(self, number: int) -> str:
         return f"{self.net}.{number}"
 
+    def options(self, number: int, port: int) -> list[str]:
+        """The options with which a command of `tholos` reaches a node."""
+        tls = ["--tls-authority", self.authority] if self.authority else []
+        return ["--host", self.address(number), "--port", str(port), *tls]
+
     def admin(self, number: int, *arguments: str) -> Any:
         """The JSON output of `tholos admin`."""
-        place = ["--host", self.address(number), "--port", self.admin_port]
-        return json.loads(output_of(self.binary, "admin", *place, "--json", *arguments))
+        return json.loads(output_of(self.binary, "admin", *self.options(number, self.admin_port), "--json", *arguments))
 
     def status(self, number: int) -> list[dict[str, Any]]:
         """The members as one of them sees them."""
@@ -201,6 +225,7 @@ class Load:
         self.cluster = Cluster(
             self.addresses(),
             port=nodes.cql_port,
+            ssl_context=ssl.create_default_context(cafile=nodes.authority) if nodes.authority else None,
             execution_profiles={EXEC_PROFILE_DEFAULT: profile},
             reconnection_policy=ConstantReconnectionPolicy(0.5, max_attempts=None),
         )
@@ -214,7 +239,7 @@ class Load:
         self.select = self.session.prepare("SELECT id FROM keys WHERE id = ?")
         self.update = self.session.prepare("UPDATE registers SET value = ? WHERE id = ? IF value = ?")
         hosts = [f"{address}:{nodes.document_port}" for address in self.addresses()]
-        self.client: Any = pymongo.MongoClient(hosts, localThresholdMS=10_000)
+        self.client: Any = pymongo.MongoClient(hosts, localThresholdMS=10_000, **nodes.pymongo_options)
         self.database = self.client[KEYSPACE]
         self.database.items.create_index("key")
         self.database.paged.create_index("writer")
