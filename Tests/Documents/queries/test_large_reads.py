@@ -50,9 +50,7 @@ def test_a_short_index_read_does_not_wake_the_other_shard(db, node):
     db.c.insert_many({"n": n} for n in range(20))
     threads = Path(f"/proc/{node.started.pid}/task").iterdir()
     named = {(thread / "comm").read_text(): thread for thread in threads}
-    # Only the shards' group of event loops has a second thread.
-    (second,) = (name for name in named if re.fullmatch(r"NIO-ELT-\d+-#2\n", name))
-    shards = [named[second.replace("#2", "#1")], named[second]]
+    shards = [named["shard-0\n"], named["shard-1\n"]]
 
     def sleeps():
         return [int(re.search(r"\nvoluntary_ctxt_switches:\s+(\d+)", (each / "status").read_text())[1]) for each in shards]

@@ -11,10 +11,10 @@ LISTED = "Tests/Documents/cluster/test_feature_level.py::test_a_tool_refuses_a_l
 ORDINARY = "Tests/Drivers/test_shell_scripts.py::test_copy_from_reads_what_cqlsh_writes"
 
 
-def check(binary, *tests):
+def check(binary, *arguments):
     if subprocess.run(["git", "-C", ROOT, "cat-file", "-e", "0a33506d"], check=False).returncode != 0:
         pytest.skip("this clone lacks the history")
-    command = [ROOT / "tools/checks/released-tests", "--release", "0.4.0", *tests]
+    command = [ROOT / "tools/checks/released-tests", "--release", "0.4.0", *arguments]
     return subprocess.run(command, env=os.environ | {"THOLOS_BINARY": str(binary)}, capture_output=True, text=True, check=False)
 
 
@@ -27,5 +27,9 @@ def test_a_planted_break_is_found(tmp_path):
     broken = tmp_path / "tholos"
     broken.write_text(f'#!/bin/sh\n[ "$1" = shell ] || exec "{BINARY}" "$@"\n"{BINARY}" "$@"\nexit 7\n')
     broken.chmod(0o755)
-    done = check(broken, ORDINARY)
+    old = tmp_path / "old"
+    old.write_text(f'#!/bin/sh\n[ "$1" = --version ] || exec "{BINARY}" "$@"\necho tholos 0.4.0\n')
+    old.chmod(0o755)
+    done = check(broken, "--old", old, ORDINARY)
+    assert f"passes with the old executable: {ORDINARY}\n" in done.stdout, done.stdout + done.stderr
     assert done.returncode == 1 and f"0.4.0: BROKEN: {ORDINARY}\n" in done.stdout, done.stdout + done.stderr
