@@ -6,6 +6,7 @@ import subprocess
 
 P256 = "ec -pkeyopt ec_paramgen_curve:P-256"
 P521 = "ec -pkeyopt ec_paramgen_curve:P-521"
+CURRENT = ("20200101000000Z", "20990101000000Z")
 EXPIRED = ("20200101000000Z", "20200102000000Z")
 FUTURE = ("20980101000000Z", "20990101000000Z")
 CONFIGURATION = """
@@ -27,24 +28,24 @@ commonName = supplied
 class Authority:
     """A CA in a folder of its own. `file` is its certificate."""
 
-    def __init__(self, folder, days=3650):
+    def __init__(self, folder, days=3650, key=P256, digest="sha256"):
         folder.mkdir(parents=True)
         self.folder = folder
         self.file = folder / "ca.pem"
         (folder / "index.txt").touch()
         (folder / "ca.conf").write_text(CONFIGURATION)
-        self.openssl(f"req -x509 -newkey {P256} -nodes -days {days} -subj /CN={folder.name} -keyout ca.key -out ca.pem")
+        self.openssl(f"req -x509 -newkey {key} -{digest} -nodes -days {days} -subj /CN={folder.name} -keyout ca.key -out ca.pem")
 
     def openssl(self, arguments):
         subprocess.run(["openssl", *arguments.split()], cwd=self.folder, check=True, capture_output=True)
 
-    def issue(self, name, names="IP:127.0.0.1", key=P256, usage=None, dates=("20200101000000Z", "20990101000000Z")):
+    def issue(self, name, names="IP:127.0.0.1", key=P256, usage=None, dates=CURRENT, digest="sha256"):
         """Returns the files of a new certificate and its key."""
         extensions = f"-addext subjectAltName={names}" + (f" -addext extendedKeyUsage={usage}" if usage else "")
         self.openssl(f"req -newkey {key} -nodes -subj /CN={name} {extensions} -keyout {name}.key -out {name}.csr")
         self.openssl(
             f"ca -batch -notext -config ca.conf -cert ca.pem -keyfile ca.key -startdate {dates[0]} -enddate {dates[1]}"
-            f" -in {name}.csr -out {name}.pem"
+            f" -md {digest} -in {name}.csr -out {name}.pem"
         )
         return self.folder / f"{name}.pem", self.folder / f"{name}.key"
 
