@@ -17,10 +17,10 @@ PROMPT, MORE = "> ", "---MORE---"
 
 
 class Terminal:
-    def __init__(self, command, folder):
+    def __init__(self, command, folder, pager):
         self.screen, side = pty.openpty()
         fcntl.ioctl(side, termios.TIOCSWINSZ, struct.pack("4H", 24, 80, 0, 0))
-        variables = {"TERM": "xterm", "THOLOS_HISTORY": "", "PAGER": "cat >paged", "EDITOR": "sed -i s/c01/c02/", "VISUAL": ""}
+        variables = {"TERM": "xterm", "THOLOS_HISTORY": "", "PAGER": pager, "EDITOR": "sed -i s/c01/c02/", "VISUAL": ""}
         self.process = subprocess.Popen(command, cwd=folder, stdin=side, stdout=side, stderr=side, env=os.environ | variables)
         os.close(side)
         self.type("")
@@ -38,13 +38,18 @@ class Terminal:
 
 
 @pytest.fixture
-def terminal(node, session, tmp_path):
+def pager():
+    return "cat >paged"
+
+
+@pytest.fixture
+def terminal(node, session, tmp_path, pager):
     names = [f"c{number:02}" for number in range(20)]
     session.execute(f"CREATE TABLE t (p int, id int, a text, {', '.join(f'{name} bigint' for name in names)}, PRIMARY KEY (p, id))")
     for number in range(40):
         session.execute(f"INSERT INTO t (p, id, a, c01, c02, c19) VALUES (0, {number}, '{'é' * 50}', 1111, 2222, {10**15})")
     command = [BINARY, "shell", "--no-color", "--quiet", "--keyspace", session.keyspace, "127.0.0.1", str(node.port)]
-    started = Terminal(command, tmp_path)
+    started = Terminal(command, tmp_path, pager)
     yield started
     started.process.kill()
     started.process.wait()
@@ -69,6 +74,15 @@ def test_a_pager_gets_a_large_result_whole(terminal, tmp_path):
     terminal.type("SELECT * FROM t;\n")
     paged = (tmp_path / "paged").read_text()
     assert paged.count("é" * 50) == paged.count(str(10**15)) == 40 and paged.endswith("(40 rows)\n")
+
+
+@pytest.mark.parametrize("pager", ["head -c 10 >paged"])
+def test_the_shell_outlives_a_pager_that_stops_reading(terminal, session, tmp_path):
+    session.execute(f"INSERT INTO t (p, id, a) VALUES (1, 0, '{'x' * 70_000}')")
+    terminal.type("PAGER ON\n")
+    terminal.type("SELECT a FROM t WHERE p = 1;\n")
+    assert (tmp_path / "paged").stat().st_size == 10
+    assert "(1 rows)" in terminal.type("SELECT id FROM t LIMIT 1;\n")
 
 
 def test_an_edited_statement_is_run_only_if_it_has_changed(terminal):
