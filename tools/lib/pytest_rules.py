@@ -4,10 +4,12 @@
 import functools
 import gc
 import os
+import subprocess
 from collections.abc import Generator
 
 import pytest
 from cassandra.cluster import Cluster
+from nodes import BINARY
 
 
 def pytest_configure() -> None:
@@ -17,8 +19,17 @@ def pytest_configure() -> None:
     Cluster.__init__ = functools.partialmethod(Cluster.__init__, control_connection_timeout=20, connect_timeout=20)
 
 
+@functools.cache
+def has_s2() -> bool:
+    return b"libs2.so" in subprocess.check_output(["ldd", BINARY])
+
+
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
+    # Many tests and pages use a 2dsphere index in passing, so the refusal tells which ones need S2.
+    if report.failed and "needs the S2 geometry library" in report.longreprtext and not has_s2():
+        report.outcome = "skipped"
+        report.longrepr = (report.location[0], (report.location[1] or 0) + 1, "needs a build with S2")
     if report.skipped and os.environ.get("THOLOS_NO_SKIPS") and isinstance(report.longrepr, tuple):
         reason = report.longrepr[2]
         # Other projects' test data stays optional.

@@ -13,6 +13,7 @@ import subprocess
 import sys
 
 import pytest
+from pytest_rules import has_s2
 
 ANSWERS = pathlib.Path(__file__).parent
 # Both `$set` a field that exists and then `$project` it. MongoDB returns it last, and Tholos in its old place.
@@ -26,6 +27,8 @@ def categories(file):
 
 @pytest.mark.parametrize("file", ["practice.jsonl.gz", "reports.jsonl.gz", "rules.jsonl.gz", "indexes.jsonl.gz"])
 def test_the_answers_agree(node, file):
+    if file in ("practice.jsonl.gz", "indexes.jsonl.gz") and not has_s2():
+        pytest.skip("needs a build with S2")
     command = [sys.executable, ANSWERS / "run.py", node.uri, ANSWERS / file, "--check", "--show", "1000"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     checked = re.findall(r"^(\S+) +\d+ +\d+ +[\d.]+$", done.stdout, re.MULTILINE)

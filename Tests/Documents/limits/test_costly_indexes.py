@@ -177,7 +177,7 @@ def test_errors_show_no_stored_values_to_a_role_that_may_not_read(secure):
         with secure.connect(username="clerk", password="example", authSource="withheld", **options) as clerk:
             for code, command in failures:
                 shown, withheld = error(shop, command), error(clerk.withheld, command)
-                assert (shown["code"], withheld["code"]) == (code, code)
+                assert (shown["code"], withheld["code"]) == (code, code), shown["errmsg"]
                 assert SECRET in str(shown) or shown.get("violations"), shown
                 assert SECRET not in str(withheld)
                 assert not withheld.get("violations")

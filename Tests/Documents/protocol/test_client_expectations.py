@@ -81,8 +81,10 @@ def test_a_difference_is_logged_once_when_it_is_met(new_node):
 def test_parse_server_learns_the_field_of_a_missing_geo_index(db):
     db.c.insert_one({"_id": 1, "location": [10.1, 10.1]})
     query = {"location": {"$nearSphere": [10, 10]}}
-    field = re.search(r"unable to find index for \$geoNear.*field=(\w+) ", refusal(db.c.find_one, query)["errmsg"])[1]
-    db.c.create_index([(field, "2d")])
+    message = refusal(db.c.find_one, query)["errmsg"]
+    field = re.search(r"unable to find index for \$geoNear.*field=(\w+) ", message)
+    assert field, message
+    db.c.create_index([(field[1], "2d")])
     assert db.c.find_one(query)["_id"] == 1
 
 
