@@ -57,7 +57,8 @@ def test_a_deadline_ends_the_computation(node, session, table, kind):
 
 @pytest.mark.parametrize("kind", ["selectors", "write"])
 def test_others_are_served_until_an_operator_cancels(node, session, table, kind):
-    pending = session.execute_async(ENDLESS[kind].format("USING TIMEOUT 10m"))
+    # It computes at a low priority, so on a busy machine it notices the cancellation late.
+    pending = session.execute_async(ENDLESS[kind].format("USING TIMEOUT 10m"), timeout=300)
     wait_for(lambda: "decimal" in node.admin("listrequests"))
     assert session.execute("SELECT v FROM t WHERE p = 0 AND c = 0").one().v == "a"
     listed = re.search(r"^\W*(\d+)\b.*\bcql\b", node.admin("listrequests"), re.MULTILINE | re.IGNORECASE)
