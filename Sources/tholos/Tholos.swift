@@ -31,11 +31,15 @@ struct Tholos: AsyncParsableCommand {
     )
 
     static func main() async {
-        // A closed pipe is an error of the write, which each tool handles. The libraries leave signals to their host.
-        signal(SIGPIPE, SIG_IGN)
+        surviveClosedPipes()
         TimeZoneNames.shared.useSystemFiles()
         let arguments = Array(CommandLine.arguments.dropFirst())
         if arguments.first == "serve" { AllocatorSettings.apply() }
         await main(try AdminCommand.translated(arguments))
     }
 }
+
+/// Makes a closed pipe an error of the write, which each tool handles. Child processes would inherit SIG_IGN, but not a handler.
+///
+/// It stands outside `main`, whose closures may run only on the main thread.
+private func surviveClosedPipes() { signal(SIGPIPE) { _ in } }

@@ -47,7 +47,7 @@ package struct SocketAddress: Hashable, Sendable {
         hints.ai_flags = numericOnly ? AI_NUMERICHOST : 0
         var list: UnsafeMutablePointer<addrinfo>?
         errno = 0
-        guard !host.utf8.contains(0), getaddrinfo(host, nil, &hints, &list) == 0, let list else {
+        guard !host.utf8.contains(0), getaddrinfo(host, "0", &hints, &list) == 0, let list else {
             throw errno == EMFILE || errno == ENFILE ? .system(errno) : .unknownHost
         }
         defer { freeaddrinfo(list) }
