@@ -1,23 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Bytes
 import CQLProtocol
 import Client
-import NIOCore
-import NIOPosix
+import Reactor
 import Testing
 
-/// Speaks protocol v4, asks for a password, and answers it with `verdict`.
-private final class AuthenticatingServer: ByteToMessageDecoder {
-    typealias InboundOut = Never
+@testable import Transport
 
+/// Speaks protocol v4, asks for a password, and answers it with `verdict`.
+private final class AuthenticatingServer: ConnectionDelegate {
     private let verdict: Opcode
+    private var input: [UInt8] = []
 
     init(verdict: Opcode) { self.verdict = verdict }
 
-    func decode(context: ChannelHandlerContext, buffer: inout ByteBuffer) -> DecodingState {
-        guard let length = buffer.getInteger(at: buffer.readerIndex + 5, as: UInt32.self),
-            let frame = buffer.readBytes(length: 9 + Int(length))
-        else { return .needMoreData }
+    func connection(_ connection: Connection, didReceive bytes: ByteView) {
+        input += bytes.array
+        while input.count >= 9, case let length = 9 + input[5..<9].reduce(0, { $0 << 8 | Int($1) }), input.count >= length {
+            connection.write(response(to: input))
+            input.removeFirst(length)
+        }
+    }
+
+    func connection(_ connection: Connection, didCloseWith error: NetworkError?) {}
+
+    private func response(to frame: [UInt8]) -> [UInt8] {
         let (opcode, body): (Opcode, [UInt8]) =
             switch Opcode(rawValue: frame[4]) {
             case .options: (.supported, [0, 0])
@@ -25,22 +33,18 @@ private final class AuthenticatingServer: ByteToMessageDecoder {
             default: (verdict, [0, 0, 0, 0])
             }
         let header: [UInt8] = [0x84, 0, frame[2], frame[3], opcode.rawValue, 0, 0, 0, UInt8(body.count)]
-        context.writeAndFlush(NIOAny(ByteBuffer(bytes: header + body)), promise: nil)
-        return .continue
+        return header + body
     }
 }
 
 @Suite struct AuthenticationTests {
     @Test(arguments: [Opcode.authSuccess, .authChallenge]) func onlyAuthSuccessCompletesALogin(verdict: Opcode) async throws {
-        let listener: any Channel = try await ServerBootstrap(group: .singletonMultiThreadedEventLoopGroup)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(ByteToMessageHandler(AuthenticatingServer(verdict: verdict)))
-                }
-            }
-            .bind(host: "127.0.0.1", port: 0).get()
-        defer { listener.close(promise: nil) }
-        var settings: ClientSettings = ClientSettings(port: try #require(listener.localAddress?.port))
+        let loop = try EventLoop(name: "server")
+        let address = SocketAddress(ip: [127, 0, 0, 1], port: 0)
+        let listener = try PortListener(address: address, name: "a test", notices: RareNotices { _ in }) { socket in
+            socket.serve(on: loop) { $0.delegate = AuthenticatingServer(verdict: verdict) }
+        }
+        var settings = ClientSettings(port: listener.port)
         settings.version = .v4
         settings.connectTimeout = 3_600_000_000_000
         settings.credentials = .init(user: "ann", password: "secret")
@@ -51,5 +55,7 @@ private final class AuthenticatingServer: ByteToMessageDecoder {
             #expect(verdict == .authChallenge)
             #expect(error.message == "Kerberos did not accept the password alone; only SASL PLAIN is supported")
         }
+        await listener.close()
+        await loop.shutdown()
     }
 }

@@ -5,6 +5,7 @@ import CQLProtocol
 import Client
 import Glibc
 import Model
+import Reactor
 import Synchronization
 import Testing
 import Transport
@@ -16,7 +17,7 @@ private func withClient(
     client changeClient: (inout ClientSettings) -> Void = { _ in },
     _ body: (CQLClient, TableHandler, CQLServer) async throws -> Void
 ) async throws {
-    let loops = ShardLoops(count: shards)
+    let loops = try LoopGroup(shards: shards)
     var settings = CQLServerSettings(shards: ShardMap(count: shards, ignoredBits: 12))
     settings.port = 0
     settings.shardAwarePort = 0

@@ -2,13 +2,15 @@
 
 import Bytes
 import CQLProtocol
-@testable import Client
 import Cluster
 import Environment
 import Model
+import Reactor
 import Synchronization
 import Testing
 import Transport
+
+@testable import Client
 
 private func parameters(of number: Int64) -> QueryParameters {
     var builder = BoundValuesBuilder()
@@ -59,9 +61,9 @@ struct ClusterClientTests {
         _ dataCenters: [String] = ["dc1", "dc1", "dc1"],
         factor: Int = 1,
         _ change: (inout RoutingSettings) -> Void = { _ in },
-        _ body: (ClusterClient, ToyCluster, ShardLoops) async throws -> Void
+        _ body: (ClusterClient, ToyCluster, LoopGroup) async throws -> Void
     ) async throws {
-        let loops = ShardLoops(count: 1)
+        let loops = try LoopGroup(shards: 1)
         let cluster = ToyCluster(dataCenters: dataCenters, factor: factor)
         try await cluster.start(on: loops)
         var settings = ClientSettings(

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Reactor
 import Synchronization
 import Testing
 import TholosClient
@@ -9,7 +10,7 @@ import Transport
 @Suite struct LoadBalancingTests {
     /// How many of 40 requests each node gets.
     private func spread(_ strategy: TholosLoadBalancing.Strategy, dataCenter: String? = nil) async throws -> [Int] {
-        let loops = ShardLoops(count: 1)
+        let loops = try LoopGroup(shards: 1)
         let cluster = ToyCluster(dataCenters: ["dc1", "dc1", "dc2", "dc2"], factor: 4)
         try await cluster.start(on: loops)
         let result = await Task {

@@ -3,6 +3,7 @@
 import Bytes
 import CQLProtocol
 import Model
+import Reactor
 import Testing
 import Transport
 
@@ -49,7 +50,7 @@ private final class PeerTables: CQLRequestHandler {
 
 @Suite struct PeerTableTests {
     @Test(arguments: [true, false]) func peersComeFromEitherTableAndIncompleteOnesAreSkipped(hasVersion2: Bool) async throws {
-        let loops: ShardLoops = ShardLoops(count: 1)
+        let loops = try LoopGroup(shards: 1)
         var settings: CQLServerSettings = CQLServerSettings(shards: ShardMap(count: 1))
         settings.port = 0
         let server: CQLServer = try await CQLServer.start(settings, on: loops, handler: PeerTables(hasVersion2: hasVersion2))

@@ -5,6 +5,7 @@ import CQLProtocol
 import Client
 import Environment
 import Model
+import Reactor
 import Synchronization
 import Transport
 
@@ -66,7 +67,7 @@ final class ToyCluster: Sendable {
 
     static func host(_ number: Int) -> String { "127.0.93.\(number + 1)" }
 
-    func start(on loops: ShardLoops) async throws {
+    func start(on loops: LoopGroup) async throws {
         for node in nodes {
             let server = try await serveOnNextPort(node.number, loops)
             state.withLock { $0.ports.append(server.port) }
@@ -76,7 +77,7 @@ final class ToyCluster: Sendable {
 
     /// Each node of a test has a port of its own, which the system gives to nobody who lets it choose: else another test, whose
     /// nodes have the same hosts, might have it when the node is started again.
-    private func serveOnNextPort(_ number: Int, _ loops: ShardLoops) async throws -> CQLServer {
+    private func serveOnNextPort(_ number: Int, _ loops: LoopGroup) async throws -> CQLServer {
         for _ in 0..<100 {
             if let server = try? await serve(number, port: ToyCluster.nextPort(), loops) { return server }
         }
@@ -90,7 +91,7 @@ final class ToyCluster: Sendable {
         20_000 + Int((firstPort + portCount.wrappingAdd(1, ordering: .relaxed).oldValue) % 10_000)
     }
 
-    private func serve(_ number: Int, port: Int, _ loops: ShardLoops) async throws -> CQLServer {
+    private func serve(_ number: Int, port: Int, _ loops: LoopGroup) async throws -> CQLServer {
         var settings = CQLServerSettings(shards: ShardMap(count: 1, ignoredBits: 12))
         settings.host = ToyCluster.host(number)
         settings.port = port
@@ -107,7 +108,7 @@ final class ToyCluster: Sendable {
         await server?.shutdown(gracePeriod: 0)
     }
 
-    func restart(_ number: Int, onOtherPort: Bool = false, on loops: ShardLoops) async throws {
+    func restart(_ number: Int, onOtherPort: Bool = false, on loops: LoopGroup) async throws {
         let former = state.withLock { $0.ports[number] }
         let server = try await serve(number, port: onOtherPort ? 0 : former, loops)
         state.withLock { $0.ports[number] = server.port }

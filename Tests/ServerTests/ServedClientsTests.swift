@@ -2,6 +2,7 @@
 
 import CQLProtocol
 import Model
+import Reactor
 import Testing
 import Transport
 
@@ -20,7 +21,7 @@ import Transport
 
     /// What other nodes have taken over by then would be read here as it was, and writes would be lost.
     @Test func aNodeThatIsNotReadyYetOrHasLeftServesNobody() async throws {
-        let loops = ShardLoops(count: 1)
+        let loops = try LoopGroup(shards: 1)
         let clients = ServedClients()
         let early = await refusal(of: clients)
         #expect(early?.contains("isn't ready yet") == true)

@@ -5,56 +5,14 @@ import Bytes
 import CQLProtocol
 import Environment
 import Model
-import NIOCore
-import NIOEmbedded
 import Testing
 
+@testable import Reactor
+@testable import SteppedNetwork
 @testable import Transport
 
-/// Takes nothing of what is written, as the system doesn't for a client that has stopped to read.
-private final class FullSocket: ChannelOutboundHandler {
-    typealias OutboundIn = ByteBuffer
-
-    private var promises: [EventLoopPromise<Void>] = []
-
-    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        if let promise { promises.append(promise) }
-    }
-
-    /// The client reads after all.
-    func takeAll() {
-        let taken = promises
-        promises = []
-        for promise in taken { promise.succeed(()) }
-    }
-
-    func handlerRemoved(context: ChannelHandlerContext) {
-        for promise in promises { promise.fail(ChannelError.ioOnClosedChannel) }
-    }
-}
-
-/// Counts how often more is read of what the client sends.
-private final class ReadCounter: ChannelOutboundHandler {
-    typealias OutboundIn = ByteBuffer
-
-    private(set) var count = 0
-
-    func read(context: ChannelHandlerContext) { count += 1 }
-}
-
-/// Takes what is written, and says each time that too much is unread.
-private final class NarrowSocket: ChannelOutboundHandler {
-    typealias OutboundIn = ByteBuffer
-
-    private(set) var byteCount = 0
-
-    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        byteCount += unwrapOutboundIn(data).readableBytes
-        promise?.succeed(())
-        (context.channel as? EmbeddedChannel)?.isWritable = false
-        context.pipeline.fireChannelWritabilityChanged()
-    }
-}
+/// A server without a port.
+private typealias SteppedServer = (core: CQLServer.Core, stepped: SteppedLoop)
 
 /// Accepts every token.
 private struct OpenDoor: CQLAuthenticator {
@@ -69,51 +27,55 @@ private struct OpenDoor: CQLAuthenticator {
     func noteRefusal(of opcode: Opcode, client: String) {}
 }
 
-/// Connections whose channel and time are the test's.
+/// Connections whose socket and time are the test's.
 @Suite("A client's connection, step by step")
 struct CQLConnectionHandlerTests {
-    /// Gives `body` the channel of a client that has started, and the connections that there are: its own.
+    /// Gives `body` a client that has started, and the connections that there are: its own.
     private func withClient(
         of handler: ToyHandler = ToyHandler(),
         space: AnswerSpace = AnswerSpace(sizeMax: .max),
-        _ body: (EmbeddedChannel, ConnectionRegistry<CQLConnectionHandler>) throws -> Void
-    ) async throws {
-        try await withCore(of: handler, { $0.answerSpace = space }) { try connect(to: $0, body) }
+        _ body: (RawPeer, ConnectionRegistry<CQLConnectionHandler>) throws -> Void
+    ) throws {
+        try withCore(of: handler, { $0.answerSpace = space }) { try connect(to: $0, body) }
     }
 
     /// Gives `body` what clients can be connected to.
     private func withCore(
         of handler: ToyHandler,
         _ change: (inout CQLServerSettings) -> Void,
-        _ body: (CQLServer.Core) throws -> Void
-    ) async throws {
-        let loops = ShardLoops(count: 1)
+        _ body: (SteppedServer) throws -> Void
+    ) throws {
         var settings = CQLServerSettings(shards: ShardMap(count: 1))
         change(&settings)
-        let core = CQLServer.Core(settings: settings, handler: handler, loops: loops)
-        let result = Result { try body(core) }
-        await loops.shutdown()
-        try result.get()
+        try SteppedLoop.run { try body((CQLServer.Core(settings: settings, handler: handler, loops: LoopGroup([$0.loop])), $0)) }
     }
 
-    /// On one thread from its beginning to its end, as such a channel has to be.
+    /// The client leaves after `body`.
     private func connect(
-        to core: CQLServer.Core,
+        to server: SteppedServer,
         options: [String: String] = [:],
-        _ body: (EmbeddedChannel, ConnectionRegistry<CQLConnectionHandler>) throws -> Void
+        _ body: (RawPeer, ConnectionRegistry<CQLConnectionHandler>) throws -> Void
     ) throws {
-        let channel = EmbeddedChannel()
-        defer { _ = try? channel.finish(acceptAlreadyClosed: true) }
-        try core.initialize(channel)
-        try send(.startup(["CQL_VERSION": "3.0.0"].merging(options) { $1 }), on: channel)
-        try body(channel, core.registry(0))
+        let peer = try server.stepped.connect()
+        server.core.listener.serve(peer.link, speaking: .cql, server.core.makeHandler)
+        send(.startup(["CQL_VERSION": "3.0.0"].merging(options) { $1 }), on: peer)
+        try body(peer, server.core.registry(0))
+        peer.socket.shutDown()
+        server.stepped.settle()
     }
 
-    private func send(_ request: Request, on channel: EmbeddedChannel) throws {
+    private func frames(_ request: Request, count: Int = 1) -> [UInt8] {
         var encoder = FrameEncoder(version: .v4)
-        encoder.add(request, stream: 0)
-        try channel.writeInbound(ByteBuffer(bytes: encoder.withOutput { $0.array }))
-        channel.embeddedEventLoop.run()
+        for _ in 0..<count { encoder.add(request, stream: 0) }
+        return encoder.withOutput { $0.array }
+    }
+
+    private func send(_ request: Request, on peer: RawPeer) { peer.send(frames(request)) }
+
+    /// Has copies of a request arrive in one read, however long that is.
+    private func send(_ request: Request, count: Int, on peer: RawPeer) {
+        frames(request, count: count).withView(peer.link.receive)
+        peer.stepped.settle()
     }
 
     /// A QUERY of some 200,000 bytes, half of which can be compressed to next to nothing.
@@ -127,43 +89,38 @@ struct CQLConnectionHandlerTests {
         return encoder.withOutput { $0.array }
     }
 
-    /// Has a part of a request come, and the connection read on if it wants to.
-    private func send(part: ArraySlice<UInt8>, on channel: EmbeddedChannel) throws {
-        try channel.writeInbound(ByteBuffer(bytes: part))
-        channel.read()
-    }
-
-    /// Says whether less waits for the client than may.
-    private func note(isWritable: Bool, _ channel: EmbeddedChannel) {
-        channel.isWritable = isWritable
-        channel.pipeline.fireChannelWritabilityChanged()
+    /// Leaves more unread than a client may.
+    private func stopReading(_ peer: RawPeer) {
+        peer.link.highWatermark = 0
+        peer.allow(0)
+        send(.options, on: peer)
     }
 
     @Test("A client that does not log in in time is cut off", arguments: [false, true])
-    func loginTimeout(logsIn: Bool) async throws {
-        try await withCore(of: ToyHandler(), { $0.authenticator = OpenDoor() }) { core in
-            try connect(to: core) { channel, clients in
-                if logsIn { try send(.authResponse([]), on: channel) }
-                channel.embeddedEventLoop.advanceTime(by: .seconds(31))
+    func loginTimeout(logsIn: Bool) throws {
+        try withCore(of: ToyHandler(), { $0.authenticator = OpenDoor() }) { core in
+            try connect(to: core) { peer, clients in
+                if logsIn { send(.authResponse([]), on: peer) }
+                peer.stepped.advance(seconds: 31)
                 #expect(clients.facts.connections.count == (logsIn ? 1 : 0))
             }
         }
     }
 
     @Test("No request is taken while too many answers are unread, and each is when they aren't any more")
-    func backPressure() async throws {
-        try await withClient { channel, clients in
-            note(isWritable: false, channel)
-            for _ in 0..<3 { try send(.query("x", QueryParameters()), on: channel) }
+    func backPressure() throws {
+        try withClient { peer, clients in
+            stopReading(peer)
+            for _ in 0..<3 { send(.query("x", QueryParameters()), on: peer) }
             #expect(clients.facts.requestCount == 0)
-            note(isWritable: true, channel)
+            peer.allow(.max)
             #expect(clients.facts.requestCount == 3)
         }
     }
 
     /// Each connection may have 64 MiB of requests in work, and there may be thousands.
     @Test("While requests have all the memory that they may, each client has one in work, and more in turns")
-    func requestSpace() async throws {
+    func requestSpace() throws {
         let handler = ToyHandler()
         let said = Collected<[String]>([])
         let limits = { (settings: inout CQLServerSettings) in
@@ -171,16 +128,15 @@ struct CQLConnectionHandlerTests {
             settings.requestSpaceMax = 3000
             settings.notice = { sentence in said.change { $0.append(sentence) } }
         }
-        try await withCore(of: handler, limits) { core in
+        try withCore(of: handler, limits) { core in
             try connect(to: core) { first, clients in
                 try connect(to: core) { second, _ in
-                    for channel in [first, first, first, first, second, second, second] {
-                        try send(.query("hold", QueryParameters()), on: channel)
-                    }
+                    send(.query("hold", QueryParameters()), count: 4, on: first)
+                    send(.query("hold", QueryParameters()), count: 3, on: second)
                     var takenCounts = [clients.facts.connections.map(\.requestCount)]
                     for _ in 0..<4 {
                         handler.release(1)
-                        for channel in [first, second] { channel.embeddedEventLoop.run() }
+                        first.stepped.settle()
                         takenCounts.append(clients.facts.connections.map(\.requestCount))
                     }
                     #expect(takenCounts == [[3, 1], [3, 1], [4, 1], [4, 2], [4, 3]])
@@ -194,15 +150,13 @@ struct CQLConnectionHandlerTests {
 
     /// Long requests of slow clients may have all the memory for minutes.
     @Test("Who has sent many short requests has one in work, too, while those of others have all the memory")
-    func requestSpaceOfMany() async throws {
+    func requestSpaceOfMany() throws {
         let handler = ToyHandler()
-        try await withCore(of: handler, { $0.requestSpaceMax = 1 }) { core in
+        try withCore(of: handler, { $0.requestSpaceMax = 1 }) { core in
             try connect(to: core) { first, clients in
                 try connect(to: core) { second, _ in
-                    try send(.query("hold", QueryParameters()), on: first)
-                    var encoder = FrameEncoder(version: .v4)
-                    for _ in 0..<10_000 { encoder.add(Request.query("x", QueryParameters()), stream: 0) }
-                    try second.writeInbound(ByteBuffer(bytes: encoder.withOutput { $0.array }))
+                    send(.query("hold", QueryParameters()), on: first)
+                    send(.query("x", QueryParameters()), count: 10_000, on: second)
                     #expect(clients.facts.requestCount == 10_001)
                     handler.release()
                 }
@@ -211,15 +165,15 @@ struct CQLConnectionHandlerTests {
     }
 
     @Test("Who goes while it waits for room leaves nothing behind")
-    func endInLine() async throws {
+    func endInLine() throws {
         let request = longRequest()
         let handler = ToyHandler()
-        try await withCore(of: handler, { $0.requestSpaceMax = 1 }) { core in
+        try withCore(of: handler, { $0.requestSpaceMax = 1 }) { core in
             try connect(to: core) { first, clients in
-                try send(.query("hold", QueryParameters()), on: first)
+                send(.query("hold", QueryParameters()), on: first)
                 weak var waiting: CQLConnectionHandler?
                 try connect(to: core) { second, _ in
-                    try send(part: request[..<1000], on: second)
+                    second.send(request[..<1000])
                     waiting = clients.handlers.max { $0.connection.id < $1.connection.id }
                     let isThere = waiting != nil
                     #expect(isThere)
@@ -233,23 +187,23 @@ struct CQLConnectionHandlerTests {
 
     /// There may be thousands who send 16 MiB each.
     @Test("Long requests wait for room before they are read to their end, though not for those who stop to send")
-    func arrivingRequests() async throws {
+    func arrivingRequests() throws {
         let request = longRequest()
-        try await withCore(of: ToyHandler(), { $0.requestSpaceMax = 1 }) { core in
+        try withCore(of: ToyHandler(), { $0.requestSpaceMax = 1 }) { core in
             try connect(to: core) { first, clients in
                 try connect(to: core) { second, _ in
-                    let counters = [ReadCounter(), ReadCounter()]
-                    for (channel, counter) in zip([first, second], counters) {
-                        try channel.pipeline.syncOperations.addHandler(counter, position: .first)
-                        for part in [request[..<1000], request[1000..<2000]] { try send(part: part, on: channel) }
+                    let startupSize = first.linkSocket.receivedCount
+                    func readCounts() -> [Int] { [first, second].map { $0.linkSocket.receivedCount - startupSize } }
+                    for peer in [first, second] {
+                        for part in [request[..<1000], request[1000..<2000]] { peer.send(part) }
                     }
-                    #expect(counters.map(\.count) == [2, 0])
-                    try first.writeInbound(ByteBuffer(bytes: request[2000...]))
-                    second.embeddedEventLoop.run()
+                    #expect(readCounts() == [2000, 1000])
+                    first.send(request[2000...])
                     #expect(clients.facts.requestCount == 1)
-                    #expect(counters.map(\.count) == [2, 1])
+                    #expect(readCounts() == [request.count, 2000])
                     #expect(clients.requestSpace.isFull)
-                    second.embeddedEventLoop.advanceTime(by: .seconds(61))
+                    // Its second part was read within the first timeout.
+                    second.stepped.advance(seconds: 121)
                     #expect(clients.facts.connections.count == 1)
                     #expect(!clients.requestSpace.isFull)
                 }
@@ -258,37 +212,37 @@ struct CQLConnectionHandlerTests {
     }
 
     @Test("A long request that is refused when all of it has come leaves its room, and its client stays")
-    func refusedArrival() async throws {
+    func refusedArrival() throws {
         let request = longRequest(codec: .lz4)
         let limits = { (settings: inout CQLServerSettings) in
             settings.requestSpaceMax = 1
             // Only decompressed it has more.
             settings.frameLimit = 150_000
         }
-        try await withCore(of: ToyHandler(), limits) { core in
-            try connect(to: core, options: ["COMPRESSION": "lz4"]) { channel, clients in
-                try send(part: request[..<1000], on: channel)
+        try withCore(of: ToyHandler(), limits) { core in
+            try connect(to: core, options: ["COMPRESSION": "lz4"]) { peer, clients in
+                peer.send(request[..<1000])
                 #expect(clients.requestSpace.isFull)
-                try send(part: request[1000...], on: channel)
+                peer.send(request[1000...])
                 #expect(!clients.requestSpace.isFull)
-                channel.embeddedEventLoop.advanceTime(by: .seconds(61))
+                peer.stepped.advance(seconds: 61)
                 #expect(clients.facts.connections.count == 1)
             }
         }
     }
 
     @Test("A long request that got room is taken, also if there is none by then and its client doesn't want to wait")
-    func arrivalDespiteOverload() async throws {
+    func arrivalDespiteOverload() throws {
         let request = longRequest()
         let handler = ToyHandler()
         // That of three short ones.
-        try await withCore(of: handler, { $0.requestSpaceMax = 3000 }) { core in
+        try withCore(of: handler, { $0.requestSpaceMax = 3000 }) { core in
             try connect(to: core, options: ["THROW_ON_OVERLOAD": "1"]) { first, clients in
-                for _ in 0..<2 { try send(.query("hold", QueryParameters()), on: first) }
-                try send(part: request[..<1000], on: first)
+                for _ in 0..<2 { send(.query("hold", QueryParameters()), on: first) }
+                first.send(request[..<1000])
                 try connect(to: core) { second, _ in
-                    try send(.query("hold", QueryParameters()), on: second)
-                    try send(part: request[1000...], on: first)
+                    send(.query("hold", QueryParameters()), on: second)
+                    first.send(request[1000...])
                     #expect(clients.facts.requestCount == 4)
                     handler.release()
                 }
@@ -297,18 +251,17 @@ struct CQLConnectionHandlerTests {
     }
 
     @Test("Who doesn't want to wait for the requests of others has one in work, too, and is told of the overload")
-    func requestSpaceRefusal() async throws {
+    func requestSpaceRefusal() throws {
         let handler = ToyHandler()
-        try await withCore(of: handler, { $0.requestSpaceMax = 1 }) { core in
+        try withCore(of: handler, { $0.requestSpaceMax = 1 }) { core in
             try connect(to: core) { first, clients in
                 try connect(to: core, options: ["THROW_ON_OVERLOAD": "1"]) { second, _ in
-                    for channel in [first, second] { try send(.query("hold", QueryParameters()), on: channel) }
-                    while try second.readOutbound(as: ByteBuffer.self) != nil {}
-                    try send(.query("x", QueryParameters()), on: second)
+                    for peer in [first, second] { send(.query("hold", QueryParameters()), on: peer) }
+                    second.received = []
+                    send(.query("x", QueryParameters()), on: second)
                     #expect(clients.facts.requestCount == 2)
-                    let answer = try #require(try second.readOutbound(as: ByteBuffer.self))
                     // The error's code stands behind the header.
-                    #expect(answer.getInteger(at: 9, as: Int32.self) == 0x1001)
+                    #expect(second.received.dropFirst(9).starts(with: [0, 0, 0x10, 0x01]))
                     handler.release()
                 }
             }
@@ -317,128 +270,152 @@ struct CQLConnectionHandlerTests {
 
     /// Such a request has nine bytes, and compressed next to none; its answer has hundreds.
     @Test("What the connection answers by itself waits for the client, too")
-    func backPressureOfOptions() async throws {
-        try await withClient { channel, _ in
-            let socket = NarrowSocket()
-            try channel.pipeline.syncOperations.addHandler(socket, position: .first)
-            var encoder = FrameEncoder(version: .v4)
-            for _ in 0..<10_000 { encoder.add(Request.options, stream: 0) }
-            try channel.writeInbound(ByteBuffer(bytes: encoder.withOutput { $0.array }))
-            channel.embeddedEventLoop.run()
-            let before = socket.byteCount
-            #expect(before < 1 << 20)
-            note(isWritable: true, channel)
-            channel.embeddedEventLoop.run()
-            #expect(socket.byteCount > before)
+    func backPressureOfOptions() throws {
+        try withClient { peer, _ in
+            peer.link.highWatermark = 0
+            peer.allow(0)
+            send(.options, count: 10_000, on: peer)
+            let unsent = peer.link.unsentByteCount
+            #expect((1..<1 << 20).contains(unsent))
+            peer.received = []
+            peer.allow(unsent)
+            #expect(peer.received.count == unsent)
+            #expect((1..<1 << 20).contains(peer.link.unsentByteCount))
         }
     }
 
     @Test("Long answers count as the node's until the client has taken them, or is gone", arguments: [false, true])
-    func answerSpace(isGone: Bool) async throws {
+    func answerSpace(isGone: Bool) throws {
         let space = AnswerSpace(sizeMax: 100_000)
-        try await withClient(space: space) { channel, clients in
-            let socket = FullSocket()
-            try channel.pipeline.syncOperations.addHandler(socket, position: .first)
+        try withClient(space: space) { peer, clients in
+            peer.allow(0)
             // Two answers leave in one write.
             let text = String(repeating: "x", count: 60_000)
-            var encoder = FrameEncoder(version: .v4)
-            for _ in 0..<2 { encoder.add(Request.query(text, QueryParameters()), stream: 0) }
-            try channel.writeInbound(ByteBuffer(bytes: encoder.withOutput { $0.array }))
-            channel.embeddedEventLoop.run()
+            send(.query(text, QueryParameters()), count: 2, on: peer)
             #expect(space.isFull())
             if isGone {
                 for client in clients.handlers { client.close() }
             } else {
-                socket.takeAll()
+                peer.allow(.max)
             }
-            channel.embeddedEventLoop.run()
+            peer.stepped.settle()
             #expect(!space.isFull())
         }
     }
 
     @Test("Short answers count, too, when their client doesn't read")
-    func shortAnswers() async throws {
+    func shortAnswers() throws {
         let space = AnswerSpace(sizeMax: 1)
         let handler = ToyHandler()
-        try await withClient(of: handler, space: space) { channel, _ in
-            let socket = FullSocket()
-            try channel.pipeline.syncOperations.addHandler(socket, position: .first)
+        try withClient(of: handler, space: space) { peer, _ in
+            peer.allow(0)
             for isWritable in [true, false] {
-                try send(.query("hold", QueryParameters()), on: channel)
-                note(isWritable: isWritable, channel)
+                send(.query("hold", QueryParameters()), on: peer)
+                if !isWritable { peer.link.highWatermark = 0 }
                 handler.release()
-                channel.embeddedEventLoop.run()
+                peer.stepped.settle()
                 #expect(space.isFull() == !isWritable)
             }
-            socket.takeAll()
+            peer.allow(.max)
             #expect(!space.isFull())
         }
     }
 
     @Test("Who has read what was too much isn't cut off later; who doesn't read is")
-    func stalling() async throws {
-        try await withClient { channel, clients in
-            note(isWritable: false, channel)
-            note(isWritable: true, channel)
-            channel.embeddedEventLoop.advanceTime(by: .hours(1))
+    func stalling() throws {
+        try withClient { peer, clients in
+            stopReading(peer)
+            peer.allow(.max)
+            peer.stepped.advance(seconds: 3600)
             #expect(clients.facts.connections.count == 1)
-            note(isWritable: false, channel)
-            channel.embeddedEventLoop.advanceTime(by: .hours(1))
+            stopReading(peer)
+            peer.stepped.advance(seconds: 3600)
             #expect(clients.facts.connections.isEmpty)
         }
     }
 
+    @Test("A client that reads slowly stays, whatever is sent meanwhile, until it stops reading")
+    func slowReader() throws {
+        let handler = ToyHandler()
+        try withClient(of: handler) { peer, clients in
+            send(.query("hold", QueryParameters()), count: 3, on: peer)
+            stopReading(peer)
+            // Each time more waits than before.
+            for readCount in [1, 1, 0] {
+                handler.release(1)
+                peer.allow(readCount)
+                peer.stepped.advance(seconds: 60)
+                #expect(clients.facts.connections.isEmpty == (readCount == 0))
+            }
+        }
+    }
+
+    @Test("The memory of unread answers is returned exactly once", arguments: ConnectionEnd.allCases)
+    func answerSpaceAtTheEnd(end: ConnectionEnd) throws {
+        let budget = MemoryBudget(size: .max)
+        try withClient(space: AnswerSpace(sizeMax: .max, budget: budget)) { peer, clients in
+            peer.allow(0)
+            for _ in 0..<3 { send(.query(String(repeating: "x", count: 50_000), QueryParameters()), count: 2, on: peer) }
+            peer.allow(150_000)
+            #expect((200_000..<201_000).contains(budget.used(by: .responses)))
+            try end.happen(to: peer)
+            #expect(budget.used(by: .responses) == 0)
+            #expect(clients.handlers.isEmpty)
+        }
+    }
+
     /// Few answers are enough, which nobody waits for else.
-    @Test("Who doesn't read the last answers is cut off, be it done with asking or mistaken", arguments: [false, true])
-    func unreadEnd(isMistaken: Bool) async throws {
-        try await withClient { channel, clients in
-            try channel.pipeline.syncOperations.addHandler(FullSocket(), position: .first)
-            try send(.query("x", QueryParameters()), on: channel)
+    @Test("Who doesn't read the last answers is cut off, be it done with asking or mistaken", arguments: [false, true], [false, true])
+    func unreadEnd(isMistaken: Bool, wasOverLimit: Bool) throws {
+        try withClient { peer, clients in
+            peer.allow(0)
+            if wasOverLimit { peer.link.highWatermark = 900 }
+            let request = frames(.query(String(repeating: "x", count: 1000), QueryParameters()))
             if isMistaken {
                 // There is no such opcode.
-                try channel.writeInbound(ByteBuffer(bytes: [4, 0, 0, 7, 0x33, 0, 0, 0, 0]))
-                channel.embeddedEventLoop.run()
+                peer.send(request + [4, 0, 0, 7, 0x33, 0, 0, 0, 0])
             } else {
-                channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+                peer.send(request)
+                peer.closeOutput()
             }
-            // What is under the limit again is still unread.
-            note(isWritable: false, channel)
-            note(isWritable: true, channel)
-            channel.embeddedEventLoop.advanceTime(by: .seconds(59))
+            if wasOverLimit {
+                // What is under the limit again is still unread.
+                peer.allow(1000)
+                peer.stepped.advance(seconds: 60)
+            }
+            peer.stepped.advance(seconds: 59)
             #expect(clients.facts.connections.count == 1)
-            channel.embeddedEventLoop.advanceTime(by: .seconds(2))
+            peer.stepped.advance(seconds: 2)
             #expect(clients.facts.connections.isEmpty)
         }
     }
 
     @Test("Who closes its side while the last answers are on their way gets them all the same")
-    func closedBeforeEnd() async throws {
-        try await withClient { channel, clients in
-            let socket = FullSocket()
-            try channel.pipeline.syncOperations.addHandler(socket, position: .first)
+    func closedBeforeEnd() throws {
+        try withClient { peer, clients in
+            peer.allow(0)
             // There is no such opcode.
-            try channel.writeInbound(ByteBuffer(bytes: [4, 0, 0, 7, 0x33, 0, 0, 0, 0]))
-            channel.embeddedEventLoop.run()
-            channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
-            channel.embeddedEventLoop.run()
+            peer.send([4, 0, 0, 7, 0x33, 0, 0, 0, 0])
+            peer.closeOutput()
             #expect(clients.facts.connections.count == 1)
-            socket.takeAll()
-            channel.embeddedEventLoop.run()
+            peer.allow(.max)
             #expect(clients.facts.connections.isEmpty)
         }
     }
 
     @Test("Who is to be sent away has no more requests taken, and goes when the others are answered")
-    func draining() async throws {
+    func draining() throws {
         let handler = ToyHandler()
-        try await withClient(of: handler) { channel, clients in
-            try send(.query("hold", QueryParameters()), on: channel)
+        try withClient(of: handler) { peer, clients in
+            send(.query("hold", QueryParameters()), on: peer)
             for client in clients.handlers { client.drain() }
-            try send(.query("x", QueryParameters()), on: channel)
+            send(.query("x", QueryParameters()), on: peer)
             #expect(clients.facts.requestCount == 1)
             #expect(clients.facts.connections.count == 1)
             handler.release()
-            channel.embeddedEventLoop.run()
+            peer.stepped.settle()
+            #expect(peer.ending == .orderly)
+            peer.stepped.advance(nanoseconds: Connection.defaultLinger)
             #expect(clients.facts.connections.isEmpty)
         }
     }
@@ -449,8 +426,9 @@ struct CQLConnectionHandlerTests {
         let time: UInt64 = isOver ? 1_000_000 : 3_600_000_000_000
         try await withServer(shards: 1, { $0.longMessageMemoryTime = time }) { server, _ in
             func isKept() async throws -> Bool {
-                let loop = server.core.loops.executors[0].eventLoop
-                return try await loop.submit { server.core.registry(0).handlers.contains { $0.keepsLongMessages } }.get()
+                let loop = server.core.loops.executors[0]
+                let isKept = await loop.run { server.core.registry(0).handlers.contains { $0.keepsLongMessages } }
+                return try #require(isKept as Bool?)
             }
             let client = try RawClient(port: server.port)
             try client.start(.v5)
@@ -473,11 +451,11 @@ struct CQLConnectionHandlerTests {
 
     /// A thousand clients that read a page of half a megabyte each ten seconds would else keep gigabytes.
     @Test("The memory of long requests and answers is kept for a second")
-    func memoryAfterASecond() async throws {
-        try await withClient { channel, clients in
-            try send(.query(String(repeating: "x", count: 60_000), QueryParameters()), on: channel)
+    func memoryAfterASecond() throws {
+        try withClient { peer, clients in
+            send(.query(String(repeating: "x", count: 60_000), QueryParameters()), on: peer)
             #expect(clients.handlers.map(\.keepsLongMessages) == [true])
-            channel.embeddedEventLoop.advanceTime(by: .seconds(1))
+            peer.stepped.advance(seconds: 1)
             #expect(clients.handlers.map(\.keepsLongMessages) == [false])
         }
     }
@@ -485,12 +463,17 @@ struct CQLConnectionHandlerTests {
     /// From the shard-aware port a client goes to the loop of its shard first.
     @Test("Who was on the way when the ports were closed isn't served")
     func lateClient() async throws {
-        let loops = ShardLoops(count: 1)
+        let loops = try LoopGroup(shards: 1)
         var settings = CQLServerSettings(shards: ShardMap(count: 1))
         settings.port = 0
         let server = try await CQLServer.start(settings, on: loops, handler: ToyHandler())
         await server.shutdown()
-        #expect(throws: TransportError.self) { try connect(to: server.core) { _, _ in } }
+        try SteppedLoop.run { stepped in
+            try connect(to: (server.core, stepped)) { peer, clients in
+                #expect(!peer.link.isOpen && peer.received.isEmpty)
+                #expect(clients.handlers.isEmpty)
+            }
+        }
         await loops.shutdown()
     }
 }

@@ -5,9 +5,11 @@ import CQLProtocol
 import Environment
 import Glibc
 import Model
-import NIOCore
+import Reactor
 import Testing
 import Transport
+
+@testable import SteppedNetwork
 
 /// The keyspace that the toy handler echoes; nil for any other response.
 private func echo(_ response: Response) -> String? {
@@ -241,7 +243,7 @@ struct CQLServerTests {
     @Test("What several shards answer at once leaves in one write")
     func answersOfSeveralShards() async throws {
         // No other shard is too slow to be waited for.
-        try await withServer(patience: .hours(1)) { server, _ in
+        try await withServer(patience: 3_600_000_000_000) { server, _ in
             let client = try RawClient(port: server.port)
             try client.start(.v5)
             let before = client.receiveCount
@@ -525,7 +527,7 @@ struct CQLServerTests {
     @Test("A port that is taken is an error that names it")
     func takenPort() async throws {
         try await withServer { server, handler in
-            let loops = ShardLoops(count: 1)
+            let loops = try LoopGroup(shards: 1)
             var settings = CQLServerSettings(shards: ShardMap(count: 1))
             settings.port = server.port
             let error = await #expect(throws: TransportError.self) {
@@ -537,132 +539,16 @@ struct CQLServerTests {
     }
 }
 
-@Suite("Event loops as executors")
-struct EventLoopExecutorTests {
-    /// What jobs leave behind, and how far they are.
-    private final class Progress: @unchecked Sendable {  // State: `lock`.
-        private let lock = Lock()
-        private var numbers: [Int] = []
-        private var stage = 0
-
-        var noted: [Int] { lock.withLock { numbers } }
-
-        func note(_ number: Int) { lock.withLock { numbers.append(number) } }
-
-        func reach(_ next: Int) {
-            lock.withLock { stage = next }
-            lock.broadcast()
-        }
-
-        /// Keeps the calling thread until others have come to a stage.
-        func wait(for wanted: Int) {
-            lock.withLock {
-                while stage < wanted { lock.wait() }
-            }
-        }
-    }
-
-    /// What an event gives another shard to do waits for the event's end, and keeps its order.
-    @Test("Jobs for another shard leave together, in order")
-    func jobsForAnotherShard() async {
-        let loops = ShardLoops(count: 2)
-        let (here, there) = (loops.executors[0], loops.executors[1])
-        let progress = Progress()
-        await withCheckedContinuation { continuation in
-            here.execute {
-                for number in 0..<100 { there.execute { progress.note(number) } }
-                there.eventLoop.execute { progress.note(-1) }
-                there.execute { continuation.resume() }
-            }
-        }
-        #expect(progress.noted == [-1] + Array(0..<100))
-        await loops.shutdown()
-    }
-
-    /// So that who has asked each shard something from outside knows what is in their queues.
-    @Test("Jobs from outside run after what a shard had for others has left")
-    func jobsFromOutside() async {
-        let loops = ShardLoops(count: 2)
-        let (here, there) = (loops.executors[0], loops.executors[1])
-        let outside = ThreadExecutor(name: "outside")
-        let progress = Progress()
-        await withCheckedContinuation { continuation in
-            here.execute {
-                // What this job has for the other shard leaves behind it in the queue, and one from outside stands between.
-                outside.execute {
-                    here.execute {
-                        outside.execute {
-                            there.execute { progress.note(2) }
-                            progress.reach(2)
-                        }
-                        progress.wait(for: 2)
-                        there.execute { continuation.resume() }
-                    }
-                    progress.reach(1)
-                }
-                progress.wait(for: 1)
-                there.execute { progress.note(1) }
-            }
-        }
-        #expect(progress.noted == [1, 2])
-        outside.stop()
-        await loops.shutdown()
-    }
-
-    @Test("What waits for another shard runs after all that it has given back")
-    func returns() async {
-        let loops = ShardLoops(count: 2, patience: .hours(1))
-        let (here, there) = (loops.executors[0], loops.executors[1])
-        let progress = Progress()
-        await withCheckedContinuation { continuation in
-            here.execute {
-                let waitsForNobody = Outbox.whenReturned { progress.note(0) }
-                #expect(!waitsForNobody)
-                for number in 1...3 {
-                    there.execute { here.execute { progress.note(number) } }
-                }
-                let waits = Outbox.whenReturned {
-                    progress.note(4)
-                    continuation.resume()
-                }
-                #expect(waits)
-                if !waits { continuation.resume() }
-            }
-        }
-        #expect(progress.noted == [1, 2, 3, 4])
-        await loops.shutdown()
-    }
-
-    @Test("A shard that is busy isn't waited for")
-    func patience() async {
-        let loops = ShardLoops(count: 2)
-        let (here, there) = (loops.executors[0], loops.executors[1])
-        let progress = Progress()
-        await withCheckedContinuation { continuation in
-            here.execute {
-                there.execute { progress.wait(for: 1) }
-                let waits = Outbox.whenReturned {
-                    progress.reach(1)
-                    continuation.resume()
-                }
-                #expect(waits)
-                if !waits {
-                    progress.reach(1)
-                    continuation.resume()
-                }
-            }
-        }
-        await loops.shutdown()
-    }
-
+@Suite("A CQL server with a busy shard")
+struct BusyShardTests {
     /// The first answer waits for that shard. When the client has all others, it waits for nothing any more.
     @Test("A lone request is answered at once, whoever is busy")
     func loneRequest() async throws {
-        let neighbors = ShardLoops(count: 1)
-        let progress = Progress()
+        let neighbors = try LoopGroup(shards: 1)
+        let progress = Stages()
         neighbors.executors[0].execute { progress.wait(for: 1) }
         defer { progress.reach(1) }
-        try await withServer(patience: .hours(1), neighbor: neighbors.executors[0]) { server, handler in
+        try await withServer(patience: 3_600_000_000_000, neighbor: neighbors.executors[0]) { server, handler in
             let client = try RawClient(port: server.port)
             try client.start(.v5)
             client.send((Array(repeating: "hold", count: 4) + ["knock"]).map { query($0) })
@@ -679,11 +565,11 @@ struct EventLoopExecutorTests {
     /// What other shards have for the client besides waits for their disks.
     @Test("The answer to a write waits for no other shard")
     func answerToWrite() async throws {
-        let neighbors = ShardLoops(count: 1)
-        let progress = Progress()
+        let neighbors = try LoopGroup(shards: 1)
+        let progress = Stages()
         neighbors.executors[0].execute { progress.wait(for: 1) }
         defer { progress.reach(1) }
-        try await withServer(patience: .hours(1), neighbor: neighbors.executors[0]) { server, _ in
+        try await withServer(patience: 3_600_000_000_000, neighbor: neighbors.executors[0]) { server, _ in
             let client = try RawClient(port: server.port)
             try client.start(.v5)
             client.send((Array(repeating: "hold", count: 4) + ["write"]).map { query($0) })
@@ -695,10 +581,10 @@ struct EventLoopExecutorTests {
 
     @Test("At a shutdown no shard's clients are waited for longer because of another's")
     func graceOfEachShard() async throws {
-        let progress = Progress()
+        let progress = Stages()
         defer { progress.reach(1) }
         try await withServer { _, handler in
-            let loops = ShardLoops(count: 3)
+            let loops = try LoopGroup(shards: 3)
             var settings = CQLServerSettings(shards: ShardMap(count: 3))
             settings.port = 0
             settings.shardAwarePort = 0
@@ -724,21 +610,5 @@ struct EventLoopExecutorTests {
             handler.release()
             await loops.shutdown()
         }
-    }
-
-    @Test("Jobs and tasks run in order on the shard's loop")
-    func order() async {
-        let loops = ShardLoops(count: 2)
-        let executor = loops.executors[1]
-        #expect(!executor.isCurrent)
-        #expect(loops.shard(of: executor.eventLoop) == 1)
-        await withCheckedContinuation { continuation in
-            executor.schedule(after: 1000) {
-                executor.execute { continuation.resume() }
-            }
-        }
-        let isThere = await Task(executorPreference: executor) { executor.isCurrent }.value
-        #expect(isThere)
-        await loops.shutdown()
     }
 }

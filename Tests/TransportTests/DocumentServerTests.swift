@@ -3,8 +3,7 @@
 import BSON
 import Bytes
 import MongoProtocol
-import NIOCore
-import NIOPosix
+import Reactor
 import Testing
 import Transport
 
@@ -30,17 +29,34 @@ import Transport
         func next(_ count: Int) async -> [String] { await events.stream.prefix(count).reduce([]) { $0 + [$1] } }
     }
 
+    /// Sends some bytes, and ignores the replies.
+    private final class Client: ConnectionDelegate, Sendable {
+        private let link: Connection
+        private let closing: (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) = AsyncStream.makeStream()
+
+        init(_ link: Connection, sending bytes: [UInt8]) {
+            self.link = link
+            link.write(bytes)
+        }
+
+        func connection(_ connection: Connection, didReceive bytes: ByteView) {}
+        func connection(_ connection: Connection, didCloseWith error: NetworkError?) { closing.continuation.finish() }
+
+        func close() async { await link.loop.run { self.link.close() } }
+        func waitUntilClosed() async { for await _ in closing.stream {} }
+    }
+
     private func withClient(
         sending bytes: [UInt8],
         stallTimeout: UInt64 = 3_600_000_000_000,
-        _ body: (any Channel, Probe, DocumentServer) async throws -> Void
+        _ body: (Client, Probe, DocumentServer) async throws -> Void
     ) async throws {
-        let (loops, probe) = (ShardLoops(count: 1), Probe())
+        let (loops, probe) = (try LoopGroup(shards: 1), Probe())
         var settings = DocumentServerSettings()
         (settings.port, settings.stallTimeout) = (0, stallTimeout)
         let server = try await DocumentServer(settings, on: loops) { _ in probe }
-        let client = try await ClientBootstrap(group: loops.group).connect(host: settings.host, port: server.port).get()
-        try await client.writeAndFlush(ByteBuffer(bytes: bytes))
+        let dialer = Dialer(.host(settings.host, port: server.port), timeout: .max, options: [])
+        let client = try await dialer.connect(on: loops.next()) { Client($0, sending: bytes) }
         try await body(client, probe, server)
         await server.shutdown(gracePeriod: 0)
         await loops.shutdown()
@@ -56,14 +72,14 @@ import Transport
     @Test func commandIsCancelledWhenItsClientCloses() async throws {
         try await withClient(sending: request()) { client, probe, _ in
             _ = await probe.next(1)
-            try await client.close()
+            await client.close()
             #expect(await probe.next(2) == ["cancelled", "closed"])
         }
     }
 
     @Test func clientThatStopsWithinALongMessageIsDisconnected() async throws {
         try await withClient(sending: Array(request(padding: 1 << 20).prefix(100)), stallTimeout: 10_000_000) { client, probe, _ in
-            try await client.closeFuture.get()
+            await client.waitUntilClosed()
             #expect(await probe.next(1) == ["closed"])
         }
     }

@@ -19,27 +19,4 @@ import Testing
         space.leave(1, givingBack: 500)
         #expect(started.value == [2, 4])
     }
-
-    @Test func aShortJobRunsAndSendsItsResponseBeforeLongOnesThatWereHeldEarlier() async {
-        let loops: ShardLoops = ShardLoops(count: 1)
-        let shard: EventLoopExecutor = loops.executors[0]
-        let order: Collected<[String]> = Collected([])
-        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            let countdown: Countdown<Never> = Countdown(4) { _ in continuation.resume() }
-            let note: @Sendable (String) -> Void = { name in
-                order.change { $0.append(name) }
-                countdown.finish()
-            }
-            shard.execute {
-                shard.slicer.hold(in: .tasks) { note("long") }
-                shard.slicer.hold(in: .steps) { note("long") }
-                shard.slicer.hold(in: .short) {
-                    note("short")
-                    shard.execute { note("response") }
-                }
-            }
-        }
-        #expect(order.value == ["short", "response", "long", "long"])
-        await loops.shutdown()
-    }
 }

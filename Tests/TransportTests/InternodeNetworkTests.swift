@@ -6,8 +6,10 @@ import Environment
 import Foundation
 import Glibc
 import Model
+import Reactor
 import Synchronization
 import Testing
+
 @testable import Transport
 
 /// What arrived at a network, and what it said.
@@ -59,12 +61,12 @@ extension InternodeSettings {
 
 /// A network of a node, and what it saw.
 private struct Member {
-    let loops: ShardLoops
+    let loops: LoopGroup
     let network: InternodeNetwork
     let seen = Seen()
 
     init(
-        _ loops: ShardLoops,
+        _ loops: LoopGroup,
         _ address: NodeAddress,
         cluster: String = "c",
         certificates: InternodeCertificates? = nil,
@@ -174,7 +176,7 @@ struct InternodeNetworkTests {
         _ second: InternodeCertificates?,
         _ body: (Member, Member) async throws -> Void
     ) async throws {
-        let loops = ShardLoops(count: shardCount)
+        let loops = try LoopGroup(shards: shardCount)
         let port = Ports.next()
         let a = try await Member(loops, NodeAddress(ip: [127, 0, 91, 1], port: port), cluster: clusters.0, certificates: first)
         let b = try await Member(loops, NodeAddress(ip: [127, 0, 91, 2], port: port), cluster: clusters.1, certificates: second)
@@ -231,9 +233,13 @@ struct InternodeNetworkTests {
         try await withTwo(a, b, expectMessages)
     }
 
-    @Test("What a shard sends arrives on the loop of the shard that has the same tokens")
-    func sameShard() async throws {
-        try await withTwo(shardCount: 4, nil, nil) { a, b in
+    @Test("What a shard sends arrives on the loop of the shard that has the same tokens", arguments: [false, true])
+    func sameShard(usesTLS: Bool) async throws {
+        let files = usesTLS ? try Certificates() : nil
+        defer { withExtendedLifetime(files) {} }
+        _ = try files?.makeAuthority("authority")
+        let node = try files?.make("node", signedBy: "authority")
+        try await withTwo(shardCount: 4, node, node) { a, b in
             // Loops that took connections in turn would never take them in this order.
             let order = [2, 0, 3, 1]
             for (count, shard) in order.enumerated() {
@@ -246,7 +252,7 @@ struct InternodeNetworkTests {
 
     @Test("A node that is back is answered at once, however long others would wait before they try it again")
     func answersAfterReturn() async throws {
-        let loops = ShardLoops(count: 2)
+        let loops = try LoopGroup(shards: 2)
         let port = Ports.next()
         let address = NodeAddress(ip: [127, 0, 91, 2], port: port)
         let a = try await Member(loops, NodeAddress(ip: [127, 0, 91, 1], port: port), reconnectDelay: 3_600_000_000_000)
@@ -373,7 +379,7 @@ struct InternodeNetworkTests {
             let (network, peer, executor) = (a.network, b.network.address, a.loops.executors[0])
             let left: (count: Int, isKept: Bool) = await withCheckedContinuation { continuation in
                 executor.execute {
-                    let table = PeerTable(executor.eventLoop)
+                    let table = PeerTable(executor)
                     let used = table.connection(to: peer, network)
                     [1 as UInt8].withView { used.send($0) }
                     for number in 0..<1000 {

@@ -4,14 +4,14 @@ import Bytes
 import CQLProtocol
 import Environment
 import Model
-import NIOCore
+import Reactor
 import Synchronization
 import Transport
 
-private let spareLoops = ShardLoops(count: 1)
-
 /// For what has to go on while a test waits: the threads that tasks share may be busy with other tests for minutes.
-let spareExecutor = spareLoops.executors[0]
+let spareExecutor: EventLoop = {
+    do { return try EventLoop(name: "spare", shard: 0) } catch { invariantFailure("cannot start the spare loop") }
+}()
 
 /// Answers a QUERY with its own text, at once, later, from another shard, or when told; and one that ends in a number with a row
 /// of so many bytes. What is asked to "knock" or "write" also gives `neighbor` something to do.
@@ -25,9 +25,9 @@ final class ToyHandler: CQLRequestHandler {
     }
 
     private let state = Mutex(State())
-    private let neighbor: EventLoopExecutor?
+    private let neighbor: EventLoop?
 
-    init(neighbor: EventLoopExecutor? = nil) { self.neighbor = neighbor }
+    init(neighbor: EventLoop? = nil) { self.neighbor = neighbor }
 
     func handle(
         _ message: RequestMessage,
@@ -124,12 +124,12 @@ final class ToyHandler: CQLRequestHandler {
 /// A server with the toy handler for the length of a test.
 func withServer(
     shards: Int = 2,
-    patience: TimeAmount = .microseconds(500),
-    neighbor: EventLoopExecutor? = nil,
+    patience: UInt64 = EventLoop.defaultPatience,
+    neighbor: EventLoop? = nil,
     _ change: (inout CQLServerSettings) -> Void = { _ in },
     _ body: (CQLServer, ToyHandler) async throws -> Void
 ) async throws {
-    let loops = ShardLoops(count: shards, patience: patience)
+    let loops = try LoopGroup(shards: shards, patience: patience)
     var settings = CQLServerSettings(shards: ShardMap(count: shards, ignoredBits: 12))
     settings.port = 0
     // Who reads late in a test does so when the machine has time for it.
