@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Environment
+import Testing
+
+@testable import Reactor
+@testable import SteppedNetwork
+
+/// The rules of `Scheduler`. A job takes time by moving the clock.
+@Suite struct SchedulerTests {
+    /// Marks the jobs of its tasks as short.
+    private final class ShortJobs: TaskExecutor {
+        private let loop: EventLoop
+
+        init(_ loop: EventLoop) { self.loop = loop }
+
+        func enqueue(_ job: consuming ExecutorJob) { loop.enqueue(UnownedJob(job), of: asUnownedTaskExecutor(), isShort: true) }
+    }
+
+    enum Kind: String, CaseIterable {
+        case ordered
+        case timer
+        case short
+        case task
+        case step
+    }
+
+    private static let slice: UInt64 = 2_000_000
+
+    private let log: Collected<[String]> = Collected([])
+
+    /// Posts the first of `count` jobs, each of which logs its kind, takes its time and posts the next.
+    private func chain(_ kind: Kind, count: Int, each time: UInt64, on stepped: SteppedLoop) {
+        let (loop, clock) = (stepped.loop, stepped.clock)
+        @Sendable func post(left: Int) {
+            let job: @Sendable () -> Void = {
+                log.append(kind.rawValue)
+                clock.advance(nanoseconds: time)
+                if left > 1 { post(left: left - 1) }
+            }
+            switch kind {
+            case .ordered: loop.execute(job)
+            case .timer: loop.schedule(after: 0, job)
+            case .short: Task(executorPreference: ShortJobs(loop)) { job() }
+            case .task: Task(executorPreference: loop) { job() }
+            case .step: loop.yield(to: job)
+            }
+        }
+        post(left: count)
+    }
+
+    /// Runs a turn, and returns what it has logged.
+    private func turn(_ stepped: SteppedLoop) -> [String] {
+        log.change { $0 = [] }
+        stepped.turn()
+        return log.value
+    }
+
+    @Test func orderedJobsKeepTheirOrderWhicheverThreadPostsThem() throws {
+        let (outside, stages) = (ThreadExecutor(name: "outside"), Stages())
+        defer { outside.stop() }
+        try SteppedLoop.run { stepped in
+            let loop = stepped.loop
+            loop.execute { log.append("first") }
+            outside.execute {
+                loop.execute { log.append("second") }
+                stages.reach(1)
+            }
+            stages.wait(for: 1)
+            loop.execute { log.append("third") }
+            #expect(turn(stepped) == ["first", "second", "third"])
+        }
+    }
+
+    @Test(arguments: Kind.allCases) func noChainOfJobsDelaysThePollBeyondASlice(kind: Kind) throws {
+        try withConnection { own, peer in
+            chain(kind, count: 100, each: Self.slice / 10, on: peer.stepped)
+            for count in 1...3 {
+                peer.sendWithoutTurn([1])
+                #expect((1...11).contains(turn(peer.stepped).count))
+                #expect(own.received.count == count)
+            }
+        }
+    }
+
+    @Test func noKindOfJobStarvesWhenEachFillsASlice() throws {
+        try SteppedLoop.run { stepped in
+            for kind in Kind.allCases {
+                for _ in 0..<3 { chain(kind, count: 20, each: Self.slice, on: stepped) }
+            }
+            stepped.turn()
+            for _ in 0..<4 {
+                let turns = [Set(turn(stepped)), Set(turn(stepped))]
+                #expect(
+                    turns.allSatisfy {
+                        $0.isSuperset(of: ["ordered", "timer", "short"]) && !$0.isDisjoint(with: ["task", "step"])
+                    }
+                )
+                #expect(turns[0].union(turns[1]).isSuperset(of: ["task", "step"]))
+            }
+        }
+    }
+
+    @Test func responsesLeaveTogetherAndBeforeALongStep() throws {
+        try withConnection { own, peer in
+            own.onFlush = { log.append("flush") }
+            chain(.step, count: 1, each: Self.slice, on: peer.stepped)
+            for _ in 0..<2 {
+                own.link.loop.execute {
+                    log.append("response")
+                    own.link.flushLater()
+                }
+            }
+            #expect(turn(peer.stepped) == ["response", "response", "flush", "step"])
+        }
+    }
+
+    @Test(arguments: [0, slice]) func theResponseOfALastStepLeavesBeforeTheLoopSleeps(time: UInt64) throws {
+        try withConnection { own, peer in
+            own.link.loop.yield { [clock = peer.stepped.clock] in
+                clock.advance(nanoseconds: time)
+                own.link.flushLater()
+            }
+            peer.stepped.turn()
+            #expect(own.events == [.flush])
+        }
+    }
+
+    @Test func aShortJobRunsAndSendsItsResponseBeforeLongOnesThatWereHeldEarlier() throws {
+        try SteppedLoop.run { stepped in
+            let loop = stepped.loop
+            chain(.ordered, count: 1, each: Self.slice, on: stepped)
+            for kind: Kind in [.task, .task, .step] { chain(kind, count: 1, each: 0, on: stepped) }
+            Task(executorPreference: ShortJobs(loop)) {
+                log.append("short")
+                loop.execute { log.append("response") }
+            }
+            #expect(turn(stepped) == ["ordered", "task"])
+            #expect(turn(stepped) == ["short", "response", "step", "task"])
+        }
+    }
+
+    @Test(arguments: [Kind.task, .step]) func aNewRequestIsAnsweredBeforeALongTaskGoesOn(kind: Kind) throws {
+        try withConnection { own, peer in
+            own.onReceive = { link, _ in Task(executorPreference: ShortJobs(link.loop)) { link.flushLater() } }
+            own.onFlush = { log.append("response") }
+            chain(kind, count: 10, each: Self.slice, on: peer.stepped)
+            peer.stepped.turn()
+            for _ in 0..<3 {
+                peer.sendWithoutTurn([1])
+                #expect(turn(peer.stepped) == ["response", kind.rawValue])
+            }
+        }
+    }
+
+    @Test func aTimerThatIsDueCanStillBeCancelled() throws {
+        try SteppedLoop.run { stepped in
+            var second: LoopTimer?
+            _ = stepped.loop.timer(after: 5) { second?.cancel() }
+            second = stepped.loop.timer(after: 5) { log.append("second") }
+            _ = stepped.loop.timer(after: 5) { log.append("third") }
+            stepped.advance(nanoseconds: 4)
+            _ = stepped.loop.timer(after: .max) { log.append("never") }
+            #expect(log.value.isEmpty)
+            stepped.advance(nanoseconds: 1)
+            #expect(log.value == ["third"])
+        }
+    }
+}
