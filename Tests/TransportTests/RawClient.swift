@@ -96,6 +96,18 @@ final class RawClient {
         }
     }
 
+    /// Everything that arrives until the server closes. A reset is an error.
+    func textUntilClose() throws -> String {
+        var received: [UInt8] = []
+        var buffer = [UInt8](repeating: 0, count: 65_536)
+        while true {
+            let count = recv(socket, &buffer, buffer.count, 0)
+            if count == 0 { return String(decoding: received, as: UTF8.self) }
+            guard count > 0 else { throw Failure(what: "recv: errno \(errno)") }
+            received += buffer[..<count]
+        }
+    }
+
     /// The next message; an error if the server has closed.
     func receive() throws -> ResponseMessage {
         guard let frame = try frame() else { throw Failure(what: "the server closed") }
