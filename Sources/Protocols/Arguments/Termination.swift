@@ -44,8 +44,9 @@ package struct Termination: Error, Equatable {
 
     private init(_ mistake: Mistake, in path: CommandPath) {
         let hint = mistake.hint.map { "Help:  \($0)\n" } ?? ""
-        let usage = "Usage: \(HelpPage(path).usage)\n  See '\(path.text) --help' for more information.\n"
-        self.init(text: "Error: \(mistake.message)\n" + hint + usage, code: .wrongArguments)
+        let usage = "Usage: \(HelpPage(path).usage)\n"
+        let reference = path.command == HelpCommand.self ? "" : "  See '\(path.text) --help' for more information.\n"
+        self.init(text: "Error: \(mistake.message)\n" + hint + usage + reference, code: .wrongArguments)
     }
 
     func exit() -> Never {

@@ -27,7 +27,7 @@ package struct OptionNames: ExpressibleByArrayLiteral, Sendable {
 
 extension String {
     /// Whether this option name is a dash and one letter.
-    var isShortName: Bool { count == 2 }
+    var isShortName: Bool { count == 2 && self != "--" }
 
     /// `request-timeout` for `requestTimeout`, and `tls-ca-file` for `tlsCAFile`.
     var hyphenated: String {

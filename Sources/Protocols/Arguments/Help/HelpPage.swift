@@ -36,7 +36,7 @@ struct HelpPage {
     }
 
     private static func usageEntries(of parameter: Parameter) -> [String] {
-        let forms = [parameter.synopsis() + (parameter.rule.isRepeated ? " ..." : "")] + parameter.negatedNames.prefix(1)
+        let forms = [parameter.usage] + parameter.negatedNames.prefix(1)
         return parameter.rule.isRequired ? forms : forms.map { "[\($0)]" }
     }
 

@@ -11,7 +11,7 @@ struct TextLayout {
 
     /// The width is `COLUMNS`, or else that of the terminal on standard output, or else 80.
     static var terminal: TextLayout {
-        if let columns = ProcessVariables.value(of: "COLUMNS").flatMap({ Int($0) }), columns > 0 {
+        if let columns = ProcessVariables.value(of: "COLUMNS").flatMap({ Int($0) }) {
             return TextLayout(width: columns)
         }
         var size = winsize()
@@ -27,9 +27,10 @@ struct TextLayout {
         return left + (left.count < Self.descriptionColumn ? String(right.dropFirst(left.count)) : "\n" + right) + "\n"
     }
 
-    /// Breaks lines at spaces. A word that is longer than a line stays whole.
+    /// Breaks lines at spaces. A word that is longer than a line stays whole. Without any room, the text is left out.
     func wrapped(_ text: String, indent: Int = 0) -> String {
-        let room = max(width - indent, 1)
+        guard width > indent else { return "" }
+        let room = width - indent
         let paragraphs = text.split(separator: "\n", omittingEmptySubsequences: false)
         var lines: [Substring] = []
         for (index, paragraph) in paragraphs.enumerated() {

@@ -35,8 +35,12 @@ struct CommandMatch {
                     others.append(part)
                     continue
                 }
-                let value = try Self.value(of: option, named: name, attached: attached, from: &unread)
-                assignments.append(Assignment(parameter: option, name: name, word: value))
+                do {
+                    let value = try Self.value(of: option, named: name, attached: attached, from: &unread)
+                    assignments.append(Assignment(parameter: option, name: name, word: value))
+                } catch {
+                    throw isCluster ? error.within(word.text, among: signature.parameters) : error
+                }
             }
         }
         words = others
@@ -70,8 +74,8 @@ struct CommandMatch {
         return Array(unread)
     }
 
-    /// Converts the words, and validates the option groups and then the command.
-    func complete(after validated: inout ValidatedArguments) throws -> any ParsableCommand {
+    /// Converts the words, and stores them in the command.
+    func storeValues() throws(Mistake) {
         for assignment in assignments {
             do {
                 try assignment.parameter.rule.store(assignment.word)
@@ -79,6 +83,10 @@ struct CommandMatch {
                 throw Mistake.invalidValue(assignment.word, of: assignment.parameter, named: assignment.name, cause: error)
             }
         }
+    }
+
+    /// Checks that nothing is missing, and validates the option groups and then the command.
+    func validate(after validated: inout ValidatedArguments) throws -> any ParsableCommand {
         for step in signature.steps {
             switch step {
             case .require(let parameter):

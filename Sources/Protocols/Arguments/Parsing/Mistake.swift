@@ -12,7 +12,8 @@ struct Mistake: Error {
     private static let editsMax: Int = 3
 
     static func unknownOption(_ name: String, among parameters: [Parameter]) -> Mistake {
-        let candidates = parameters.flatMap { $0.allNames }.filter { !$0.isShortName && abs($0.count - name.count) <= editsMax }
+        let names = parameters.filter { $0.help.visibility == .shown }.flatMap { $0.allNames }
+        let candidates = names.filter { !$0.isShortName && abs($0.count - name.count) <= editsMax }
         let ranked = candidates.map { (name: $0, edits: Spelling.distance(Array(name), Array($0), swaps: false)) }
         guard !name.isShortName, let nearest = ranked.min(by: { $0.edits < $1.edits }), nearest.edits <= editsMax else {
             return Mistake(message: "Unknown option '\(name)'")
@@ -25,11 +26,12 @@ struct Mistake: Error {
     }
 
     static func missingValue(of option: Parameter, named name: String) -> Mistake {
-        Mistake(message: "Missing value for '\(option.synopsis(as: name))'", hint: hint(for: option, named: name))
+        guard option.help.visibility == .shown else { return Mistake(message: "Missing value for '\(name)'") }
+        return Mistake(message: "Missing value for '\(option.synopsis(as: name))'", hint: hint(for: option, named: name))
     }
 
     static func missing(_ parameter: Parameter) -> Mistake {
-        Mistake(message: "Missing expected argument '\(parameter.synopsis())'", hint: hint(for: parameter, named: nil))
+        Mistake(message: "Missing expected argument '\(parameter.usage)'", hint: hint(for: parameter, named: parameter.names.first))
     }
 
     static func invalidValue(_ word: String, of parameter: Parameter, named name: String?, cause: any Error) -> Mistake {
@@ -43,6 +45,11 @@ struct Mistake: Error {
     static func unexpected(_ words: [String]) -> Mistake {
         let list = quoted(words)
         return Mistake(message: words.count == 1 ? "Unexpected argument \(list)" : "\(words.count) unexpected arguments: \(list)")
+    }
+
+    /// This mistake of one letter in `word`, which may as well be a mistyped name such as `-quiet`.
+    func within(_ word: String, among parameters: [Parameter]) -> Mistake {
+        Mistake(message: Self.unknownOption(word, among: parameters).message + "\n   or: \(message) in '\(word)'")
     }
 
     private static func hint(for parameter: Parameter, named name: String?) -> String {

@@ -46,6 +46,9 @@ struct Parameter {
         }
     }
 
+    /// The synopsis, with dots if it may be repeated.
+    var usage: String { synopsis() + (rule.isRepeated ? " ..." : "") }
+
     /// All its names, as the help lists them: `-k, --keyspace <keyspace>`.
     var label: String {
         let sorted = names.filter { $0.isShortName } + names.filter { !$0.isShortName }

@@ -21,60 +21,67 @@ struct Parser {
     mutating func parse() throws(Termination) -> any ParsableCommand {
         do {
             return try readCommand()
-        } catch let termination as Termination {
-            throw termination
         } catch {
-            throw requestedHelp ?? Termination(after: error, in: path)
+            throw Termination(after: error, in: path)
         }
     }
 
     private mutating func readCommand() throws -> any ParsableCommand {
+        if let word = words.first(where: { $0.isMalformed }) { throw Mistake(message: "Invalid option: \(word.text)") }
         if let script = try requestedCompletions() { throw Termination(answer: script) }
-        var parents: [CommandMatch] = []
-        var match = CommandMatch(path)
-        try match.takeOptions(from: &words)
-        while let word = words.first, word.form == .value, let child = path.child(named: word.text) {
-            words.removeFirst()
-            parents.append(match)
-            (path, match) = (child, CommandMatch(child))
-            try match.takeOptions(from: &words)
+        var (parents, last) = try followSubcommands()
+        let answer = requestedAnswer
+        if answer == nil, let name = words.compactMap({ $0.optionName }).first {
+            throw Mistake.unknownOption(name, among: path.parameters)
         }
-        if let answer = requestedHelp ?? requestedInformation { throw answer }
-        if let name = words.compactMap({ $0.optionName }).first { throw Mistake.unknownOption(name, among: path.parameters) }
-        let extra = match.takePositionals(from: words.filter { $0.form == .value }.map { $0.text })
+        let extra = last.takePositionals(from: words.filter { $0.form == .value }.map { $0.text })
+        for match in parents + [last] {
+            path = match.path
+            try match.storeValues()
+        }
+        if let answer { throw Termination(answer: answer) }
 
         var validated = ValidatedArguments()
         for parent in parents {
             path = parent.path
-            _ = try parent.complete(after: &validated)
+            _ = try parent.validate(after: &validated)
         }
-        path = match.path
-        let command = try match.complete(after: &validated)
+        path = last.path
+        let command = try last.validate(after: &validated)
         guard extra.isEmpty else { throw Mistake.unexpected(extra) }
-        if let help = command as? HelpCommand {
-            throw Termination(answer: HelpPage(help.subject(below: path.root), layout: layout).text)
+        guard let help = command as? HelpCommand else { return command }
+        throw Termination(answer: HelpPage(help.subject(below: path.root), layout: layout).text)
+    }
+
+    /// Takes the names and the options of all commands on the path from `words`.
+    private mutating func followSubcommands() throws(Mistake) -> (parents: [CommandMatch], last: CommandMatch) {
+        var parents: [CommandMatch] = []
+        while true {
+            var match = CommandMatch(path)
+            try match.takeOptions(from: &words)
+            guard let word = words.first, word.form == .value, let child = path.child(named: word.text) else {
+                return (parents, match)
+            }
+            words.removeFirst()
+            parents.append(match)
+            path = child
         }
-        return command
     }
 
-    private func has(_ name: String) -> Bool {
-        words.contains { $0.optionName == name || $0.letters.contains { $0.text == name } }
+    /// The text that a flag such as `--help` asks for.
+    private var requestedAnswer: String? {
+        let names = Set(words.flatMap { [$0] + $0.letters }.compactMap { $0.optionName })
+        if names.contains("-h") || names.contains("--help") { return HelpPage(path, layout: layout).text }
+        if names.contains("--help-hidden") { return HelpPage(path, showing: .hidden, layout: layout).text }
+        if names.contains("--experimental-dump-help") { return CommandOutline.json(of: path) }
+        return names.contains("--version") ? path.root.configuration.version : nil
     }
 
-    private var requestedHelp: Termination? {
-        if has("-h") || has("--help") { return Termination(answer: HelpPage(path, layout: layout).text) }
-        return has("--help-hidden") ? Termination(answer: HelpPage(path, showing: .hidden, layout: layout).text) : nil
-    }
-
-    private var requestedInformation: Termination? {
-        if has("--experimental-dump-help") { return Termination(answer: CommandOutline.json(of: path)) }
-        return has("--version") ? path.root.configuration.version.map { Termination(answer: $0) } : nil
-    }
-
-    /// The script for `--generate-completion-script SHELL`, if that is the whole command line.
-    private func requestedCompletions() throws -> String? {
-        guard case .option("--generate-completion-script", let attached) = words.first?.form else { return nil }
-        guard words.count == 1 || (words.count == 2 && attached == nil && words[1].form == .value) else { return nil }
-        return try CompletionShell(named: attached ?? words.dropFirst().first?.text).script(for: path)
+    /// The script that `--generate-completion-script SHELL` asks for.
+    private func requestedCompletions() throws(Mistake) -> String? {
+        var rest = words.drop { $0.optionName != "--generate-completion-script" }
+        guard case .option(_, let attached) = rest.popFirst()?.form else { return nil }
+        let next = rest.first.flatMap { $0.form == .value ? $0.text : nil }
+        return try CompletionShell(named: attached ?? next).script(for: path)
     }
 }

@@ -17,6 +17,9 @@ struct Word {
         if case .option(let name, _) = form { name } else { nil }
     }
 
+    /// Whether it has too many dashes, or no name.
+    var isMalformed: Bool { optionName == "-" || optionName?.hasPrefix("---") == true }
+
     /// `-a`, `-b` and `-c` for `-abc`. It is empty for a word of any other form.
     var letters: [Word] {
         guard case .option(let name, nil) = form, !name.hasPrefix("--"), name.count > 2 else { return [] }
@@ -31,8 +34,11 @@ struct Word {
     private static func form(of text: String) -> Form {
         if text == "--" { return .terminator }
         guard text.hasPrefix("-"), text != "-" else { return .value }
-        guard let equals = text.firstIndex(of: "=") else { return .option(name: text, attached: nil) }
-        let value = text[equals...].dropFirst()
-        return .option(name: String(text[..<equals]), attached: value.isEmpty ? nil : String(value))
+        // As a character, the equals sign would merge with a combining mark that begins the value.
+        let scalars = text.unicodeScalars
+        guard let equals = scalars.firstIndex(of: "=") else { return .option(name: text, attached: nil) }
+        let value = scalars[equals...].dropFirst()
+        // `--name=` takes the next word, but `-n=` has the empty value.
+        return .option(name: String(scalars[..<equals]), attached: value.isEmpty && text.hasPrefix("--") ? nil : String(value))
     }
 }
