@@ -17,6 +17,7 @@ package struct FuzzTarget: Sendable {
         FuzzTarget(name: "frames", run: CQLProtocolFuzz.run, seeds: CQLSeeds.connections),
         FuzzTarget(name: "messages", run: CQLProtocolFuzz.runBody, seeds: CQLSeeds.messages),
         FuzzTarget(name: "wire", run: WireFuzz.run, seeds: WireFuzz.seeds),
+        FuzzTarget(name: "http", run: HTTPFuzz.run, seeds: HTTPFuzz.seeds),
         FuzzTarget(name: "cql", run: CQLSyntaxFuzz.run, seeds: CQLSeeds.statements),
         FuzzTarget(name: "values", run: ValueFuzz.run, seeds: ValueFuzz.seeds),
         FuzzTarget(name: "bson", run: BSONFuzz.runBSON, seeds: BSONFuzz.bsonSeeds),
@@ -31,6 +32,7 @@ package struct FuzzTarget: Sendable {
         FuzzTarget(name: "cassandra", run: CassandraFuzz.run, seeds: CassandraFuzz.seeds),
         FuzzTarget(name: "shell", run: ShellFuzz.run, seeds: ShellFuzz.seeds),
         FuzzTarget(name: "pipeline", run: PipelineFuzz.run, seeds: PipelineFuzz.seeds),
+        FuzzTarget(name: "arguments", run: ArgumentsFuzz.run, seeds: ArgumentsFuzz.seeds, sampleCount: 300),
     ]
 
     package static func named(_ name: String) -> FuzzTarget? { all.first { $0.name == name } }
