@@ -59,6 +59,11 @@ import Testing
         }
     }
 
+    @Test func aLongUsageLineIsShortened() {
+        #expect(HelpPage(CommandPath(command: ServeCommand.self)).usage == "serve <options>")
+        #expect(HelpPage(CommandPath(command: ShellCommand.self)).usage == "shell [<options>] [<host>] [<port>]")
+    }
+
     @Test func aMistypedOptionIsNamedBeforeItsValueIsTakenForAHost() {
         let end = #expect(throws: Termination.self) { try Tholos.parseAsRoot(["shell", "--embedded", "db", "--formt", "csv"]) }
         #expect(end?.text.hasPrefix("Error: Unknown option '--formt'. Did you mean '--format'?\n") == true)

@@ -30,7 +30,7 @@ struct HelpPage {
         var entries = parameters.flatMap(Self.usageEntries)
         if entries.count > Self.usageEntriesMax {
             let essential = parameters.filter { $0.kind == .positional || $0.rule.isRequired }
-            entries = ["[<options>]"] + essential.flatMap(Self.usageEntries)
+            entries = [essential.isEmpty ? "<options>" : "[<options>]"] + essential.flatMap(Self.usageEntries)
         }
         return (path.names + entries + (path.children.isEmpty ? [] : ["<subcommand>"])).joined(separator: " ")
     }
