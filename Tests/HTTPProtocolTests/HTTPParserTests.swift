@@ -62,6 +62,16 @@ private let chunked: String = post + "Transfer-Encoding: chunked\r\n\r\n"
         #expect(Parsed.atEveryCut(start, as: kind).error != nil)
     }
 
+    @Test func aPromptIsNotTakenForTheStartOfAResponse() {
+        #expect(Parsed.atEveryCut("login: ", as: .responses).error == .malformed("a response must begin with HTTP/"))
+    }
+
+    @Test func severalSpacesInTheRequestLineCountAsOne() {
+        let spaced = Parsed.atEveryCut("GET  /a   HTTP/1.1\r\nA: b  c\r\n\r\n", as: .requests)
+        #expect(spaced.error == nil)
+        #expect(spaced == Parsed.atEveryCut("GET /a HTTP/1.1\r\nA: b  c\r\n\r\n", as: .requests))
+    }
+
     @Test func nothingIsParsedAfterAnError() {
         let parser = HTTPParser(.requests)
         for text in ["\0", "\(post)\r\n"] {

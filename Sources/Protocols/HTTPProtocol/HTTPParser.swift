@@ -80,6 +80,7 @@ package final class HTTPParser {
             let hadHead = progress.has_head
             if !hadHead, framingSize == 0 { skipEmptyLines() }
             guard try scanLine() else { return nil }
+            if kind == .requests, !hadHead, framingSize == scanned - consumed { collapseSpacesOfRequestLine() }
             try feed(upTo: scanned)
             if progress.has_head, !hadHead { return headEvent() }
         }
@@ -103,6 +104,14 @@ package final class HTTPParser {
         scanned = consumed
     }
 
+    /// A server may accept several spaces between the parts of this line (RFC 9112, 3), which Beast would refuse.
+    private func collapseSpacesOfRequestLine() {
+        let space = UInt8(ascii: " ")
+        let line = Array(buffer[consumed..<scanned].split(separator: space).joined(separator: [space]))
+        consumed = scanned - line.count
+        buffer.replaceSubrange(consumed..<scanned, with: line)
+    }
+
     /// Advances `scanned` past the next line, and returns false if that line is incomplete.
     ///
     /// Beast gets whole lines, because after a partial one it reports no error until it sees an empty line. A peer that speaks
@@ -114,6 +123,10 @@ package final class HTTPParser {
                 throw progress.has_head ? .chunkFramingTooLarge(limit: limit) : .headTooLarge(limit: limit)
             }
             let byte = buffer[scanned]
+            // A server of another protocol may send a prompt without a line break, and then wait.
+            if kind == .responses, !progress.has_head, let expected = "HTTP/".utf8.dropFirst(framingSize).first, byte != expected {
+                throw .malformed("a response must begin with HTTP/")
+            }
             let followsReturn = scanned > consumed && buffer[scanned - 1] == .carriageReturn
             scanned += 1
             framingSize += 1

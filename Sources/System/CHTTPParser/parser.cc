@@ -61,7 +61,7 @@ template <bool is_request> class Parser final : public TholosHTTPParser, private
         // Trailers are dropped, since the head has already been acted on.
         if (progress.has_head) return;
         // Beast ignores other codings, and would take the body for the next message.
-        if (field == http::field::transfer_encoding && !boost::beast::iequals(value, "chunked")) {
+        if (field == http::field::transfer_encoding && !value.empty() && !boost::beast::iequals(value, "chunked")) {
             problem = "unsupported Transfer-Encoding; use chunked or Content-Length";
             error = http::error::bad_transfer_encoding;
             return;
