@@ -119,7 +119,8 @@ package final class DocumentClient: DocumentEndpoint {
     }
 
     private func dial() async throws(ClientError) -> DocumentConnection {
-        var dialer = security.dialer(host: host, port: port, timeout: Self.nanoseconds(.milliseconds(handshake.connectMilliseconds)))
+        let timeout = Self.nanoseconds(.milliseconds(handshake.connectMilliseconds))
+        var dialer = security.dialer(host: host, port: port, timeout: timeout)
         // A busy node may leave a large command unread for minutes, so only the command's timeout ends the wait.
         dialer.options = []
         do {

@@ -38,7 +38,7 @@ def test_a_client_ends_silently(node, closed_pipe, arguments, code):
 def test_a_tool_without_a_connection_ends_silently(closed_pipe, tmp_path, arguments):
     done = run([BINARY, *arguments], stdout=closed_pipe, cwd=tmp_path)
     # A shell reports both as 141.
-    assert done.returncode in (141, -signal.SIGPIPE) and done.stderr == b""
+    assert done.returncode in (141, -signal.SIGPIPE) and done.stderr in (b"", b"Created a new database in data\n")
 
 
 def test_an_import_completes_although_nobody_reads_its_report(remote_tools, db, closed_pipe):

@@ -24,7 +24,9 @@ final class SourceClient: DocumentEndpoint, @unchecked Sendable {  // `handle` i
         }
         guard password == nil || parts[2].contains("@") else { throw .usage("--from-password-file needs a user in --from") }
         if let reason = tholos_mongo_load() {
-            throw .failure("--from needs libmongoc 1.21 or later (Debian: libmongoc-1.0-0 or libmongoc2-2): \(String(cString: reason))")
+            throw .failure(
+                "--from needs libmongoc 1.21 or later (Debian: libmongoc-1.0-0 or libmongoc2-2): \(String(cString: reason))"
+            )
         }
         var reason: UnsafePointer<CChar>?
         guard let opened = tholos_mongo_open(address, password, &reason) else {
