@@ -22,6 +22,9 @@ package final class TLSStream {
     /// The bytes that OpenSSL has yet to read, within `decrypt`.
     private var input: ByteView = .empty
     private var encrypted: ByteWriter = ByteWriter(capacity: 0)
+    /// Session tickets wait for the next record. A client that only writes would leave them unread, so its close would be a reset,
+    /// which drops the bytes that it has not sent yet.
+    private var hasOnlyTickets: Bool = false
     /// Set after a fatal error or close_notify, which no record may follow.
     private var isOutputClosed: Bool = false
     /// OpenSSL forgets a certificate that it rejects, and the error message needs it.
@@ -50,7 +53,7 @@ package final class TLSStream {
     package var version: TLSVersion? { isEstablished ? TLSVersion(rawValue: String(cString: SSL_get_version(handle))) : nil }
 
     /// The encrypted bytes to send. After a failure they end with the alert that tells the peer why.
-    package var output: ByteView { encrypted.view }
+    package var output: ByteView { hasOnlyTickets ? .empty : encrypted.view }
 
     package func removeOutput(_ count: Int) {
         if count == encrypted.count { encrypted.removeAll(keepingAtMost: Self.keptCapacity) } else { encrypted.removeFirst(count) }
@@ -88,6 +91,7 @@ package final class TLSStream {
     package func failByDisconnect() -> TLSFailure { fail(.disconnect) }
 
     private func continueHandshake() throws(TLSFailure) {
+        let hadOutput = encrypted.count > 0
         guard try call({ SSL_do_handshake(handle) }) == 1 else { return }
         if !serverNames.isEmpty {
             let certificate = SSL_get0_peer_certificate(handle).map(Certificate.init(retaining:))
@@ -96,6 +100,7 @@ package final class TLSStream {
             }
         }
         isEstablished = true
+        hasOnlyTickets = context.role == .server && version == .tls13 && !hadOutput
     }
 
     /// Returns the positive result of an operation, or 0 if it needs more input.
@@ -165,7 +170,9 @@ package final class TLSStream {
             return Int32(count)
         }
         BIO_meth_set_write(methods) { transport, bytes, count in
-            if let bytes { TLSStream.owner(of: transport).encrypted.append(ByteView(bytes, count: Int(count))) }
+            let stream = TLSStream.owner(of: transport)
+            stream.hasOnlyTickets = false
+            if let bytes { stream.encrypted.append(ByteView(bytes, count: Int(count))) }
             return count
         }
         BIO_meth_set_ctrl(methods) { _, command, _, _ in command == BIO_CTRL_FLUSH ? 1 : 0 }

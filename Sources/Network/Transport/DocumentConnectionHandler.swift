@@ -102,7 +102,7 @@ final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
     func connection(_ connection: Connection, didCloseWith error: NetworkError?) {
         isClosed = true
         stallTimer?.cancel()
-        // A client that leaves with unread bytes, such as a TLS ticket, resets the connection. Its unacknowledged writes still run.
+        // A client that leaves with unread bytes resets the connection. Its unacknowledged writes still run.
         if error == nil { isDraining = true }
         sendReply()
         connectionDidEndInput(connection)

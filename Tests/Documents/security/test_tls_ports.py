@@ -2,6 +2,7 @@
 """What each port of a node accepts and refuses in TLS, with Python's `ssl` and `openssl s_client` as clients."""
 
 import contextlib
+import select
 import shutil
 import socket
 import ssl
@@ -177,6 +178,14 @@ def test_a_node_works_with_rsa_1024_and_sha1_but_only_with_ecdhe(node, identitie
         for port in CLIENT_PORTS:
             with pytest.raises(ssl.SSLError, match="alert handshake failure"):
                 serves(node, port, identities.context(version=TLS12, ciphers=WEAK_CIPHERS))
+
+
+@pytest.mark.parametrize("port", CLIENT_PORTS)
+def test_tickets_wait_for_the_first_reply(node, identities, port):
+    """Unread tickets would turn the close of a client that only writes into a reset, which drops its last writes."""
+    with connect(node, port, identities.context(version=TLS13)) as connection:
+        assert not select.select([connection], [], [], 0.3)[0]
+        assert answers(connection, port) and connection.session.has_ticket
 
 
 class ResumingClient:
