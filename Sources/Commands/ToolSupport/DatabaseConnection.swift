@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Assembly
+internal import Bytes
 internal import CQL
 package import CQLProtocol
 package import Client
+internal import Environment
+import Glibc
+internal import Synchronization
 
 /// The database that a tool works on: a folder opened in this process, or a node and its cluster.
 package enum DatabaseConnection: Sendable {
@@ -34,11 +38,22 @@ package enum DatabaseConnection: Sendable {
         switch self {
         case .embedded(let database): return try await database.query(text, parameters).result.mapError(ClientError.init).get()
         case .cluster(let client):
-            if case .result(let result) = try await client.query(text, parameters, isIdempotent: isIdempotent).response {
-                return result
-            }
+            let message = try await client.query(text, parameters, isIdempotent: isIdempotent)
+            Self.warnOfHiddenVerifiers(among: message.warnings)
+            if case .result(let result) = message.response { return result }
             throw ClientError(.protocolViolation, "the node did not answer with a result")
         }
+    }
+
+    private static let hasWarnedOfVerifiers: Atomic<Bool> = Atomic(false)
+
+    /// Most warnings concern a statement's cost, and the tools drop them. This one says that the result lacks values.
+    private static func warnOfHiddenVerifiers(among warnings: [String]) {
+        guard let warning = warnings.first(where: { $0.hasPrefix("salted_hash") }),
+            !hasWarnedOfVerifiers.exchange(true, ordering: .relaxed)
+        else { return }
+        let line = "Warning: \(TerminalText.escaped(warning, keepingLayout: false))\n"
+        _ = StandardOutput.write(Array(line.utf8), to: STDERR_FILENO, ignoresClosedPipe: true)
     }
 
     /// Reads a page, and retries after a passing failure, such as a replica that has died and is not yet known to be down.

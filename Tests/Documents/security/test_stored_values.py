@@ -148,3 +148,9 @@ def test_a_grant_on_all_keyspaces_shows_no_password_verifier(node):
             root.execute(f"GRANT SELECT ON {resource} TO clerk")
             assert clerk.execute(select).one().salted_hash == verifier
             root.execute(f"REVOKE SELECT ON {resource} FROM clerk")
+
+
+def test_an_export_warns_that_it_lacks_the_verifiers(node):
+    output = run_tool(node, "export", "--user", "clerk", "system_auth.roles", "roles.csv", THOLOS_PASSWORD=PASSWORD)
+    assert output.count("Warning: salted_hash is shown as null") == 1
+    assert "SCRAM" not in (node.folder / "roles.csv").read_text()
