@@ -63,6 +63,9 @@ import Testing
             let session = try Session(on: stepped)
             try session.shakeHands()
             try #require(session.own.link.tlsVersion == .tls13)
+            // The session tickets leave with the first reply, and the tests count the bytes of later ones.
+            session.own.link.write([0])
+            try #require(try session.read() == [0])
             try body(session, session.own, session.peer)
         }
     }
