@@ -7,6 +7,8 @@ internal import Glibc
 package enum TLSRole: Sendable {
     case client
     case server
+
+    var peer: TLSRole { self == .client ? .server : .client }
 }
 
 /// An X.509 certificate.
@@ -75,11 +77,21 @@ final class Certificate: @unchecked Sendable {  // It never changes.
         return now < notValidBefore ? "is not yet valid: it is valid from \(Self.date(notValidBefore))" : nil
     }
 
+    /// Whether its key usage and its extended key usage allow the role.
+    ///
+    /// Old CA templates also add Netscape's obsolete `nsCertType` with a single role. Clusters use such certificates in both roles,
+    /// which OpenSSL would refuse, so it checks a copy without that extension.
+    func allows(_ role: TLSRole) -> Bool {
+        guard let copy = X509_dup(handle) else { return false }
+        defer { X509_free(copy) }
+        let position = X509_get_ext_by_NID(copy, NID_netscape_cert_type, -1)
+        if position >= 0 { X509_EXTENSION_free(X509_delete_ext(copy, position)) }
+        return X509_check_purpose(copy, role == .client ? X509_PURPOSE_SSL_CLIENT : X509_PURPOSE_SSL_SERVER, 0) == 1
+    }
+
     func purposeProblem(as role: TLSRole) -> String? {
-        let (purpose, usage, name): (Int32, Int32, String) =
-            role == .client
-            ? (X509_PURPOSE_SSL_CLIENT, XKU_SSL_CLIENT, "clientAuth") : (X509_PURPOSE_SSL_SERVER, XKU_SSL_SERVER, "serverAuth")
-        guard X509_check_purpose(handle, purpose, 0) != 1 else { return nil }
+        guard !allows(role) else { return nil }
+        let (usage, name): (Int32, String) = role == .client ? (XKU_SSL_CLIENT, "clientAuth") : (XKU_SSL_SERVER, "serverAuth")
         let usages: UInt32 = X509_get_extended_key_usage(handle)
         guard usages & UInt32(usage) == 0 else { return "cannot be used by a TLS \(role): its key usage does not allow it" }
         let has: String = usages == XKU_SSL_SERVER ? "is serverAuth only and " : ""

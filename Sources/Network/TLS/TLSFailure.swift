@@ -73,7 +73,7 @@ package struct TLSFailure: Error {
 
     private func rejection(of certificate: Certificate, code: Int32, own: String, now: Int64) -> String {
         let name = "its certificate (\(certificate.subject))"
-        let role: TLSRole = context.role == .client ? .server : .client
+        let role = context.role.peer
         if let problem = certificate.dateProblem(now: now) ?? certificate.purposeProblem(as: role) { return "\(name) \(problem)" }
         if code == X509_V_ERR_CA_MD_TOO_WEAK { return "\(name) relies on a signature with MD5 or older; reissue it with SHA-256" }
         let authorities = context.credentials.authorities

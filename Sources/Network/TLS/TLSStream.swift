@@ -136,6 +136,8 @@ package final class TLSStream {
     static func accepts(_ check: OpaquePointer?, isValid: Bool) -> Bool {
         let code = X509_STORE_CTX_get_error(check)
         let isRoot = X509_STORE_CTX_get_error_depth(check) == tholos_chain_length(check) - 1
+        let isLeaf = X509_STORE_CTX_get_error_depth(check) == 0
+        let leaf = Certificate(retaining: X509_STORE_CTX_get0_cert(check))
         if isValid {
             // A root is trusted for itself, whatever its signature.
             let certificate = Certificate(retaining: X509_STORE_CTX_get_current_cert(check))
@@ -145,11 +147,14 @@ package final class TLSStream {
             // Many private roots lack the CA flag or a purpose. OpenSSL checks these only after it has found the root trusted.
             X509_STORE_CTX_set_error(check, X509_V_OK)
             return true
+        } else if isLeaf, code == X509_V_ERR_INVALID_PURPOSE, leaf.allows(owner(ofCheck: check).context.role.peer) {
+            // Only its `nsCertType` has failed.
+            X509_STORE_CTX_set_error(check, X509_V_OK)
+            return true
         } else if code == X509_V_ERR_CERT_NOT_YET_VALID {
             // Only the alert for an expired certificate tells the peer to look at dates and clocks.
             X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_HAS_EXPIRED)
         }
-        let leaf = Certificate(retaining: X509_STORE_CTX_get0_cert(check))
         owner(ofCheck: check).rejection = .rejected(leaf, code: X509_STORE_CTX_get_error(check))
         return false
     }

@@ -49,9 +49,9 @@ def node(tmp_path_factory, authority):
         yield node.start()
 
 
-def client(authority, issuer, chain=""):
+def client(authority, issuer, chain="", extensions=()):
     file = authority.folder / "client.pem"
-    file.write_text(make(authority, "client", "client", [], issuer) + chain)
+    file.write_text(make(authority, "client", "client", extensions, issuer) + chain)
     return authority.context((file, file.with_suffix(".key")))
 
 
@@ -77,6 +77,13 @@ def test_a_root_that_only_has_a_trusted_name_is_refused(node, authority, like):
 
 def test_a_root_whose_key_may_not_sign_certificates_is_refused(node, authority):
     assert_refused(node, client(authority, "no-signer"))
+
+
+def test_the_key_usage_decides_and_not_the_netscape_type(node, authority):
+    netscape = "nsCertType=server"
+    assert serves(node, "cql", client(authority, "old", extensions=[netscape]))
+    assert_refused(node, client(authority, "old", extensions=[netscape, "extendedKeyUsage=serverAuth"]))
+    assert_refused(node, client(authority, "no-signer", extensions=[netscape]))
 
 
 def test_a_self_signed_client_is_served_only_if_it_is_trusted(node, authority):
