@@ -144,8 +144,8 @@ extension AdminCommand {
             commandName: "rebuild",
             abstract: "Stream this node's ranges from the other replicas.",
             discussion: """
-                To add a data center, start its nodes, add it to the replication of the keyspaces, and run rebuild on \
-                each new node. Rows are read from a quorum in the source data center, or in each that has replicas.
+                Use it when a node has lost rows. A new data center does not need it, since its nodes copy their data by \
+                themselves. Rows are read from a quorum in the source data center, or in each that has replicas.
 
                 EXAMPLES
                   tholos admin rebuild dc1

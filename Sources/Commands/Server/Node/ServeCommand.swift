@@ -26,7 +26,7 @@ package struct ServeCommand: AsyncParsableCommand {
     @Option(name: .long, help: "The data folder; created if missing. (default: tholos-data)", transform: LocalPath.parse)
     var data: String?
 
-    @Option(name: .long, help: "The address to listen on for clients. (default: 127.0.0.1)")
+    @Option(name: .long, help: "The address to listen on for CQL clients. (default: 127.0.0.1)")
     var host: String?
 
     @Option(name: .long, help: "The CQL port; 0 picks a free one. (default: 9042)")
