@@ -21,8 +21,9 @@ internal import ToolSupport
 /// 2. Backups that were flushed before the snapshot are skipped, because they may have truncated rows.
 /// 3. A snapshot that may lack deletions since the last one does not advance the remembered time or positions in the commit log.
 ///    So the backups in between, which have those deletions, still load.
-/// 4. Once the table may have purged loaded tombstones, it refuses a new file that is older than those, unless the import brings
-///    them again. A snapshot without a time cannot be judged, and gets only a warning.
+/// 4. Once the table may have purged loaded tombstones, it refuses a new file that is older than those, unless the import names
+///    all remembered files too. A backup also passes if the import's latest timestamp reaches those tombstones. That assumes that no
+///    backup in between is missing. A snapshot without a time cannot be judged, and gets only a warning.
 ///
 /// Times are microseconds since 1970. Grace periods, their starts and their horizons are in seconds.
 struct CatchUp {
@@ -192,7 +193,7 @@ struct CatchUp {
         }
     }
 
-    /// The time after which a file may lack deletions; nil if that is unknown, or if the import brings the deletions along.
+    /// The time after which a file may lack deletions; nil if that is unknown, or if the import is assumed to have the deletions.
     private func dataTime(of scanner: SSTableScanner, backupsReachDeletions: Bool) -> Int64? {
         guard let folder = folders.first(where: { $0.path == scanner.sstable.folder }) else { return nil }
         // Old timestamps do not date a snapshot, whose files may come from a recent compaction.

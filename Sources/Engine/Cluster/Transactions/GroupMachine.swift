@@ -15,7 +15,8 @@
 /// 1. Only the coordinator decides to commit, and only after every part is locked. The commit's time is above those of all locks.
 /// 2. After `decide` was sent, only the home can tell the outcome. A machine that cannot reach it ends as `unknown`, and leaves the locks.
 /// 3. The home is finished only after every part is applied, because until then others need its list of the parts.
-/// 4. An outcome never changes once it is known.
+/// 4. A machine's outcome never changes once it is known. Machines agree until the receipt in the home expires, after three hours.
+///    From then on, `recover` reports even a finished commit as aborted, but undoes nothing.
 package struct GroupMachine: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
         /// A majority has applied every part.

@@ -12,7 +12,7 @@ import Synchronization
 ///
 /// The journal saves the writes that follow a `TRUNCATE` which this node has missed. Without room, it relies on the replicas:
 /// before they apply the `TRUNCATE`, they keep their old rows, and copy the later ones. They must know that in advance. So this
-/// node requests a *gap*, which is a table and a span of arrivals, and each node stores and confirms it.
+/// node requests a *gap*, which is a table and a span of arrivals, and each node that it can reach stores and confirms it.
 ///
 /// Invariants:
 /// 1. A write is omitted only if each node that can have acknowledged it has confirmed its gap. A node that was unreachable when

@@ -25,9 +25,10 @@ package struct WriteJournalStatus: Sendable {
 /// time of arrival. With the next lease, `LateWrites` *replays* the late ones into the new table, and the files are deleted.
 /// Only plain CQL tables are covered (`takesLateWrites`). If the disk fails, a peer with a lease may vouch for a write instead.
 ///
-/// An outage may outlast the disk. So `JournalCompaction` removes overwritten writes, and a journal that is still full records
-/// only a *gap*: a table and a span of time, whose late writes the replicas will copy from their old rows, going by timestamps.
-/// Increments cannot be copied that way, and are added up instead. `Mode` lists these stages.
+/// An outage may outlast the disk. So `JournalCompaction` removes overwritten writes, and a journal that is still full omits
+/// the writes in a *gap*: a table and a span of time, whose late writes the replicas will copy from their old rows, by timestamps.
+/// It still records the writes that no confirmed gap covers, such as backdated ones. Increments cannot be copied from old rows,
+/// and are added up instead. `Mode` lists these stages.
 ///
 /// Invariants:
 /// 1. `append` reports success only when the entry is synced, or when `JournalGaps` has confirmed a gap that covers it.

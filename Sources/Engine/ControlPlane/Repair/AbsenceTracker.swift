@@ -13,6 +13,7 @@ internal import Storage
 /// records a *gap* for each peer that may have missed writes: one that was down or silent, had a failing disk, or was reported by a
 /// coordinator. The gap is *open* until the peer is back. From the gaps it derives each table's *hold*: the ranges that are not
 /// repaired since. The shards get that as a *horizon*, the time from which they must keep tombstones.
+/// Only tables with `purging.heedsAbsences` obey it. The others purge at once, after repairs, or never.
 ///
 /// `observe` opens and ends gaps as gossip arrives, `note` records repairs, and `tick` forgets the gaps that are repaired.
 ///

@@ -11,13 +11,14 @@ import Synchronization
 ///
 /// The partitions belong to several shards, but the batch should cost only one sync. So each shard takes its items in *runs* of one
 /// turn each (`BatchRun`), and `BatchRecord` puts their mutations into the log of one shard, the *logger*.
+/// A run goes into its own shard's log instead if an earlier step of one of its partitions is not durable yet.
 /// A *tracked* keyspace is one with transactions or change streams. There a promise also leaves an *open write*, for which snapshot
 /// reads wait until it is released.
 ///
 /// 1. A run is written in the turn that has planned it, so no other step changes its states in between.
 /// 2. Each item is counted once, after its run is durable (but see `Own.isUnsynced`). The answer leaves with the last one.
 ///    If any run fails, so does the batch, though other runs may have taken effect.
-/// 3. The node's clock covers the values before they are written, so a snapshot read is later than any visible write.
+/// 3. In a tracked keyspace, the node's clock covers the values before they are written. So a new snapshot includes any visible write.
 ///
 /// Other writes wait while a new replica clears its range (`ClearingGate`). Batches need not, because a range with a pending replica
 /// gets none (`PaxosRoute.allowsChain`).

@@ -38,7 +38,8 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         case busy
         /// A commit that is in doubt has a latch.
         case blocked(ProxyError)
-        /// Nothing was written. Compare-and-sets must do it, or tell why they cannot.
+        /// Nothing was written, except perhaps some prerequisites (`writeUnsynced`).
+        /// Compare-and-sets must do the writes, or tell why they cannot.
         case declined
         /// It may be applied later, or by the next start.
         case unknown(ProxyError)

@@ -11,6 +11,7 @@ internal import Node
 ///
 /// An upsert is a query and then, without a match, an insert. Two that query at the same time would both insert. A unique key on the
 /// filter's fields refuses the second; this guard serves the filters that have none.
+/// Transactions do not use it, since their snapshots would not show a rival's document.
 ///
 /// A *round* is a run of independent statements of one command, which are looked up and written together. It takes these steps:
 ///

@@ -12,6 +12,7 @@ import Synchronization
 /// A round of Paxos costs messages and syncs, which the updates of a batch share (`BatchDriver`). But a batch serves only partitions
 /// whose replicas agree, and have no lock or unfinished proposal. It hands any other update back, to run *alone* through the full protocol.
 /// A *chain* is a majority of a partition's replicas, in the order in which they accept. An update without one runs alone too.
+/// Only collections get chains (`ChainFinder`). `BatchDriver` decides which updates are repeated after a timeout.
 /// A *follow-up* is an update whose value is already certain, such as the end of a lock whose transaction has committed.
 /// A *home* is the partition in which a transaction is decided.
 ///
