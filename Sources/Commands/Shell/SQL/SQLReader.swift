@@ -40,17 +40,32 @@ final class SQLReader {
 
     /// Looks in the whole collection for a field that has no value in the sample.
     func search(for name: String) async throws(ShellError) {
-        if let found = try await first([name: ["$ne": .null]]) { source.addColumns(of: found) } else { source.noteAllNull(name) }
+        // `$ne` alone would miss an array in which one element is null or lacks the field.
+        let filters: [Value] = [[name: ["$ne": .null]]] + SQLArrayField.candidates(for: name).map(\.filter)
+        let found = try await maxima(of: ["$$ROOT"], matchingAny: filters).first?.asDocument
+        if let found { source.addColumns(of: found) } else { source.noteAllNull(name) }
     }
 
-    /// SQL has one type for a column. Operators pass over values of other types, which must not happen in silence.
+    /// SQL has one value of one type for a column. Operators pass over other types, and each treats arrays in its own way.
+    /// Neither must happen in silence.
     func warnOfMixedTypes(in columns: [SQLSource.Column]) async throws(ShellError) {
-        let others = columns.flatMap { column -> [Value] in
-            guard let kind = column.kind else { return [] }
-            let other: Value = [column.name: ["$ne": .null, "$not": ["$type": .string(kind)]]]
-            return kind == "array" ? [other] : [other, [column.name: ["$type": "array"]]]
+        guard !columns.allSatisfy(source.isUniform) else { return }
+        let others = columns.compactMap { column -> Value? in
+            column.kind.map { [column.name: ["$ne": .null, "$not": ["$type": .string($0)]]] }
         }
-        guard !source.isExact, !others.isEmpty, let found = try await first(["$or": .array(others)]) else { return }
+        // A column of arrays is only counted or tested for null, so only its parents matter.
+        let arrays = columns.flatMap { SQLArrayField.candidates(for: $0.name).dropLast($0.kind == BSONType.array.name ? 1 : 0) }
+        let tests = arrays.map { field -> Value in ["$isArray": .string("$" + field.array)] }
+        let withoutArrays: Value = ["$cond": [["$or": .array(tests)], .null, "$$ROOT"]]
+        let results = try await maxima(of: tests + [withoutArrays], matchingAny: others + arrays.map(\.filter))
+        var warned: Set<String> = []
+        for (field, result) in zip(arrays, results) where result == .bool(true) && warned.insert(field.name).inserted {
+            let consequence =
+                "so the answer may mislead: a filter may match any element, sums and averages skip arrays, "
+                + "and counts and groups take an array as one value"
+            shell.warn(field.message(in: source, consequence: consequence))
+        }
+        guard let found = results.last?.asDocument else { return }
         let values = Document(columns.map { ($0.name, $0.value(in: found) ?? .null) })
         let kinds = columns.compactMap { column in column.kind.map { "\(column.name) as \($0)" } }.joined(separator: ", ")
         shell.warn(
@@ -87,11 +102,14 @@ final class SQLReader {
 
     func close() async { await runner.discard(cursor.take()) }
 
-    private func first(_ filter: Value) async throws(ShellError) -> Document? {
-        // Any match will do. The group spares the scan the order of `_id`.
-        let any: Value = ["$group": ["_id": .null, "found": ["$max": "$$ROOT"]]]
-        var found = try await open([["$match": filter], any])
-        return try await runner.refill(&found) ? found.batch.first?["found"]?.asDocument : nil
+    /// The largest value of each expression among the matching documents; empty if none matches.
+    private func maxima(of expressions: [Value], matchingAny filters: [Value]) async throws(ShellError) -> [Value] {
+        let fields = expressions.enumerated().map { index, value -> (String, Value) in ("value\(index)", ["$max": value]) }
+        // Even where any match will do, a group spares the scan the order of `_id`.
+        let group: Value = ["$group": .document(Document([("_id", .null)] + fields))]
+        var found = try await open([["$match": ["$or": .array(filters)]], group])
+        guard try await runner.refill(&found), let result = found.batch.first else { return [] }
+        return fields.map { name, _ in result[name] ?? .null }
     }
 
     private func open(_ pipeline: [Value]) async throws(ShellError) -> DocumentCursor {

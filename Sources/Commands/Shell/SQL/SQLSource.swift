@@ -12,6 +12,8 @@ struct SQLSource {
         var type: CQLType
         /// In a collection, the `$type` of its first value that is not null.
         var kind: String?
+        /// Whether any value seen so far is an array.
+        var hasArray: Bool = false
 
         var name: String { path.joined(separator: ".") }
 
@@ -53,6 +55,15 @@ struct SQLSource {
         return similar.count == 1 ? similar[0] : nil
     }
 
+    /// Nil unless a document seen so far has an array at this field or at one of its parents.
+    func arrayField(_ name: String) -> SQLArrayField? {
+        let array = SQLArrayField.candidates(for: name).compactMap { column($0.array) }.first(where: \.hasArray)
+        return array.map { SQLArrayField(name: name, array: $0.name) }
+    }
+
+    /// Whether no row can have a value of another type in this column, or an array around it.
+    func isUniform(_ column: Column) -> Bool { isExact && (arrayField(column.name)?.array ?? column.name) == column.name }
+
     /// Adds the fields of a collection's document. Those of embedded documents are columns too.
     mutating func addColumns(of document: Document) {
         for (path, value) in Self.leaves(of: document) {
@@ -66,6 +77,7 @@ struct SQLSource {
                 columns[place].kind = kind
                 columns[place].type = Self.type(of: value)
             }
+            if value.type == .array { columns[place].hasArray = true }
             if columns[place].kind != kind { isExact = false }
         }
     }

@@ -111,6 +111,9 @@ final class SQLStatement {
                 message: refusal.message + "\nThe shell cannot answer it as SQL: \(failure.message)"
             )
         }
+        if let field = error as? SQLArrayField {
+            throw .usage(field.message(in: source, consequence: "and the shell's SQL cannot read the elements of an array"))
+        }
         // CQL knows no field of a collection, so its error would blame one that exists.
         if error is SQLSelect.Unsupported, source.isCollection, refusal.message.contains("Undefined column") {
             let fields = source.columns.prefix(30).map { "\($0.name) (\($0.kind ?? "null"))" }.joined(separator: ", ")

@@ -30,13 +30,13 @@ final class SQLTranslation {
     init(_ select: SQLSelect, on source: SQLSource) throws {
         self.select = select
         self.source = source
-        let filter = try matchStages(select.filter, resolve: field)
-        grouping = try groupKeys().map { try SQLGrouping(keys: $0.map(field)) }
-        let having = try matchStages(select.having) { try field(preferringColumn($0)) }
+        let filter = try matchStages(select.filter) { $0 }
+        grouping = try groupKeys().map { try SQLGrouping(keys: $0.map { try field($0) }) }
+        let having = try matchStages(select.having, resolve: preferringColumn)
         let sorting = try sortStages()
         outputs = try select.selectors.map { term, alias in
             let typed = typedColumns
-            let found = try field(term)
+            let found = try field(term, allowsArray: true)
             if term.isName { typedColumns = typed }
             return SQLField(value: found.value, type: found.type, title: alias ?? found.title)
         }
@@ -62,6 +62,7 @@ final class SQLTranslation {
     /// The method and its arguments on one line, for a person to paste; nil if there is no such call.
     var call: String? {
         let names = columns.map(\.title)
+        guard typedColumns.allSatisfy(source.isUniform) else { return nil }
         guard source.isExact, !isUnwieldy, Set(names).count == names.count, names.allSatisfy({ Self.isPlain($0) && $0 != "_id" })
         else { return nil }
         return "aggregate(\(DocumentText(width: .max).render(.array(stages + [projection(names: names)]))))"
@@ -81,7 +82,7 @@ final class SQLTranslation {
         return select.groupBy.map(preferringColumn)
     }
 
-    private func matchStages(_ condition: SQLSelect.Condition?, resolve: (SQLSelect.Term) throws -> SQLField) throws -> [Value] {
+    private func matchStages(_ condition: SQLSelect.Condition?, resolve: (SQLSelect.Term) -> SQLSelect.Term) throws -> [Value] {
         try condition.map { afterComputing(["$match": try match($0, is: true, resolve: resolve)]) } ?? []
     }
 
@@ -102,7 +103,7 @@ final class SQLTranslation {
     private func match(
         _ condition: SQLSelect.Condition,
         is outcome: Bool,
-        resolve: (SQLSelect.Term) throws -> SQLField
+        resolve: (SQLSelect.Term) -> SQLSelect.Term
     ) throws -> Value {
         func join(_ parts: [SQLSelect.Condition], by name: String) throws -> Value {
             let filters = try parts.map { try match($0, is: outcome, resolve: resolve) }
@@ -113,15 +114,16 @@ final class SQLTranslation {
         case .any(let parts): return try join(parts, by: outcome ? "$or" : "$and")
         case .not(let inner): return try match(inner, is: !outcome, resolve: resolve)
         case .test(let term, let predicate):
-            let subject = try resolve(term)
+            let testsNull = if case .isNull = predicate { true } else { false }
+            let subject = try field(resolve(term), allowsArray: testsNull)
             // Unlike a row, a document can hold null in the place of an array.
-            if case .isNull = predicate, source.isCollection, subject.type.isComposed {
+            if testsNull, source.isCollection, subject.type.isComposed {
                 return ["$expr": [outcome ? "$lte" : "$gt": [subject.value, .null]]]
             }
             return [subject.path ?? compute(subject.value): try subject.filter(predicate, is: outcome)]
         case .compare(let left, let comparison, let right):
             isUnwieldy = true
-            return ["$expr": try resolve(left).compared(outcome ? comparison : comparison.opposite, with: resolve(right))]
+            return ["$expr": try field(resolve(left)).compared(outcome ? comparison : comparison.opposite, with: field(resolve(right)))]
         }
     }
 
@@ -143,24 +145,31 @@ final class SQLTranslation {
     // MARK: Names
 
     /// Where a term's value is: in the rows, or in the groups once there is a grouping.
-    private func field(_ term: SQLSelect.Term) throws -> SQLField {
-        guard grouping != nil else { return try rowField(term) }
+    ///
+    /// - Parameter allowsArray: Whether the value is only shown or tested for null, which works for an array too.
+    private func field(_ term: SQLSelect.Term, allowsArray: Bool = false) throws -> SQLField {
+        guard grouping != nil else { return try rowField(term, allowsArray: allowsArray) }
         if !term.hasAggregate, let key = grouping?.key(try rowField(term)) { return key }
         let found: SQLField? =
             switch term {
             case .countRows: grouping?.countRows()
             case .countDistinct(let inner): try grouping?.countDistinct(rowField(inner))
-            case .aggregate(let function, let inner): try grouping?.aggregate(function, rowField(inner))
-            default: try scalarFunction(term, resolve: field)
+            case .aggregate(let function, let inner):
+                try grouping?.aggregate(function, rowField(inner, allowsArray: function == .count))
+            default: try scalarFunction(term) { try field($0) }
             }
         guard let found else { throw SQLSelect.Unsupported() }
         return found
     }
 
-    private func rowField(_ term: SQLSelect.Term) throws -> SQLField {
-        guard case .name(let name) = term else { return try scalarFunction(term, resolve: rowField) }
+    private func rowField(_ term: SQLSelect.Term, allowsArray: Bool = false) throws -> SQLField {
+        guard case .name(let name) = term else { return try scalarFunction(term) { try rowField($0) } }
         guard let column = source.column(select.unqualified(name)) ?? source.column(name) else {
+            if let inside = source.arrayField(select.unqualified(name)) ?? source.arrayField(name) { throw inside }
             throw SQLSelect.UnknownColumn(name: select.unqualified(name))
+        }
+        if column.kind == nil || (column.type.isComposed && !allowsArray), let array = source.arrayField(column.name) {
+            throw array
         }
         // Its type is not known before a value is found.
         if !source.isExact, column.kind == nil { throw SQLSelect.UnknownColumn(name: column.name) }

@@ -140,6 +140,30 @@ def test_a_null_array_and_a_field_named_id_are_not_misread_in_silence(tools):
     assert done.stderr.count("not the field id (number)") == 1
 
 
+ARRAY_USES = [
+    "SELECT sum({0}) FROM c",
+    "SELECT _id FROM c WHERE {0} > 4",
+    "SELECT count(*) FROM c GROUP BY {0}",
+    "SELECT _id FROM c ORDER BY {0} LIMIT 1",
+]
+
+
+@pytest.mark.parametrize(("count", "has_values"), [(0, False), (200, False), (1, True), (200, True)])
+def test_an_array_is_named_in_an_error_or_a_warning(tools, count, has_values):
+    """The arrays follow `count` other documents, so they are within the shell's sample or beyond it."""
+    fields = {"items": {"price": 1}, "sizes": 1} if has_values else {}
+    documents = [{"_id": n, **fields} for n in range(count)] + [{"_id": count, "items": [{"price": 5}, {}], "sizes": [5, None]}]
+    tools.query(f"db.c.insertMany({json.dumps(documents)})")
+    statements = [use.format(field) for use in ARRAY_USES for field in ["items.price", "sizes"]]
+    script = ";".join([*statements, "SELECT count(items) FROM c"])
+    done = tools.shell("-k", tools.database, "--sql", "--format", "csv", "--keep-going", "-e", script, code=0 if has_values else 1)
+    for message in ["items.price is inside the array items", "sizes is an array"]:
+        assert done.stderr.count(f"{'Warning' if has_values else 'InvalidInput'}: {message}") == len(ARRAY_USES), done.stderr
+    assert done.stderr.count("$unwind") == len(statements)
+    assert done.stdout.split()[-2:] == ["count(items)", str(count + 1 if has_values else 1)]
+    assert "gives the answer too" not in tools.shell("-k", tools.database, "-e", statements[0], code=1).stderr
+
+
 def test_values_of_cql_that_differ_from_sql_have_a_warning(table_tools, db, node):
     db.other.insert_one({})
     table_tools.query(
