@@ -33,6 +33,8 @@ struct SQLSource {
     /// Whether the columns and their types hold for all rows.
     var isExact: Bool = true
     private var places: [[String]: Int] = [:]
+    /// The indexes of `columns` in the order of `*`.
+    private var order: [Int] = []
 
     /// Takes the columns of CQL's `SELECT *`.
     init?(_ found: [ColumnSpecification], isCollection: Bool) {
@@ -41,12 +43,15 @@ struct SQLSource {
         table = first.table
         self.isCollection = isCollection
         if !isCollection { columns = found.map { Column(path: [$0.name], type: $0.type) } }
+        order = Array(columns.indices)
     }
 
     var name: String { "\(keyspace).\(table)" }
 
     /// The columns of `*`. A generated `_id` is not part of the user's data.
-    var starColumns: [Column] { columns.filter { $0.path != ["_id"] || $0.kind != BSONType.objectID.name || columns.count == 1 } }
+    var starColumns: [Column] {
+        order.map { columns[$0] }.filter { $0.path != ["_id"] || $0.kind != BSONType.objectID.name || columns.count == 1 }
+    }
 
     /// The column with this name, or else the only one that differs from it in case.
     func column(_ name: String) -> Column? {
@@ -66,8 +71,16 @@ struct SQLSource {
 
     /// Adds the fields of a collection's document. Those of embedded documents are columns too.
     mutating func addColumns(of document: Document) {
+        // A field that earlier documents lack goes before the known field that follows it here.
+        var added: [Int] = []
+        defer { order += added }
         for (path, value) in Self.leaves(of: document) {
+            if !added.isEmpty, let known = places[path], let position = order.firstIndex(of: known) {
+                order.insert(contentsOf: added, at: position)
+                added = []
+            }
             if places[path] == nil, columns.count < Self.columnCountMax {
+                added.append(columns.count)
                 places[path] = columns.count
                 columns.append(Column(path: path, type: .double))
             }

@@ -140,6 +140,12 @@ def test_a_null_array_and_a_field_named_id_are_not_misread_in_silence(tools):
     assert done.stderr.count("not the field id (number)") == 1
 
 
+def test_star_keeps_the_place_of_fields_that_the_first_document_lacks(tools):
+    tools.query("db.c.insertMany([{_id: 1, a: {x: 1}, c: 1}, {_id: 2, z: 2, a: {x: 2, y: 2}, b: 2, c: 2, d: 2}])")
+    done = tools.shell("-k", tools.database, "--sql", "--format", "csv", "-e", "SELECT * FROM c")
+    assert done.stdout.split() == ["_id,z,a.x,a.y,b,c,d", "1,,1,,,1,", "2,2,2,2,2,2,2"]
+
+
 ARRAY_USES = [
     "SELECT sum({0}) FROM c",
     "SELECT _id FROM c WHERE {0} > 4",
