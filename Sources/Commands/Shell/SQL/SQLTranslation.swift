@@ -123,7 +123,8 @@ final class SQLTranslation {
             return [subject.path ?? compute(subject.value): try subject.filter(predicate, is: outcome)]
         case .compare(let left, let comparison, let right):
             isUnwieldy = true
-            return ["$expr": try field(resolve(left)).compared(outcome ? comparison : comparison.opposite, with: field(resolve(right)))]
+            let subject = try field(resolve(left))
+            return ["$expr": try subject.compared(outcome ? comparison : comparison.opposite, with: field(resolve(right)))]
         }
     }
 
