@@ -12,6 +12,8 @@ struct SQLSource {
         var type: CQLType
         /// In a collection, the `$type` of its first value that is not null.
         var kind: String?
+        /// Whether any value seen so far is an array.
+        var hasArray: Bool = false
 
         var name: String { path.joined(separator: ".") }
 
@@ -31,6 +33,8 @@ struct SQLSource {
     /// Whether the columns and their types hold for all rows.
     var isExact: Bool = true
     private var places: [[String]: Int] = [:]
+    /// The indexes of `columns` in the order of `*`.
+    private var order: [Int] = []
 
     /// Takes the columns of CQL's `SELECT *`.
     init?(_ found: [ColumnSpecification], isCollection: Bool) {
@@ -39,12 +43,15 @@ struct SQLSource {
         table = first.table
         self.isCollection = isCollection
         if !isCollection { columns = found.map { Column(path: [$0.name], type: $0.type) } }
+        order = Array(columns.indices)
     }
 
     var name: String { "\(keyspace).\(table)" }
 
     /// The columns of `*`. A generated `_id` is not part of the user's data.
-    var starColumns: [Column] { columns.filter { $0.path != ["_id"] || $0.kind != BSONType.objectID.name || columns.count == 1 } }
+    var starColumns: [Column] {
+        order.map { columns[$0] }.filter { $0.path != ["_id"] || $0.kind != BSONType.objectID.name || columns.count == 1 }
+    }
 
     /// The column with this name, or else the only one that differs from it in case.
     func column(_ name: String) -> Column? {
@@ -53,10 +60,27 @@ struct SQLSource {
         return similar.count == 1 ? similar[0] : nil
     }
 
+    /// Nil unless a document seen so far has an array at this field or at one of its parents.
+    func arrayField(_ name: String) -> SQLArrayField? {
+        let array = SQLArrayField.candidates(for: name).compactMap { column($0.array) }.first(where: \.hasArray)
+        return array.map { SQLArrayField(name: name, array: $0.name) }
+    }
+
+    /// Whether no row can have a value of another type in this column, or an array around it.
+    func isUniform(_ column: Column) -> Bool { isExact && (arrayField(column.name)?.array ?? column.name) == column.name }
+
     /// Adds the fields of a collection's document. Those of embedded documents are columns too.
     mutating func addColumns(of document: Document) {
+        // A field that earlier documents lack goes before the known field that follows it here.
+        var added: [Int] = []
+        defer { order += added }
         for (path, value) in Self.leaves(of: document) {
+            if !added.isEmpty, let known = places[path], let position = order.firstIndex(of: known) {
+                order.insert(contentsOf: added, at: position)
+                added = []
+            }
             if places[path] == nil, columns.count < Self.columnCountMax {
+                added.append(columns.count)
                 places[path] = columns.count
                 columns.append(Column(path: path, type: .double))
             }
@@ -66,6 +90,7 @@ struct SQLSource {
                 columns[place].kind = kind
                 columns[place].type = Self.type(of: value)
             }
+            if value.type == .array { columns[place].hasArray = true }
             if columns[place].kind != kind { isExact = false }
         }
     }
