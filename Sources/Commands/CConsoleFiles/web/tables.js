@@ -39,6 +39,7 @@ function listCards(signal) {
   // Each is undefined until its first answer.
   let all, cluster;
   let order = "path";
+  const sizeWarning = () => cluster?.warning && h("p.warning", cluster.warning);
 
   function heading(text, field) {
     const click = () => {
@@ -58,13 +59,13 @@ function listCards(signal) {
     const rows = cluster.keyspaces.filter((each) => (internal.checked || !isSystemKeyspace(each.name)) && isWanted(each));
     if (rows.length === 0) return keyspaceView.show(note(filter.value ? "No name matches the filter." : "No keyspaces or databases yet."));
     // Those with an outage come first, so that the limit does not hide them.
-    rows.sort((a, b) => Boolean(b.outage) - Boolean(a.outage));
+    rows.sort((a, b) => Boolean(b.outage ?? b.write_outage) - Boolean(a.outage ?? a.write_outage));
     keyspaceView.show(
       keyspaceTable(rows.slice(0, listedMax)),
       note(
         rows.length > listedMax && `The first ${listedMax} of ${count(rows.length)}; filter to see the others. `,
         "Available means that a majority of every key's replicas is up. Sizes are the SSTables and memtables of all replicas."),
-      cluster.warning);
+      sizeWarning());
   }
 
   function drawTables() {
@@ -78,7 +79,8 @@ function listCards(signal) {
       table([[heading("Name", "path"), (row) => link(row.keyspace, row.name)], ...columns], rows.slice(0, listedMax)),
       note(
         rows.length > listedMax && `The first ${listedMax} of ${count(rows.length)}; filter or sort to see the others. `,
-        "Except for the size on all nodes, figures are this node's. Counts are since its start, and latencies are means of the last minutes."));
+        "Except for the size on all nodes, figures are this node's. Counts are since its start, and latencies are means of the last minutes."),
+      sizeWarning());
   }
 
   async function refresh() {

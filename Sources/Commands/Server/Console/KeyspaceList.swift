@@ -18,6 +18,7 @@ struct KeyspaceList: Encodable, Sendable {
         /// The addresses of the replicas of a colocated keyspace; nil for any other.
         let colocatedOn: [String]?
         let outage: KeyspaceOutage?
+        let writeOutage: KeyspaceOutage?
         let tables: [Table]
     }
 
@@ -29,6 +30,7 @@ struct KeyspaceList: Encodable, Sendable {
         let schema = node.schema
         let sizes = await node.clusterSizes(of: schema.tables)
         let outages = KeyspaceOutage.all(seenBy: node)
+        let writeOutages = KeyspaceOutage.ofWrites(seenBy: node)
         let view = node.coordinator?.view
         uncountedNodes = sizes.uncountedNodes
         keyspaces = schema.visibleKeyspaces.keys.sorted().map { name in
@@ -36,6 +38,7 @@ struct KeyspaceList: Encodable, Sendable {
                 name: name,
                 colocatedOn: view?.colocatedReplicas(of: name)?.compactMap { view?.node($0)?.address.host }.sorted(),
                 outage: outages[name],
+                writeOutage: writeOutages[name],
                 tables: schema.tables(in: name).map { Table(name: $0.name, bytes: sizes.bytes[$0.storageID] ?? 0) }
             )
         }

@@ -18,9 +18,17 @@ struct KeyspaceOutage: Encodable, Hashable, Sendable {
     let downReplicas: [String]
 
     /// The outages by keyspace. An available keyspace has no entry.
-    static func all(seenBy node: Node) -> [String: KeyspaceOutage] {
+    static func all(seenBy node: Node) -> [String: KeyspaceOutage] { all(seenBy: node, countingAsDown: []) }
+
+    /// The outages for writes. A replica whose disk is full or fails is alive, but cannot acknowledge them.
+    static func ofWrites(seenBy node: Node) -> [String: KeyspaceOutage] {
+        guard let peers = node.coordinator?.peers else { return [:] }
+        return all(seenBy: node, countingAsDown: peers.unfitNodes.filter { peers.fitness(of: $0) != .starting })
+    }
+
+    private static func all(seenBy node: Node, countingAsDown unfit: [NodeID]) -> [String: KeyspaceOutage] {
         guard let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone else { return [:] }
-        let down = Set(view.nodes.map(\.id).filter { !coordinator.peers.isAlive($0) })
+        let down = Set(view.nodes.map(\.id).filter { !coordinator.peers.isAlive($0) } + unfit)
         var outages: [String: KeyspaceOutage] = [:]
         // Thousands of keyspaces may share a strategy, whose ranges are examined only once.
         for group in Dictionary(grouping: view.replicated, by: \.placement.map.strategy).values {

@@ -34,6 +34,13 @@ def out_of_service(node):
     return [member["out_of_service"] for member in center["nodes"] if "out_of_service" in member]
 
 
+def unwritable_keyspaces(node):
+    """Those for which the console says that writes fail."""
+    address = f"http://127.0.0.1:{node.admin_port}/console/api/keyspaces"
+    with urllib.request.urlopen(urllib.request.Request(address, b"{}", {"Content-Type": "application/json"}), timeout=60) as reply:
+        return [each["name"] for each in json.load(reply)["keyspaces"] if "write_outage" in each]
+
+
 def start(new_node, tmp_path, fault):
     """Returns a replica set of three. Each has the fault while its folder has a file of that name."""
     library = tmp_path / "failing-disk.so"
@@ -76,6 +83,7 @@ def test_the_primary_leaves_service_and_returns(new_node, tmp_path, fault):
         assert readiness(bad).startswith("its disk")
         assert f"Out of service: 127.0.0.1 ({reason})" in bad.admin("status")
         if fault == "DISK_FULL":
+            wait_for(lambda: "k" not in unwritable_keyspaces(others[0]), "the console to count two good disks")
             # A client that knows no other node gets the rows of the other replicas.
             healthy.query("UPDATE k.plans SET v = 1 WHERE k = 0", QUORUM)
             assert Connection(bad.cql_port, timeout=60).numbers("SELECT v FROM k.plans WHERE k = 0", ONE) == [1]
@@ -108,4 +116,5 @@ def test_the_primary_leaves_service_and_returns(new_node, tmp_path, fault):
                 healthy.query("INSERT INTO k.plans (k, v) VALUES (0, 2)", QUORUM)
             wait_for(lambda: all("the disk is full" in node.read_log() for node in nodes), "full disks")
             wait_for(lambda: all(readiness(node) == "ok" for node in nodes), "all nodes to serve")
+            wait_for(lambda: "k" in unwritable_keyspaces(bad), "the console to say that writes fail")
             assert returned.numbers("SELECT v FROM k.plans", ONE) == [2] * 12
