@@ -117,6 +117,13 @@ def test_a_query_returns_pages_of_exact_values(page, statement):
     page.shows("#result .tree .leaf", "big: 9007199254740993")
 
 
+def test_the_json_view_keeps_columns_of_the_same_name(page):
+    page.open("query")
+    page.run("SELECT customer AS a, number AS a FROM orders LIMIT 1")
+    page.click("#result .choice button", "JSON")
+    assert page.shows("#result .leaf") == ['a: "ada"', "a (column 2): 0"]
+
+
 def test_explain_is_a_tree_and_slow_queries_are_listed(page, nodes):
     page.open("query")
     page.run("SELECT * FROM orders WHERE customer = 'ada'", "#explain")
@@ -151,6 +158,11 @@ def test_the_editor_tells_the_language_of_each_statement(page):
         ("// all\ndb.people.countDocuments()", "Documents", "130"),
         ("/* db. */ select customer from orders limit 1", "CQL", "ada"),
         ("SHOW TABLES;", "CQL", "marked"),
+        ("show tables; -- of shop", "CQL", "marked"),
+        ("use my-app", "Documents", '"my-app"'),
+        ("use my--app // new", "Documents", '"my--app"'),
+        ("// back\nuse shop;", "Documents", '"shop"'),
+        ("use other;db.people.find()", "Documents", "SyntaxError"),
         ("SHOW COLLECTIONS", "Documents", "people"),
         ("show keyspaces", "CQL", "system_schema"),
         ("SELECT * FROM orders WHERE number = 1 OR number = 2", "CQL", "CQL has no OR"),
@@ -329,6 +341,8 @@ def test_keyspaces_are_listed_with_their_replication_and_whole_size(page, tenant
     for name, replicas in tenants.items():
         assert keyspace_column(page, 4)[name] == f"Colocated on {', '.join(replicas)}"
     page.until(lambda: all(keyspace_column(page, 5)[name] != "0 B" for name in [*tenants, "single"]))
+    page.click("input[type=checkbox]")
+    assert [keyspace_column(page, number)["system_auth"] for number in (3, 4)] == ["–", "On every node"]
 
 
 def check_outage(page, nodes, tenants):
@@ -338,6 +352,7 @@ def check_outage(page, nodes, tenants):
     page.shows("#section-when-a-node-is-down")
     page.open("tables")
     page.shows("#keyspaces .warning", "lack 1 node")
+    page.shows("#tables .warning", "lack 1 node")
     states = keyspace_column(page, 2)
     assert states["single"].startswith("Partly unavailable")
     lost = [name for name, replicas in tenants.items() if f"{nodes.net}.2" in replicas]

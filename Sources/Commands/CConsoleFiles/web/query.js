@@ -54,7 +54,10 @@ class Result {
     if (value !== undefined) return { ...(documentPlan(value) && { plan: () => documentPlan(value) }), json: () => valueTree(value) };
     if (documents) return { table: () => documentTable(records), json: () => recordTree(records, start + 1) };
     if (!columns) return { text: () => note("The statement succeeded.") };
-    const named = (row) => new Map(columns.map((column, index) => [column.get("name"), row[index]]));
+    // Columns may share a name, and a Map would keep only the last of them.
+    const names = columns.map((column) => column.get("name"));
+    const fields = names.map((name, index) => (names.indexOf(name) === index ? name : `${name} (column ${index + 1})`));
+    const named = (row) => new Map(fields.map((field, index) => [field, row[index]]));
     const plan = !this.next && cqlPlan(columns, this.records);
     return { ...(plan && { plan: () => plan }), table: () => rowTable(columns, records), json: () => recordTree(records.map(named), start + 1) };
   }

@@ -2,25 +2,31 @@
 // What the editor knows of a statement's text: its language, and the shell's commands that the node does not have.
 
 const leadingComments = /^(\s|(--|\/\/).*|\/\*[\s\S]*?\*\/)*/;
-const cqlStart = /^(alter|begin|create|delete|desc|describe|drop|explain|grant|insert|list|revoke|select|truncate|update|show\s+keyspaces)\b/i;
+const cqlStart = /^(add|alter|begin|create|delete|desc|describe|drop|explain|grant|insert|list|revoke|select|truncate|update|show\s+keyspaces)\b/i;
 const documentStart = /^(db\s*([.[;]|$)|use\s*\(|show\s+(dbs|databases|collections)\b)/i;
+
+/** A USE or SHOW without its comments and final semicolon. The dashes in a name such as `my--app` begin no comment. */
+const bare = (statement) => statement.replace(/(?<![^\s;])--.*|\/\/.*|\/\*[\s\S]*?\*\//g, " ").replace(/[\s;]+$/, "").trim();
 
 /** "cql" or "documents"; null if the text does not tell, as with `use shop` and `show tables`, which both languages have. */
 export function languageOf(statement) {
   const text = statement.replace(leadingComments, "");
   if (documentStart.test(text)) return "documents";
+  // CQL takes such a name only in double quotes.
+  if (/^use\s+('|\w+-\w)/i.test(text)) return "documents";
   return cqlStart.test(text) ? "cql" : null;
 }
 
 /** The name in `use NAME`, `use "NAME"` or `use("NAME")`. */
 export function usedDatabase(statement) {
-  const match = statement.match(/^\s*use\s*\(\s*(["'])([^\s"']+)\1\s*\)$/) ?? statement.match(/^\s*use\s+(["']?)([^\s"']+)\1$/i);
+  const text = bare(statement);
+  const match = text.match(/^use\s*\(\s*(["'])([^\s"']+)\1\s*\)$/) ?? text.match(/^use\s+(["']?)([^\s"';]+)\1$/i);
   return match?.[2];
 }
 
 /** Replaces a SHOW of the shell by a statement that the node runs. */
 export function withoutShow(statement, language) {
-  const subject = statement.replace(leadingComments, "").match(/^show\s+(\w+)$/i)?.[1].toLowerCase();
+  const subject = bare(statement).match(/^show\s+(\w+)$/i)?.[1].toLowerCase();
   if (language === "cql") return ["keyspaces", "tables"].includes(subject) ? `DESCRIBE ${subject}` : statement;
   if (["dbs", "databases"].includes(subject)) return "db.adminCommand({ listDatabases: 1 }).databases";
   return ["collections", "tables"].includes(subject) ? "db.getCollectionNames()" : statement;
