@@ -22,7 +22,7 @@ struct BackupCommand: ConnectedCommand {
         discussion: """
             Run it once, against any node. The folder is on the machine that runs this command, and holds one copy of each row and \
             document, with timestamps, TTLs and tombstones. The cluster stays online; writes made during the backup may be missing from it, \
-            but a transaction is in it as a whole or not at all.
+            but a transaction is in it as a whole or not at all, unless the command warns otherwise.
 
             Unless keyspaces are named, a superuser's backup also holds the users, roles, grants and password verifiers.
 

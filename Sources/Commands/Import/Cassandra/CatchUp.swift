@@ -14,10 +14,11 @@ internal import ToolSupport
 /// `gc_grace_seconds`. So the table remembers its imports in a `SourceRecord`, with which this type compares the new folders.
 ///
 /// The importer calls `superseded`, `markLoaded`, `checkAge`, `refuseOutdated` and `note`, in this order, before it writes rows.
+/// An import that resumes has passed the last two already, and skips them.
 ///
 /// Invariants, of which `--fresh` waives 1, 2 and 4:
 /// 1. The last 2,048 loaded files are remembered, and not loaded again. Only `completed` lists the new files, so a failed import
-///    can be repeated.
+///    can be repeated. A loaded file that is named again still joins the merge, so that its deletions cover the new files.
 /// 2. Backups that were flushed before the snapshot are skipped, because they may have truncated rows.
 /// 3. A snapshot that may lack deletions since the last one does not advance the remembered time or positions in the commit log.
 ///    So the backups in between, which have those deletions, still load.
@@ -170,7 +171,8 @@ struct CatchUp {
 
     /// Refuses new files that are older than tombstones which the table has loaded, and no longer has to keep.
     ///
-    /// They are safe beside all files that were loaded before, since the merge then applies those tombstones.
+    /// They pass beside all remembered files, since the merge then applies those tombstones. The files of an unfinished import
+    /// are not remembered, so only the warning of `checkAge` covers its deletions.
     /// Backups have every flushed tombstone, so they also pass if `latest`, the files' largest timestamp, reaches those.
     /// `now` is in seconds.
     func refuseOutdated(_ scanners: [SSTableScanner], latest: Int64, for table: TableSchema, now: Int64) throws(ImportError) {
