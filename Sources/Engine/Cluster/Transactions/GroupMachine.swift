@@ -21,7 +21,7 @@ package struct GroupMachine: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
         /// A majority has applied every part.
         case committed(time: Int64)
-        /// No part will ever be applied.
+        /// No part will ever be applied. A finished commit whose receipt has expired also ends this way (invariant 4).
         case aborted
         /// The home could not be reached, or the group has committed but some part could not be applied.
         case unknown

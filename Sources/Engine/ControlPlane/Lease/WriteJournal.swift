@@ -13,7 +13,7 @@ package struct WriteJournalStatus: Sendable {
     /// In bytes.
     package let size: Int
     let isFull: Bool
-    /// Why it takes no more writes; nil if it does.
+    /// Why coordinators refuse the writes that it cannot omit; nil if they refuse none.
     package let refusal: String?
 }
 
@@ -23,7 +23,8 @@ package struct WriteJournalStatus: Sendable {
 /// later applies that to all its rows, and would lose the *late writes*: those that it acknowledged after the `TRUNCATE`.
 /// A *lease* (`SchemaLease`) is the voters' assurance that it has missed nothing. Without one, it records each write here, with its
 /// time of arrival. With the next lease, `LateWrites` *replays* the late ones into the new table, and the files are deleted.
-/// Only plain CQL tables are covered (`takesLateWrites`). If the disk fails, a peer with a lease may vouch for a write instead.
+/// Only plain CQL tables are covered (`takesLateWrites`). The coordinator records a write, and sends a copy to a neighbor's journal
+/// unless it is an increment. If the disk fails or is slow, a peer with a lease may vouch for the write instead.
 ///
 /// An outage may outlast the disk. So `JournalCompaction` removes overwritten writes, and a journal that is still full omits
 /// the writes in a *gap*: a table and a span of time, whose late writes the replicas will copy from their old rows, by timestamps.
@@ -184,7 +185,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
         status.withLock { $0 = WriteJournalStatus(size: size, isFull: isFull, refusal: isRefusing ? refusal : nil) }
     }
 
-    /// `done` is told whether the entry is durable. Entries that come together share a sync.
+    /// `done` is told whether the entry is durable or in a confirmed gap. Entries that come together share a sync.
     func append(_ entry: JournalEntry, _ member: any JournalContext, done: @escaping @Sendable (Bool) -> Void) {
         var entry = entry
         if entry.isCounter, totals != nil || mayOmit(member) {

@@ -7,7 +7,7 @@ internal import Model
 internal import Storage
 import Synchronization
 
-/// A replica's work for a `PaxosBatch`: one round of Paxos for many partitions, with one answer.
+/// A replica's work for a `PaxosBatch`: one phase of Paxos, such as the prepare, for many partitions and with one answer.
 ///
 /// The partitions belong to several shards, but the batch should cost only one sync. So each shard takes its items in *runs* of one
 /// turn each (`BatchRun`), and `BatchRecord` puts their mutations into the log of one shard, the *logger*.

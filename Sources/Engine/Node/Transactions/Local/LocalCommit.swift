@@ -48,8 +48,9 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
     private static let bytesPerTurn: Int = 256 << 10
     /// Up to so many writes cost less than waking their shards, so the current shard takes the turns of those that sleep.
     private static let smallCountMax: Int = 64
-    /// A shard checks for memtable space after so many nanoseconds, and at most so often.
+    /// The nanoseconds between a shard's checks for memtable space.
     private static let roomInterval: UInt64 = 5_000_000
+    /// After this many checks, the shard goes on without the space.
     private static let roomChecksMax: Int = 6000
 
     /// The writes of one shard.
