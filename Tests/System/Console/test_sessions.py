@@ -115,6 +115,13 @@ def test_queries_have_the_permissions_of_the_role(nodes):
     assert is_audited(nodes, event="refusal", user="grace", protocol="documents")
 
 
+def test_only_comments_may_follow_a_document_statement(nodes):
+    for rest in ["; db.notes.drop()", "; // first\n.limit(1)"]:
+        assert "one statement at a time" in nodes.attempt("db.notes.find()" + rest, nodes.root, keyspace="shop")[1]["error"]
+    for rest in [";", " ; ;\r\n", "; // all", "; /* a; b */ ;"]:
+        assert nodes.execute("db.notes.find()" + rest, nodes.root, keyspace="shop")["documents"] == [{"_id": 1}, {"_id": 2}]
+
+
 def test_queries_count_against_the_rate_limit_of_the_role(nodes):
     token = reader(nodes, "hasty", "AND OPTIONS = {'max_requests_per_second': 1}")
     for statement in ["SELECT * FROM open", "db.notes.find()"]:

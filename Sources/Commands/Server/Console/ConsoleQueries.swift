@@ -159,10 +159,8 @@ struct ConsoleQueries: Sendable {
                 DocumentCursor(try await send(getMore.merging(["batchSize": .int32(Self.pageSize)]), cursor.database))
             )
         }
-        var statement: Substring = (arguments.text("statement") ?? "")[...]
-        while let last = statement.last, last == ";" || last.isWhitespace { statement.removeLast() }
         let outcome: OperationRunner.Outcome = try await runner.run(
-            String(statement),
+            arguments.text("statement") ?? "",
             database: arguments.text("keyspace") ?? OperationRunner.defaultDatabase,
             constructors: Constructors(clock: node.environment.clock, random: node.environment.random),
             explains: arguments.flag("explain", default: false)

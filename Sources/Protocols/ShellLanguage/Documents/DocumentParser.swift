@@ -32,6 +32,8 @@ struct DocumentParser {
                 steps.append(Step(name: name))
             } else if let last = steps.last, last.arguments == nil, lexer.take("(") {
                 steps[steps.count - 1].arguments = last.name == "forEach" ? try printCallback() : try list(until: ")")
+            } else if lexer.take(";") {
+                guard [nil, ";"].contains(lexer.peek()) else { throw lexer.error("text follows ';'; run one statement at a time") }
             } else if sign == "-", steps.allSatisfy({ $0.arguments == nil }) {
                 throw lexer.refusal("write a name with '-' as db.getCollection('my-name')", at: nil)
             } else {
