@@ -30,7 +30,7 @@ struct KeyspaceList: Encodable, Sendable {
         let schema = node.schema
         let sizes = await node.clusterSizes(of: schema.tables)
         let outages = KeyspaceOutage.all(seenBy: node)
-        let writeOutages = KeyspaceOutage.ofWrites(seenBy: node)
+        let writeOutages = await KeyspaceOutage.ofWrites(seenBy: node)
         let view = node.coordinator?.view
         uncountedNodes = sizes.uncountedNodes
         keyspaces = schema.visibleKeyspaces.keys.sorted().map { name in

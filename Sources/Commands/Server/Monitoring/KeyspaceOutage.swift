@@ -5,6 +5,7 @@ internal import Cluster
 internal import Environment
 import Model
 internal import Node
+import Storage
 
 /// The part of a keyspace for which this node reaches no majority of the replicas.
 ///
@@ -21,9 +22,17 @@ struct KeyspaceOutage: Encodable, Hashable, Sendable {
     static func all(seenBy node: Node) -> [String: KeyspaceOutage] { all(seenBy: node, countingAsDown: []) }
 
     /// The outages for writes. A replica whose disk is full or fails is alive, but cannot acknowledge them.
-    static func ofWrites(seenBy node: Node) -> [String: KeyspaceOutage] {
-        guard let peers = node.coordinator?.peers else { return [:] }
+    static func ofWrites(seenBy node: Node) async -> [String: KeyspaceOutage] {
+        guard !node.proxy.isAlone, let peers = node.coordinator?.peers else { return await ofWrites(onLoneNode: node) }
         return all(seenBy: node, countingAsDown: peers.unfitNodes.filter { peers.fitness(of: $0) != .starting })
+    }
+
+    /// A node without seeds runs no `DiskWatch`, so its shards are asked.
+    private static func ofWrites(onLoneNode node: Node) async -> [String: KeyspaceOutage] {
+        let refusals = await node.mapShards { $0.store.isDiskFull || $0.store.logFault() != nil || $0.store.flushFault != nil }
+        guard refusals.contains(true) else { return [:] }
+        let outage = KeyspaceOutage(ofLoneNodeOnAllShards: !refusals.contains(false))
+        return node.schema.visibleKeyspaces.mapValues { _ in outage }
     }
 
     private static func all(seenBy node: Node, countingAsDown unfit: [NodeID]) -> [String: KeyspaceOutage] {
@@ -36,6 +45,12 @@ struct KeyspaceOutage: Encodable, Hashable, Sendable {
             for (keyspace, _) in group { outages[keyspace] = outage }
         }
         return outages
+    }
+
+    private init(ofLoneNodeOnAllShards isTotal: Bool) {
+        self.isTotal = isTotal
+        hasUnreadableRanges = false
+        downReplicas = ["this node"]
     }
 
     private init?(_ map: ReplicaMap, down: Set<NodeID>, in view: ClusterView) {

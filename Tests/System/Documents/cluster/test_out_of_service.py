@@ -41,10 +41,15 @@ def unwritable_keyspaces(node):
         return [each["name"] for each in json.load(reply)["keyspaces"] if "write_outage" in each]
 
 
-def start(new_node, tmp_path, fault):
-    """Returns a replica set of three. Each has the fault while its folder has a file of that name."""
+def failing_disk(tmp_path):
     library = tmp_path / "failing-disk.so"
     subprocess.run(["cc", "-shared", "-fPIC", "-o", library, ROOT / "tools/lib/failing-disk.c"], check=True)
+    return library
+
+
+def start(new_node, tmp_path, fault):
+    """Returns a replica set of three. Each has the fault while its folder has a file of that name."""
+    library = failing_disk(tmp_path)
     nodes = [new_node(num_shards=1, num_tokens=4, auto_repair="disabled", document_replica_set="rs0", **PATIENT) for _ in range(3)]
     for node in nodes:
         node.prefix = ["env", f"LD_PRELOAD={library}", f"{fault}={node.folder / fault}"]
@@ -118,3 +123,20 @@ def test_the_primary_leaves_service_and_returns(new_node, tmp_path, fault):
             wait_for(lambda: all(readiness(node) == "ok" for node in nodes), "all nodes to serve")
             wait_for(lambda: "k" in unwritable_keyspaces(bad), "the console to say that writes fail")
             assert returned.numbers("SELECT v FROM k.plans", ONE) == [2] * 12
+
+
+def test_the_console_says_when_a_lone_node_cannot_write(new_node, tmp_path):
+    node, fault = new_node(num_shards=1, **PATIENT), tmp_path / "full"
+    node.prefix = ["env", f"LD_PRELOAD={failing_disk(tmp_path)}", f"DISK_FULL={fault}"]
+    node.launch()
+    node.wait_until_ready()
+    client = Connection(node.cql_port, timeout=60)
+    client.query("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", ONE)
+    client.query("CREATE TABLE k.plans (k int PRIMARY KEY)", ONE)
+    assert unwritable_keyspaces(node) == []
+    fault.touch()
+    with pytest.raises(RuntimeError):
+        client.query("INSERT INTO k.plans (k) VALUES (0)", ONE)
+    wait_for(lambda: "k" in unwritable_keyspaces(node), "the console to say that writes fail")
+    fault.unlink()
+    wait_for(lambda: unwritable_keyspaces(node) == [], "the console to see the free space")
