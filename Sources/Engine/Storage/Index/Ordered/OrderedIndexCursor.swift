@@ -217,7 +217,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
                         key: postings.place,
                         rangeNumber: postings.rangeNumber,
                         source: postings.sourceNumber,
-                        address: postings.address
+                        // A count seldom reads a row, and decoding the addresses would take a tenth of its time.
+                        address: neededRows.isEmpty ? .none : postings.address
                     )
                     hasMore = try postings.next()
                 } while hasMore && isAdmitted && batch.count < batchSize
