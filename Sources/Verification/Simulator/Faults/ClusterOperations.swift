@@ -212,6 +212,10 @@ final class ClusterOperations {
             if isWaiting, rounds >= 3 {
                 let helper = members.first { $0.index != replacement && member(of: $0) != nil }
                 abortAll(by: helper)
+                // The only node of a data center cannot be given up, so a replication change would wait for it forever.
+                let center = location(of: world.machines[replacement]).dataCenter
+                let isAlone = members.count { location(of: $0).dataCenter == center } == 1
+                if isAlone, let helper { replication.cancel(by: helper) }
                 helper?.jobEnded()
             }
             look(after: replacement, for: lost, rounds: isWaiting ? rounds + 1 : 0)
