@@ -25,8 +25,10 @@ package struct FeatureLevel: Hashable, Comparable, Sendable {
     package static let exactAnswers: FeatureLevel = FeatureLevel(rawValue: 6)
     /// Release 0.6.0, whose nodes tell each other whether they are fit to serve, and who has missed a write.
     package static let fitness: FeatureLevel = FeatureLevel(rawValue: 7)
+    /// Release 0.7.0, which moves data as files.
+    package static let fileTransfers: FeatureLevel = FeatureLevel(rawValue: 8)
     /// This binary's level.
-    package static let current: FeatureLevel = .fitness
+    package static let current: FeatureLevel = .fileTransfers
 
     package static func < (a: FeatureLevel, b: FeatureLevel) -> Bool { a.rawValue < b.rawValue }
 }

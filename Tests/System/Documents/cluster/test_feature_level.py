@@ -10,6 +10,8 @@ import pytest
 from command_line import Tools
 from nodes import BINARY, PATIENT, Node, wait_for
 
+LEVEL = 8
+
 
 @pytest.fixture
 def node(tmp_path):
@@ -37,9 +39,9 @@ def test_a_hold_is_shown_and_a_raise_outlasts_it(node, has_seeds):
     address = f"127.0.0.1:{node.storage_port}"
     node.settings |= {"feature_level": 3, "seeds": address if has_seeds else None}
     node.start()
-    assert facts(node) == {"level": 3, "supported": 7, "is_held": True, "held_by": [address] if has_seeds else []}
+    assert facts(node) == {"level": 3, "supported": LEVEL, "is_held": True, "held_by": [address] if has_seeds else []}
     assert "Feature level: 3, held" in node.admin("status")
-    assert metrics(node) == ["tholos_feature_level 3", "tholos_feature_level_supported 7", "tholos_feature_level_held 1"]
+    assert metrics(node) == ["tholos_feature_level 3", f"tholos_feature_level_supported {LEVEL}", "tholos_feature_level_held 1"]
     assert "\nNOTE: Feature level: 3, held" in doctor(node)
     with node.connect() as client:
         client.held.c.create_index("a")
@@ -47,11 +49,11 @@ def test_a_hold_is_shown_and_a_raise_outlasts_it(node, has_seeds):
     for text in (doctor(node), node.read_log()):
         assert ("can miss or repeat a document" in text) == has_seeds
     for _ in range(2):
-        assert node.admin("raisefeaturelevel") == "Feature level: 7\n"
+        assert node.admin("raisefeaturelevel") == f"Feature level: {LEVEL}\n"
     node.kill()
     node.start()
-    assert facts(node) == {"level": 7, "supported": 7, "is_held": False, "held_by": []}
-    assert metrics(node) == ["tholos_feature_level 7", "tholos_feature_level_supported 7", "tholos_feature_level_held 0"]
+    assert facts(node) == {"level": LEVEL, "supported": LEVEL, "is_held": False, "held_by": []}
+    assert metrics(node) == [f"tholos_feature_level {LEVEL}", f"tholos_feature_level_supported {LEVEL}", "tholos_feature_level_held 0"]
     assert "feature level" not in doctor(node).lower()
 
 
@@ -80,13 +82,13 @@ def test_the_level_waits_for_a_node_that_is_away(tmp_path):
         wait_for(lambda: "a quorum of its replicas does not answer" in shell(holder, "TRUNCATE k.t").stderr, "the refusal")
         assert facts(holder)["level"] == 4
         absent.start()
-        wait_for(lambda: facts(holder)["level"] == 7, "the level to rise")
+        wait_for(lambda: facts(holder)["level"] == LEVEL, "the level to rise")
 
 
 def test_a_tool_obeys_the_variable_and_raises_no_folder_without_it(node, monkeypatch):
     tools = Tools(node.folder, "test")
     node.settings["feature_level"] = 3
-    for value, level in [("3", 3), (None, 3), ("auto", 7), ("3", 7)]:
+    for value, level in [("3", 3), (None, 3), ("auto", LEVEL), ("3", LEVEL)]:
         with monkeypatch.context() as patch:
             if value:
                 patch.setenv("THOLOS_FEATURE_LEVEL", value)
@@ -95,9 +97,9 @@ def test_a_tool_obeys_the_variable_and_raises_no_folder_without_it(node, monkeyp
         node.kill()
 
 
-@pytest.mark.parametrize("value", ["2", "8", "0.2.0", ""])
+@pytest.mark.parametrize("value", ["2", str(LEVEL + 1), "0.2.0", ""])
 def test_a_tool_refuses_a_level_that_it_cannot_hold(tmp_path, monkeypatch, value):
     monkeypatch.setenv("THOLOS_FEATURE_LEVEL", value)
     done = Tools(tmp_path, "test").shell("-e", "use test", code=2)
-    assert f'THOLOS_FEATURE_LEVEL: expected a whole number from 3 to 7, or auto, got "{value}"' in done.stderr
+    assert f'THOLOS_FEATURE_LEVEL: expected a whole number from 3 to {LEVEL}, or auto, got "{value}"' in done.stderr
     assert not (tmp_path / "data").exists()
