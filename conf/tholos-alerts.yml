@@ -117,12 +117,15 @@ groups:
           description: "'tholos admin describecluster' shows the versions. Read the log of the node that differs, and restart it."
           runbook: "See 'Schema changes' in docs/cluster.md."
 
+      # A short-lived certificate is overdue only in the last quarter of its life.
       - alert: TholosCertificateExpiring
-        expr: tholos_certificate_expiry_timestamp_seconds - time() < 30 * 24 * 3600
+        expr: >-
+          tholos_certificate_expiry_timestamp_seconds - time() < 30 * 24 * 3600
+          unless tholos_certificate_warning_timestamp_seconds > time()
         labels:
           severity: warning
         annotations:
-          summary: "A certificate in {{ $labels.setting }} of {{ $labels.instance }} expires within 30 days, or has expired."
+          summary: "A certificate in {{ $labels.setting }} of {{ $labels.instance }} expires soon, or has expired."
           description: "'tholos admin doctor' names it. Replace it in that file, which the node reloads within a minute."
           runbook: "See 'Renew certificates' in docs/security.md."
 

@@ -57,8 +57,8 @@
 # Values: a path, or none.
 # internode_key: none
 
-# A PEM file with the trusted CA certificates. Any peer with a certificate they signed is accepted
-# as a node.
+# A PEM file with CA certificates and any revocation lists. Any peer with a certificate from those
+# CAs, or from a CA below them, is accepted as a node.
 # Values: a path, or none.
 # internode_authority: none
 
@@ -80,7 +80,7 @@
 
 # The highest feature level that is enabled automatically. 6 keeps a downgrade possible until
 # tholos admin raisefeaturelevel.
-# Values: a whole number from 3 to 7, or auto.
+# Values: a whole number from 3 to 8, or auto.
 # feature_level: auto
 
 # Whether the node repairs its primary ranges automatically, within each table's gc_grace_seconds.
@@ -320,8 +320,8 @@
 # Values: a path, or none.
 # client_key: none
 
-# A PEM file with CA certificates. If set, TLS clients must present a certificate that one of them
-# signed.
+# A PEM file with CA certificates and any revocation lists. If set, TLS clients must present a
+# certificate that one of those CAs signed.
 # Values: a path, or none.
 # client_authority: none
 

@@ -5,6 +5,7 @@ internal import CCurl
 import Environment
 import Foundation
 import Model
+internal import TLS
 
 /// A request to S3 that has failed for good.
 package struct S3Error: Error, CustomStringConvertible {
@@ -46,6 +47,7 @@ package final class S3Connection: @unchecked Sendable {  // `lock` guards the ha
 
     package let bucket: String
     private let settings: S3Settings
+    private let authority: LibraryAuthority
     private var handle: OpaquePointer
     private let lock: Lock = Lock()
     private var wasReached: Bool = false
@@ -61,6 +63,7 @@ package final class S3Connection: @unchecked Sendable {  // `lock` guards the ha
             throw S3Error(description: "s3:// needs libcurl 7.88 or later (Debian: libcurl4): \(reason)")
         }
         (self.bucket, self.settings, self.handle) = (bucket, settings, handle)
+        authority = LibraryAuthority("AWS_CA_BUNDLE", settings.authorityFile, fileSystem: POSIXFileSystem())
     }
 
     private static func open(_ settings: S3Settings, key: String, secret: String) -> OpaquePointer? {
@@ -128,7 +131,9 @@ package final class S3Connection: @unchecked Sendable {  // `lock` guards the ha
         defer { tholos_curl_close(plain) }
         let input = Array((form ?? "").utf8)
         var output = [UInt8](repeating: 0, count: 1 << 16)
-        let result = tholos_curl_send(plain, form == nil ? "GET" : "POST", url, header, input, input.count, &output, 1 << 16)
+        let result = authority.apply {
+            tholos_curl_send(plain, form == nil ? "GET" : "POST", url, header, input, input.count, &output, 1 << 16)
+        }
         guard result.status != 0 else { throw S3Error(description: "\(url): \(String(cString: result.error))") }
         return (result.status, Array(output.prefix(result.size)))
     }
@@ -139,17 +144,10 @@ package final class S3Connection: @unchecked Sendable {  // `lock` guards the ha
         var result: tholos_curl_result = tholos_curl_result()
         let capacity: Int = request.method == "GET" ? Self.responseSizeMax : 64 << 10
         let body: [UInt8] = Array(unsafeUninitializedCapacity: capacity) { output, count in
-            let input: [UInt8] = request.body
-            result = tholos_curl_send(
-                handle,
-                request.method,
-                url,
-                headers(of: request),
-                input,
-                input.count,
-                output.baseAddress,
-                capacity
-            )
+            let (input, room) = (request.body, output.baseAddress)
+            result = authority.apply {
+                tholos_curl_send(handle, request.method, url, headers(of: request), input, input.count, room, capacity)
+            }
             count = result.size
         }
         guard result.status != 0 else {

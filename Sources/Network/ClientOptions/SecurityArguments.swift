@@ -96,6 +96,7 @@ package struct SecurityArguments: ParsableArguments {
         let key: String? = tlsKey ?? (tlsCertificate == nil ? Self.variable("THOLOS_TLS_KEY") : nil)
         if usesTLS || (authority ?? certificate ?? key) != nil {
             try security.useTLS(authority: authority, certificate: certificate, key: key, serverName: tlsServerName)
+            Self.warn(security.warnings)
         }
         guard let user = user ?? Self.variable("THOLOS_USER") else {
             guard passwordFile == nil || !needsPassword else { throw .security("--password-file needs --user") }
@@ -108,6 +109,11 @@ package struct SecurityArguments: ParsableArguments {
             throw .security("no password was given for \(user); \(Self.passwordSources)")
         }
         return security
+    }
+
+    /// Writes warnings about files for TLS to standard error.
+    package static func warn(_ warnings: [String]) {
+        for line in warnings.map({ "warning: \($0)\n" }) { _ = write(STDERR_FILENO, line, line.utf8.count) }
     }
 
     /// Reads no further than the first line, since the file may be a pipe.

@@ -14,7 +14,7 @@ package enum TLSRole: Sendable {
 /// An X.509 certificate.
 ///
 /// Each problem is a phrase that follows "the certificate".
-final class Certificate: @unchecked Sendable {  // It never changes.
+final class Certificate: Equatable, @unchecked Sendable {  // It never changes.
     let handle: OpaquePointer
 
     init(retaining handle: OpaquePointer) {
@@ -36,8 +36,19 @@ final class Certificate: @unchecked Sendable {  // It never changes.
         }
     }
 
-    var notValidBefore: time_t { Self.seconds(X509_get0_notBefore(handle)) }
-    var notValidAfter: time_t { Self.seconds(X509_get0_notAfter(handle)) }
+    static func == (left: Certificate, right: Certificate) -> Bool { X509_cmp(left.handle, right.handle) == 0 }
+
+    var notValidBefore: Int64 { Self.seconds(X509_get0_notBefore(handle)) }
+    var notValidAfter: Int64 { Self.seconds(X509_get0_notAfter(handle)) }
+
+    /// Whether it is valid by the system's clock, which OpenSSL goes by.
+    var isCurrent: Bool { X509_cmp_timeframe(nil, X509_get0_notBefore(handle), X509_get0_notAfter(handle)) == 0 }
+
+    /// Whether it names itself as its issuer, as a root does.
+    var isSelfSigned: Bool { X509_self_signed(handle, 0) == 1 }
+
+    /// Whether its basic constraints and key usage allow it to sign certificates.
+    var isCA: Bool { X509_check_ca(handle) == 1 }
 
     /// Whether its issuer signed it with a hash that is weaker than SHA-1.
     var hasForgeableSignature: Bool {
@@ -46,8 +57,8 @@ final class Certificate: @unchecked Sendable {  // It never changes.
         return [NID_md2, NID_md4, NID_md5, NID_mdc2, NID_sha].contains(hash)
     }
 
-    var subject: String { Self.text { X509_NAME_print_ex($0, X509_get_subject_name(handle), 0, Self.nameFormat) } }
-    var issuer: String { Self.text { X509_NAME_print_ex($0, X509_get_issuer_name(handle), 0, Self.nameFormat) } }
+    var subject: String { Self.text(of: X509_get_subject_name(handle)) }
+    var issuer: String { Self.text(of: X509_get_issuer_name(handle)) }
 
     /// The subject alternative names, or else the subject.
     var names: String {
@@ -68,7 +79,34 @@ final class Certificate: @unchecked Sendable {  // It never changes.
 
     func isSigned(by other: Certificate) -> Bool {
         X509_NAME_cmp(X509_get_issuer_name(handle), X509_get_subject_name(other.handle)) == 0
-            && X509_verify(handle, X509_get0_pubkey(other.handle)) == 1
+            && OpenSSL.discardingErrors { X509_verify(handle, X509_get0_pubkey(other.handle)) == 1 }
+    }
+
+    /// Whether both have one name and key, as after a renewal or a cross-signature. Each then verifies what the other has signed.
+    func isSameCA(as other: Certificate) -> Bool {
+        X509_NAME_cmp(X509_get_subject_name(handle), X509_get_subject_name(other.handle)) == 0
+            && OpenSSL.discardingErrors { EVP_PKEY_eq(X509_get0_pubkey(handle), X509_get0_pubkey(other.handle)) == 1 }
+    }
+
+    /// Itself, its issuer, that one's issuer and so on, as far as `others` has them. Current ones are preferred.
+    func path(through others: [Certificate]) -> [Certificate] {
+        var path = [self]
+        while let top = path.last, !top.isSelfSigned {
+            let signers = others.filter { top.isSigned(by: $0) && !path.contains($0) }
+            guard let signer = signers.first(where: \.isCurrent) ?? signers.first else { break }
+            path.append(signer)
+        }
+        return path
+    }
+
+    /// Itself, and the certificates of all paths through `others`, the nearest first.
+    func ancestry(among others: [Certificate]) -> [Certificate] {
+        var (found, index) = ([self], 0)
+        while index < found.count {
+            for other in others where !found.contains(other) && found[index].isSigned(by: other) { found.append(other) }
+            index += 1
+        }
+        return found
     }
 
     /// `now` is in seconds since 1970.
@@ -121,6 +159,9 @@ final class Certificate: @unchecked Sendable {  // It never changes.
     /// Escapes control characters, so that a peer's name stays on its line of the log.
     private static let nameFormat: UInt = UInt(XN_FLAG_SEP_CPLUS_SPC | ASN1_STRFLGS_ESC_CTRL | ASN1_STRFLGS_ESC_MSB)
 
+    /// Prints an `X509_NAME`.
+    static func text(of name: OpaquePointer?) -> String { text { X509_NAME_print_ex($0, name, 0, nameFormat) } }
+
     private static func text(_ write: (OpaquePointer?) -> Int32) -> String {
         let memory: OpaquePointer? = BIO_new(BIO_s_mem())
         defer { BIO_free(memory) }
@@ -130,13 +171,13 @@ final class Certificate: @unchecked Sendable {  // It never changes.
         return String(decoding: bytes.prefix(Int(max(count, 0))), as: UTF8.self)
     }
 
-    private static func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> time_t {
+    static func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int64 {
         var fields = tm()
-        return ASN1_TIME_to_tm(time, &fields) == 1 ? timegm(&fields) : 0
+        return ASN1_TIME_to_tm(time, &fields) == 1 ? Int64(timegm(&fields)) : 0
     }
 
-    static func date(_ seconds: time_t) -> String {
-        var (seconds, fields): (time_t, tm) = (seconds, tm())
+    static func date(_ seconds: Int64) -> String {
+        var (seconds, fields): (time_t, tm) = (time_t(seconds), tm())
         gmtime_r(&seconds, &fields)
         var text: [UInt8] = Array(repeating: 0, count: 40)
         let count: Int = strftime(&text, text.count, "%Y-%m-%d %H:%M:%S UTC", &fields)

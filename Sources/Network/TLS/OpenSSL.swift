@@ -17,6 +17,13 @@ package enum OpenSSL {
         return (reasons, text)
     }
 
+    /// Runs a check that may fail. Within a handshake, the errors that it leaves would read as that one's failure.
+    static func discardingErrors(of check: () -> Bool) -> Bool {
+        ERR_set_mark()
+        defer { ERR_pop_to_mark() }
+        return check()
+    }
+
     /// Calls `parse` with a BIO that reads `bytes`.
     static func reading<Value>(_ bytes: [UInt8], _ parse: (OpaquePointer?) -> Value) -> Value {
         bytes.withUnsafeBytes { buffer in

@@ -20,10 +20,10 @@ package final class TLSContext: @unchecked Sendable {  // OpenSSL locks what cha
     private static let groups: String = "X25519:P-256:P-384:P-521"
     /// OpenSSL knows these from 3.5 on. A client sends a key share for each group with a star.
     private static let postQuantumGroups: String = "*X25519MLKEM768/*" + groups
-    /// Debian's and Red Hat's. A bundled OpenSSL knows only the paths of the system that built it.
-    private static let systemBundles: [String] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"]
     /// Bounds the memory for clients of TLS 1.2 that resume without tickets.
     private static let cachedSessionsMax: Int = 1024
+    /// Java refuses a handshake message of more than 32 KiB.
+    private static let authorityNameBytesMax: Int = 30_000
 
     let handle: OpaquePointer
     let role: TLSRole
@@ -38,7 +38,7 @@ package final class TLSContext: @unchecked Sendable {  // OpenSSL locks what cha
         self.credentials = credentials
         try chooseProtocol(from: minimumVersion)
         try loadIdentity()
-        try loadAuthorities()
+        try loadAuthority()
     }
 
     deinit { SSL_CTX_free(handle) }
@@ -48,7 +48,7 @@ package final class TLSContext: @unchecked Sendable {  // OpenSSL locks what cha
 
     /// The defaults differ between distributions, so none is relied on.
     private func chooseProtocol(from minimumVersion: TLSVersion) throws(TLSError) {
-        // Higher levels refuse short RSA keys and SHA-1 certificates, which must keep working. `TLSStream` refuses MD5.
+        // Higher levels refuse short RSA keys and SHA-1 certificates, which must keep working. `ChainVerifier` refuses MD5.
         SSL_CTX_set_security_level(handle, 0)
         // Without renegotiation, a server need not offer its secure form.
         SSL_CTX_set_options(handle, tholos_no_renegotiation() | tholos_legacy_server_connect())
@@ -62,7 +62,8 @@ package final class TLSContext: @unchecked Sendable {  // OpenSSL locks what cha
             SSL_CTX_set_ciphersuites(handle, Self.ciphersOfTLS13) == 1,
             tholos_set_groups(handle, Self.postQuantumGroups) == 1 || tholos_set_groups(handle, Self.groups) == 1,
             tholos_set_signatures(handle, Self.signatures) == 1,
-            SSL_CTX_set_session_id_context(handle, sessionName, UInt32(sessionName.count)) == 1
+            SSL_CTX_set_session_id_context(handle, sessionName, UInt32(sessionName.count)) == 1,
+            role == .client || Resumption.limitTickets(of: handle)
         else { throw TLSError("cannot set up TLS: \(OpenSSL.takeErrors().text)") }
         ERR_clear_error()
     }
@@ -80,30 +81,20 @@ package final class TLSContext: @unchecked Sendable {  // OpenSSL locks what cha
         else { throw files.certificate.error("cannot be used: \(OpenSSL.takeErrors().text)") }
     }
 
-    private func loadAuthorities() throws(TLSError) {
-        if credentials.authorities.isEmpty {
-            guard role == .client else { return }
-            _ = Self.systemBundles.first { SSL_CTX_load_verify_file(handle, $0) == 1 }
-            SSL_CTX_load_verify_dir(handle, "/etc/ssl/certs")
-        }
-        guard credentials.authorities.allSatisfy({ X509_STORE_add_cert(SSL_CTX_get_cert_store(handle), $0.handle) == 1 }) else {
+    private func loadAuthority() throws(TLSError) {
+        guard role == .client || !credentials.authority.certificates.isEmpty else { return }
+        guard credentials.authority.fill(SSL_CTX_get_cert_store(handle)), role == .client || nameAuthorities() else {
             throw credentials.files.authority.error("cannot be used: \(OpenSSL.takeErrors().text)")
         }
-        if Set(credentials.authorities.map(\.subject)).count < credentials.authorities.count { chooseIssuersBySignature() }
         // OpenSSL verifies nothing by default.
-        SSL_CTX_set_verify(handle, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT) { isValid, check in
-            TLSStream.accepts(check, isValid: isValid == 1) ? 1 : 0
-        }
+        SSL_CTX_set_verify(handle, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
+        SSL_CTX_set_cert_verify_callback(handle, { check, _ in TLSStream.verifyPeer(check) ? 1 : 0 }, nil)
     }
 
-    /// A new CA often has the name of the old one. For a certificate without a key identifier, OpenSSL would try only the first.
-    private func chooseIssuersBySignature() {
-        X509_STORE_set_get_issuer(SSL_CTX_get_cert_store(handle)) { issuer, check, certificate in
-            guard let certificate, let signer = TLSStream.signer(of: Certificate(retaining: certificate), in: check) else {
-                return X509_STORE_CTX_get1_issuer(issuer, check, certificate)
-            }
-            issuer?.pointee = signer.handle
-            return X509_up_ref(signer.handle)
-        }
+    /// Lets a client with several keys choose the right one. A partial list would make some send none, so a long one is left out.
+    private func nameAuthorities() -> Bool {
+        let certificates = credentials.authority.certificates
+        let size = certificates.reduce(0) { $0 + 2 + Int(i2d_X509_NAME(X509_get_subject_name($1.handle), nil)) }
+        return size > Self.authorityNameBytesMax || certificates.allSatisfy { SSL_CTX_add_client_CA(handle, $0.handle) == 1 }
     }
 }

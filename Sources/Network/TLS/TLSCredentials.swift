@@ -4,27 +4,47 @@
 package struct TLSCredentials: Sendable {
     package let contents: TLSFiles.Contents
     let files: TLSFiles
-    /// Empty without an authority file.
-    let authorities: [Certificate]
-    /// Empty for a client without a certificate.
+    let authority: Authority
+    /// What it shows to peers. Empty for a client without a certificate.
     let chain: [Certificate]
     let key: PrivateKey?
+    /// Those of its own certificate, the intermediate ones and the authorities.
+    package let expiries: [CertificateExpiry]
 
     /// Refuses files that can never work in `roles`.
     ///
-    /// See also `dateProblem` and `issuerProblem`.
+    /// See also `dateProblem`, `clientProblem` and `nodeProblem`.
     package init(_ files: TLSFiles, _ contents: TLSFiles.Contents, roles: [TLSRole]) throws(TLSError) {
         OpenSSL.disableCleanupAtExit()
         self.files = files
         self.contents = contents
-        chain = try Self.certificates(in: contents.certificate, files.certificate)
-        if let own = chain.first,
-            let problem = own.keyProblem ?? roles.compactMap(own.purposeProblem).first
-        {
+        let given = try files.certificate.certificates(in: contents.certificate)
+        if let own = given.first, let problem = own.keyProblem ?? roles.compactMap(own.purposeProblem).first {
             throw files.certificate.error(problem)
         }
-        key = try Self.key(in: contents.key, files.key)
-        authorities = try Self.certificates(in: contents.authority, files.authority)
+        key = try files.key.privateKey(in: contents.key)
+        authority = try Authority(files.authority, contents.authority)
+        let missing = Self.intermediates(after: given, in: authority.certificates)
+        // Some peers need each certificate right after the one that it has signed.
+        let position = given.firstIndex { missing.first.map($0.isSigned) == true }.map { $0 + 1 } ?? given.count
+        chain = given[..<position] + missing + given[position...]
+        expiries = [(files.certificate, given), (files.authority, authority.certificates)].flatMap { file, certificates in
+            certificates.map { CertificateExpiry(of: $0, in: file, isRoot: $0.isSelfSigned && $0 != given.first) }
+        }
+    }
+
+    /// The certificates among `others` that lead from the top of a chain towards its root, without that root.
+    ///
+    /// MongoDB completes its chain from its CA file, so its users' certificate files often have no intermediate certificates.
+    static func intermediates(after chain: [Certificate], in others: [Certificate]) -> [Certificate] {
+        var path = chain.first?.path(through: chain) ?? []
+        let givenCount = path.count
+        while let top = path.last, !top.isSelfSigned {
+            let signers = others.filter { top.isSigned(by: $0) && $0.isCurrent && !path.contains($0) }
+            guard let signer = signers.first(where: \.isCA), !signers.contains(where: \.isSelfSigned) else { break }
+            path.append(signer)
+        }
+        return path.dropFirst(givenCount).filter { !chain.contains($0) }
     }
 
     /// An expired or not yet valid certificate, or an authority file without a valid one.
@@ -32,67 +52,16 @@ package struct TLSCredentials: Sendable {
     /// `now` is in seconds since 1970.
     package func dateProblem(now: Int64) -> TLSError? {
         if let problem = chain.first?.dateProblem(now: now) { return files.certificate.error(problem) }
-        let problems: [String] = authorities.compactMap { $0.dateProblem(now: now) }
-        return problems.count == authorities.count ? problems.first.map(files.authority.error) : nil
+        let problems: [String] = authority.certificates.compactMap { $0.dateProblem(now: now) }
+        return problems.count == authority.certificates.count ? problems.first.map(files.authority.error) : nil
     }
 
-    /// Why most peers refuse these credentials.
-    ///
-    /// Those that verify nothing, accept short keys or have a newer copy of an intermediate certificate can still connect.
-    package func peerProblem(now: Int64) -> TLSError? {
-        if let bits = chain.first?.rsaBits, bits < 2048 {
-            return files.certificate.error("has an RSA key of \(bits) bits; use at least 2048")
-        }
-        return intermediateProblem(now: now)
+    /// Why a running node had better keep the `previous` credentials. A list that is still being written would readmit its peers.
+    package func problem(replacing previous: TLSCredentials, now: Int64) -> TLSError? {
+        let losesList = authority.revocationLists.count < previous.authority.revocationLists.count
+        return dateProblem(now: now) ?? (losesList ? authority.damagedListProblem : nil)
     }
 
-    /// Only the direct issuer counts. Further up, a chain may hold an expired cross-signature that peers do not need.
-    private func intermediateProblem(now: Int64) -> TLSError? {
-        guard let own = chain.first else { return nil }
-        let issuers = (chain + authorities).filter(own.isSigned)
-        let problems = issuers.compactMap { $0.dateProblem(now: now) }
-        guard let problem = problems.first, problems.count == issuers.count else { return nil }
-        return files.certificate.error("is signed by \(own.issuer), which \(problem)")
-    }
-
-    /// Those of its own certificate, the intermediate ones and the authorities.
-    package var expiries: [CertificateExpiry] {
-        [(files.certificate, chain), (files.authority, authorities)].flatMap { file, certificates in
-            certificates.map {
-                CertificateExpiry(setting: file.setting, subject: $0.subject, time: Int64($0.notValidAfter))
-            }
-        }
-    }
-
-    /// For peers that share one authority: whether it has not signed this end's own certificate.
-    package var issuerProblem: TLSError? {
-        guard let last = chain.last, !chain.contains(where: { authorities.contains(where: $0.isSigned) }) else { return nil }
-        return files.certificate.error("is signed by \(last.issuer), which is not in \(files.authority.setting)")
-    }
-
-    private static func certificates(in bytes: [UInt8]?, _ file: PEMFile) throws(TLSError) -> [Certificate] {
-        guard let bytes else { return [] }
-        let lines: [ArraySlice<UInt8>] = bytes.split { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }
-        let count: Int = lines.count { $0.contains("-----BEGIN CERTIFICATE".utf8) || $0.contains("-----BEGIN TRUSTED".utf8) }
-        guard count > 0 else { throw file.error("has no certificate in PEM format (-----BEGIN CERTIFICATE-----)") }
-        // OpenSSL would take the certificates before a cut for the whole file.
-        let isCut: Bool = lines.last.map { "-----BEGIN CERTIFICATE".utf8.starts(with: $0) } ?? false
-        let parsed = Certificate.all(inPEM: bytes)
-        guard !isCut, parsed.count >= count else {
-            throw file.error("has an incomplete or damaged certificate")
-        }
-        return parsed
-    }
-
-    private static func key(in bytes: [UInt8]?, _ file: PEMFile) throws(TLSError) -> PrivateKey? {
-        guard let bytes else { return nil }
-        guard bytes.contains("PRIVATE KEY-----".utf8) else { throw file.error("has no private key in PEM format") }
-        guard !bytes.contains("ENCRYPTED PRIVATE KEY".utf8), !bytes.contains("4,ENCRYPTED".utf8) else {
-            throw file.error("is encrypted with a passphrase; decrypt it with `openssl pkey -in FILE -out NEW`")
-        }
-        guard let key = PrivateKey(pem: bytes) else {
-            throw file.error("has an incomplete, damaged or unsupported private key")
-        }
-        return key
-    }
+    /// Why revoked peers may still be accepted.
+    package func revocationProblems(now: Int64) -> [TLSError] { authority.revocationProblems(now: now) }
 }

@@ -8,8 +8,8 @@ internal import CTLS
 package struct TLSFailure: Error {
     enum Cause {
         case disconnect
-        /// This end rejected the chain that begins with the certificate. The code is one of `X509_V_ERR_…`.
-        case rejected(Certificate, code: Int32)
+        /// This end rejected the peer's chain.
+        case rejected(ChainRejection)
         case wrongName(expected: [String], found: String)
         /// The reasons are of `SSL_R_…`.
         case library(reasons: [Int32], text: String)
@@ -39,7 +39,7 @@ package struct TLSFailure: Error {
     package func reason(own: String, now: Int64) -> String {
         switch cause {
         case .disconnect: "it closed the connection during the TLS handshake"
-        case .rejected(let certificate, let code): rejection(of: certificate, code: code, own: own, now: now)
+        case .rejected(let rejection): reason(for: rejection, own: own, now: now)
         case .wrongName(let expected, let found):
             "its certificate does not match the name \(expected.joined(separator: " or ")): it is for \(found)"
         case .library(let reasons, let text):
@@ -60,6 +60,7 @@ package struct TLSFailure: Error {
         case SSL_R_TLSV1_ALERT_PROTOCOL_VERSION: "it supports none of \(own)'s TLS versions"
         case SSL_R_TLSV1_ALERT_UNKNOWN_CA: "it does not trust the issuer of \(own)'s certificate"
         case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED: "\(own)'s certificate has expired, or is not yet valid, by its clock"
+        case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED: "\(own)'s certificate, or its CA, is revoked by a list that it has"
         case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE: "it rejected the key usage or key type of \(own)'s certificate"
         case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE: "it rejected \(own)'s certificate, perhaps for the names in it"
         case SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN: "it rejected \(own)'s certificate"
@@ -71,22 +72,14 @@ package struct TLSFailure: Error {
         }
     }
 
-    private func rejection(of certificate: Certificate, code: Int32, own: String, now: Int64) -> String {
-        let name = "its certificate (\(certificate.subject))"
-        let role = context.role.peer
-        if let problem = certificate.dateProblem(now: now) ?? certificate.purposeProblem(as: role) { return "\(name) \(problem)" }
-        if code == X509_V_ERR_CA_MD_TOO_WEAK { return "\(name) relies on a signature with MD5 or older; reissue it with SHA-256" }
-        let authorities = context.credentials.authorities
-        let setting = context.credentials.files.authority.setting
-        guard !authorities.isEmpty else {
-            return
-                "\(name) is signed by an unknown authority (\(certificate.issuer)); pass that authority's certificate as \(setting)"
+    private func reason(for rejection: ChainRejection, own: String, now: Int64) -> String {
+        let name = "its certificate (\(rejection.leaf.subject))"
+        let file = context.credentials.files.authority
+        if let problem = rejection.problem(authority: file, now: now) { return "\(name) \(problem)" }
+        let unknown = "an unknown authority (\(rejection.leaf.issuer))"
+        guard file.path != nil else {
+            return "\(name) is signed by \(unknown); pass that authority's certificate as \(file.setting)"
         }
-        guard let signer = authorities.first(where: certificate.isSigned) else {
-            return "\(name) isn't signed by \(own)'s \(setting), but by an unknown authority (\(certificate.issuer)), "
-                + "or lacks a valid intermediate certificate"
-        }
-        let problem = signer.dateProblem(now: now) ?? "is not a root CA, or may not sign such a certificate"
-        return "\(name) is signed by \(signer.subject) in \(setting), which \(problem)"
+        return "\(name) isn't signed by \(own)'s \(file.setting), but by \(unknown), or lacks a valid intermediate certificate"
     }
 }

@@ -27,8 +27,9 @@ package final class TLSStream {
     private var hasOnlyTickets: Bool = false
     /// Set after a fatal error or close_notify, which no record may follow.
     private var isOutputClosed: Bool = false
-    /// OpenSSL forgets a certificate that it rejects, and the error message needs it.
-    private var rejection: TLSFailure.Cause?
+    private var rejection: ChainRejection?
+    /// When its own certificate or one of the peer's chain expires, in seconds since 1970.
+    private(set) var validUntil: Int64
 
     /// - Parameter serverNames: for a client, the host names or addresses of which the server's certificate must have one.
     ///   If it is empty, any certificate of the authority will do.
@@ -39,6 +40,7 @@ package final class TLSStream {
         self.context = context
         self.handle = handle
         self.serverNames = serverNames
+        validUntil = context.credentials.chain.first?.notValidAfter ?? .max
         BIO_set_data(transport, Unmanaged.passUnretained(self).toOpaque())
         BIO_set_init(transport, 1)
         SSL_set_bio(handle, transport, transport)
@@ -99,6 +101,7 @@ package final class TLSStream {
                 throw fail(.wrongName(expected: serverNames, found: certificate?.names ?? "nobody"))
             }
         }
+        if context.role == .server { Resumption.limitCachedSession(of: handle, to: validUntil) }
         isEstablished = true
         hasOnlyTickets = context.role == .server && version == .tls13 && !hadOutput
     }
@@ -114,7 +117,7 @@ package final class TLSStream {
         case SSL_ERROR_ZERO_RETURN: isInputClosed = true
         default:
             let errors = OpenSSL.takeErrors()
-            throw fail(rejection ?? .library(reasons: errors.reasons, text: errors.text))
+            throw fail(rejection.map(TLSFailure.Cause.rejected) ?? .library(reasons: errors.reasons, text: errors.text))
         }
         return 0
     }
@@ -132,44 +135,17 @@ package final class TLSStream {
 
     // MARK: Callbacks of OpenSSL
 
-    /// Decides on one certificate of the peer's chain, after OpenSSL has.
-    static func accepts(_ check: OpaquePointer?, isValid: Bool) -> Bool {
-        let code = X509_STORE_CTX_get_error(check)
-        let isRoot = X509_STORE_CTX_get_error_depth(check) == tholos_chain_length(check) - 1
-        let isLeaf = X509_STORE_CTX_get_error_depth(check) == 0
-        let leaf = Certificate(retaining: X509_STORE_CTX_get0_cert(check))
-        if isValid {
-            // A root is trusted for itself, whatever its signature.
-            let certificate = Certificate(retaining: X509_STORE_CTX_get_current_cert(check))
-            if isRoot || !certificate.hasForgeableSignature { return true }
-            X509_STORE_CTX_set_error(check, X509_V_ERR_CA_MD_TOO_WEAK)
-        } else if isRoot, code == X509_V_ERR_INVALID_CA || code == X509_V_ERR_INVALID_PURPOSE {
-            // Many private roots lack the CA flag or a purpose. OpenSSL checks these only after it has found the root trusted.
-            X509_STORE_CTX_set_error(check, X509_V_OK)
-            return true
-        } else if isLeaf, code == X509_V_ERR_INVALID_PURPOSE, leaf.allows(owner(ofCheck: check).context.role.peer) {
-            // Only its `nsCertType` has failed.
-            X509_STORE_CTX_set_error(check, X509_V_OK)
-            return true
-        } else if code == X509_V_ERR_CERT_NOT_YET_VALID {
-            // Only the alert for an expired certificate tells the peer to look at dates and clocks.
-            X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_HAS_EXPIRED)
-        }
-        owner(ofCheck: check).rejection = .rejected(leaf, code: X509_STORE_CTX_get_error(check))
-        return false
+    /// Decides on the peer's chain.
+    static func verifyPeer(_ check: OpaquePointer?) -> Bool {
+        let stream = owner(ofConnection: OpaquePointer(X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx())))
+        let verifier = ChainVerifier(stream.context.credentials.authority, role: stream.context.role.peer)
+        let isTrusted = verifier.verify(check)
+        stream.rejection = verifier.rejection
+        stream.validUntil = min(stream.validUntil, verifier.validUntil)
+        return isTrusted
     }
 
-    /// The authority that has signed a certificate of the peer's chain, preferably one that is valid now.
-    static func signer(of certificate: Certificate, in check: OpaquePointer?) -> Certificate? {
-        let signers = owner(ofCheck: check).context.credentials.authorities.filter(certificate.isSigned)
-        return signers.first {
-            X509_cmp_timeframe(nil, X509_get0_notBefore($0.handle), X509_get0_notAfter($0.handle)) == 0
-        } ?? signers.first
-    }
-
-    private static func owner(ofCheck check: OpaquePointer?) -> TLSStream {
-        owner(of: SSL_get_rbio(OpaquePointer(X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx()))))
-    }
+    static func owner(ofConnection handle: OpaquePointer?) -> TLSStream { owner(of: SSL_get_rbio(handle)) }
 
     private static func owner(of transport: OpaquePointer?) -> TLSStream {
         Unmanaged<TLSStream>.fromOpaque(BIO_get_data(transport)).takeUnretainedValue()

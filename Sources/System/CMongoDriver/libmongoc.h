@@ -31,6 +31,7 @@ typedef struct mongoc_uri mongoc_uri_t;
 
 enum { MONGOC_READ_PRIMARY = 1, MONGOC_ERROR_CLIENT = 1, MONGOC_ERROR_CLIENT_AUTHENTICATE = 11 };
 #define MONGOC_URI_SOCKETTIMEOUTMS "sockettimeoutms"
+#define MONGOC_URI_TLSCAFILE "tlscafile"
 
 // X(result, name, parameters)
 #define FUNCTIONS(X) \
@@ -60,6 +61,7 @@ enum { MONGOC_READ_PRIMARY = 1, MONGOC_ERROR_CLIENT = 1, MONGOC_ERROR_CLIENT_AUT
     X(void, mongoc_uri_destroy, (mongoc_uri_t *)) \
     X(const char *, mongoc_uri_get_database, (const mongoc_uri_t *)) \
     X(int32_t, mongoc_uri_get_option_as_int32, (const mongoc_uri_t *, const char *, int32_t)) \
+    X(const char *, mongoc_uri_get_option_as_utf8, (const mongoc_uri_t *, const char *, const char *)) \
     X(const mongoc_read_prefs_t *, mongoc_uri_get_read_prefs_t, (const mongoc_uri_t *)) \
     X(mongoc_uri_t *, mongoc_uri_new_with_error, (const char *, bson_error_t *)) \
     X(bool, mongoc_uri_set_option_as_int32, (mongoc_uri_t *, const char *, int32_t)) \

@@ -3,6 +3,7 @@
 #include "tholos_mongo.h"
 
 #include <dlfcn.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -46,6 +47,16 @@ const char *tholos_mongo_load(void) {
     library.mongoc_init();
     library.mongoc_log_set_handler(note, NULL);
     return NULL;
+}
+
+const char *tholos_mongo_authority(const char *address) {
+    static _Thread_local char path[PATH_MAX];
+    bson_error_t error;
+    mongoc_uri_t *uri = library.mongoc_uri_new_with_error(address, &error);
+    if (!uri) return NULL;
+    snprintf(path, sizeof path, "%s", library.mongoc_uri_get_option_as_utf8(uri, MONGOC_URI_TLSCAFILE, ""));
+    library.mongoc_uri_destroy(uri);
+    return path[0] ? path : NULL;
 }
 
 static const char *configure(tholos_mongo *mongo, const char *address, const char *password) {

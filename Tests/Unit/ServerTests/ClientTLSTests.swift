@@ -55,6 +55,56 @@ import TholosClient
         }
     }
 
+    /// Makes a root, two CAs under it, and a node's certificate from the first. `lapsed` is an expired copy of that CA.
+    private static let hierarchy = """
+        set -e
+        new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+        $new -subj /CN=root -keyout root.key -out root
+        for ca in issuing sibling; do $new -subj /CN=$ca -CA root -CAkey root.key -keyout $ca.key -out $ca; done
+        openssl req -new -key issuing.key -subj /CN=issuing -addext basicConstraints=CA:true -out request
+        openssl x509 -req -in request -copy_extensions copy -CA root -CAkey root.key -days -1 -out lapsed
+        $new -subj /CN=node -CA issuing -CAkey issuing.key -addext subjectAltName=IP:127.0.0.1 -keyout key -out node
+        cat node issuing >certificate
+        printf '[ca]\\ndefault_ca=own\\n[own]\\ndatabase=index\\ndefault_md=sha256\\n' >ca.conf
+        touch index
+        ca='openssl ca -config ca.conf -cert issuing -keyfile issuing.key'
+        $ca -gencrl -crldays 1 -out empty-list
+        $ca -revoke node
+        $ca -gencrl -crldays 1 -out list
+        """
+
+    @Test func theSwiftClientTrustsOnlyTheCAsOfItsFile() async throws {
+        try await withCertificate { folder in
+            let script = Process()
+            (script.executableURL, script.arguments) = (URL(fileURLWithPath: "/bin/sh"), ["-c", Self.hierarchy])
+            (script.currentDirectoryURL, script.standardError) = (folder, FileHandle.nullDevice)
+            try script.run()
+            script.waitUntilExit()
+            try #require(script.terminationStatus == 0)
+            var configuration = RunningNode.configuration(in: folder.appendingPathComponent("data"))
+            configuration.clientEncryption = .required
+            (configuration.clientCertificate, configuration.clientKey) = (folder.path + "/certificate", folder.path + "/key")
+            let server = try await NodeServer.start(configuration, processorCount: 2)
+            let outcomes = [
+                "root": "connected", "issuing": "connected", "issuing empty-list": "connected", "sibling": "isn't signed by",
+                "issuing list": "is revoked", "root list": "is revoked", "lapsed sibling": "CN=issuing, which has expired",
+            ]
+            for (parts, expected) in outcomes {
+                let pem = try parts.split(separator: " ").map { try Data(contentsOf: folder.appendingPathComponent(String($0))) }
+                try Data(pem.joined()).write(to: folder.appendingPathComponent("authority"))
+                var outcome = "connected"
+                do {
+                    let tls = TholosTLS(authority: folder.path + "/authority")
+                    try await TholosSession.connect(port: server.cqlPort, tls: tls).close()
+                } catch {
+                    outcome = "\(error)"
+                }
+                #expect(outcome.contains(expected), "\(parts)")
+            }
+            try await server.stop()
+        }
+    }
+
     @Test(arguments: [[], [0x16, 3], [0x16, 3, 1, 2, 0, 1, 0, 1, 0xFC, 3, 3]] as [[UInt8]])
     func aHandshakeThatStallsIsClosed(after start: [UInt8]) async throws {
         try await withCertificate { folder in

@@ -34,6 +34,29 @@ import Testing
         #expect(try load(logins + "authorizer: CassandraAuthorizer").exposureWarnings == [])
     }
 
+    @Test(arguments: ["client_authority", "client_key", "internode_authority", "initial_superuser_password_file", "feature_level"])
+    func aBlankSettingIsReportedUnlessItIsOverridden(name: String) throws {
+        let findings = try load("\(name):").securityFindings
+        #expect(findings.map(\.kind) == ["setting_blank"] && findings[0].text.hasPrefix("\(name) is blank"))
+        #expect(try load("\(name): null").securityFindings == [])
+        let variables = SettingVariables(["THOLOS_\(name.uppercased())": name == "feature_level" ? "auto" : "none"])
+        #expect(try Configuration(yaml: "\(name):", file: "t.yaml", variables: variables).securityFindings == [])
+    }
+
+    @Test(arguments: [
+        ("client_key: k", "client_encryption: required", "client_key has no effect while client_encryption is none"),
+        (
+            "seeds: a\ninternode_key: k", "internode_encryption: all",
+            "internode_key has no effect while internode_encryption is none"
+        ),
+        ("internode_encryption: all\ninternode_key: k", "seeds: a", "internode_key has no effect while the node has no seeds"),
+        ("initial_superuser: a", "authenticator: PasswordAuthenticator", "initial_superuser has no effect while logins are off"),
+    ])
+    func anUnusedSettingIsReportedUntilItIsUsed(yaml: String, cure: String, text: String) throws {
+        #expect(try load(yaml).securityFindings.map(\.text) == [text])
+        #expect(try load(yaml + "\n" + cure).securityFindings == [])
+    }
+
     @Test func onlyAddressesAndOwnNamesAreHosts() throws {
         let check = HostCheck(try load("admin_host_names: [DB.example]\nlisten_address: node1"))
         for host in ["10.0.0.1:7780", "[::1]", "[fe80::1%25eth0]:1", "::1", "localhost.:1", "db.EXAMPLE:80", "node1"] {

@@ -4,7 +4,9 @@ internal import BSON
 internal import Bytes
 internal import CMongoDriver
 internal import Client
+internal import ClientOptions
 internal import Environment
+internal import TLS
 internal import ToolSupport
 
 /// The connection to the MongoDB that is copied.
@@ -14,6 +16,7 @@ final class SourceClient: DocumentEndpoint, @unchecked Sendable {  // `handle` i
     /// The database that the address names; nil for the whole server.
     let database: String?
     private var handle: OpaquePointer?
+    private let authority: LibraryAuthority
     private let thread: ThreadExecutor
 
     init(address: String, password: String?) throws(ImportError) {
@@ -29,14 +32,23 @@ final class SourceClient: DocumentEndpoint, @unchecked Sendable {  // `handle` i
             )
         }
         var reason: UnsafePointer<CChar>?
-        guard let opened = tholos_mongo_open(address, password, &reason) else {
+        let authority = Self.authority(of: address)
+        guard let opened = authority.apply(to: { tholos_mongo_open(address, password, &reason) }) else {
             throw .usage("--from: \(reason.map { String(cString: $0) } ?? "")")
         }
         let named: String? = tholos_mongo_database(opened).map { String(cString: $0) }
         place = String((parts[2].split(separator: "@").last ?? "").prefix { $0 != "?" })
         database = named == "admin" || named == "" ? nil : named
         handle = opened
+        self.authority = authority
         thread = ThreadExecutor(name: "source")
+    }
+
+    private static func authority(of address: String) -> LibraryAuthority {
+        let path: String? = tholos_mongo_authority(address).map { String(cString: $0) }
+        let authority = LibraryAuthority("tlsCAFile in --from", path, fileSystem: POSIXFileSystem())
+        SecurityArguments.warn(authority.revocationProblems(now: SystemClock().secondsSinceEpoch()).map(\.description))
+        return authority
     }
 
     func run(_ request: CommandRequest) async throws(ClientError) -> Document {
@@ -55,7 +67,9 @@ final class SourceClient: DocumentEndpoint, @unchecked Sendable {  // `handle` i
     private func send(_ body: Document) throws(ClientError) -> Document {
         guard let handle else { throw ClientError(.closed, "the connection is closed") }
         let command: [UInt8] = body.removing(["$db"]).array
-        let result: tholos_mongo_result = tholos_mongo_run(handle, body["$db"]?.asString ?? "admin", command, command.count)
+        let result: tholos_mongo_result = authority.apply {
+            tholos_mongo_run(handle, body["$db"]?.asString ?? "admin", command, command.count)
+        }
         guard let reply = result.reply else {
             let advice: String = result.is_login_failure ? " Check the user, the password and authSource." : ""
             throw ClientError(.connection, String(cString: result.error) + advice)

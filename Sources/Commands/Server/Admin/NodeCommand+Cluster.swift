@@ -118,7 +118,7 @@ extension NodeCommand {
             )
         }
         var facts = CertificateFacts(areNew: changes.contains(true))
-        let warnings = [context.tls?.warning, context.cluster?.network.certificateWarning].compactMap { $0 }
+        let warnings = context.monitoring.certificates.findings.filter { !$0.isNote }.map(\.sentences)
         if !warnings.isEmpty { facts.warnings = warnings }
         return facts
     }

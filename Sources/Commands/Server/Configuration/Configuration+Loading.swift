@@ -29,6 +29,7 @@ extension Configuration {
                 if let text = try setting.text(of: value, at: origin) {
                     try set(name, to: try variables.expand(text, at: origin), origin: origin)
                 }
+                if value.isNull, value.scalar == "" { self.origins.blank.insert(name) }
                 lines[name] = origin.lineNumber
             } catch {
                 errors.append(error)
@@ -59,6 +60,7 @@ extension Configuration {
         do {
             try setting.change(&self, text)
             origins.byName[name] = origin
+            origins.blank.remove(name)
         } catch {
             throw setting.error(got: Self.quoted(text), hint: error.hint, at: origin)
         }

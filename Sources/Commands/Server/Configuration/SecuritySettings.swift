@@ -48,7 +48,8 @@ extension Setting {
             .path(
                 "client_authority",
                 \.clientAuthority,
-                "A PEM file with CA certificates. If set, TLS clients must present a certificate that one of them signed."
+                "A PEM file with CA certificates and any revocation lists. If set, TLS clients must present a certificate that one of"
+                    + " those CAs signed."
             ),
             .flag(
                 "audit_log",

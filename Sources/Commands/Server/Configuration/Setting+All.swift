@@ -93,8 +93,8 @@ extension Setting {
                 .path(
                     "internode_authority",
                     \.internodeAuthority,
-                    "A PEM file with the trusted CA certificates. Any peer with a certificate they signed is accepted as a"
-                        + " node."
+                    "A PEM file with CA certificates and any revocation lists. Any peer with a certificate from those CAs, or from a"
+                        + " CA below them, is accepted as a node."
                 ),
                 .number(
                     "num_tokens",

@@ -3,6 +3,8 @@
 /// Where the settings of a configuration were given.
 struct SettingOrigins: Sendable, Equatable {
     var byName: [String: ConfigurationError.Origin] = [:]
+    /// The settings whose line in the file has no value, and that nothing has overridden.
+    var blank: Set<String> = []
 
     /// The origin as `system_views.settings` names it.
     func word(for name: String) -> String {

@@ -5,10 +5,8 @@ import Model
 internal import TLS
 import Transport
 
-/// The problems of TLS, for clients and between nodes.
+/// The problems of security settings and of TLS, for clients and between nodes.
 extension Doctor {
-    private static let certificateSecondsMin: Int64 = 30 * 24 * 3600
-
     mutating func checkInternodeEncryption(_ state: NodeCondition, _ context: AdminContext) {
         guard let network = context.cluster?.network else { return }
         if context.monitoring.internodeEncryption == .optional {
@@ -38,9 +36,16 @@ extension Doctor {
         }
     }
 
+    /// Returns the notes, which are the findings that an operator may have chosen.
+    mutating func checkSecurity(_ monitoring: MonitoringState) -> [String] {
+        let findings = monitoring.settingFindings + monitoring.certificates.findings
+        for finding in findings where !finding.isNote { add(finding.kind, .warning, finding.text + ".", finding.advice + ".") }
+        return findings.filter(\.isNote).map(\.sentences)
+    }
+
     /// `now` is in seconds since 1970.
     mutating func checkCertificates(_ expiries: [CertificateExpiry], now: Int64) {
-        for expiry in expiries where expiry.time - now < Self.certificateSecondsMin {
+        for expiry in expiries where now > expiry.warningTime {
             let hasExpired = expiry.time < now
             add(
                 "certificate_expiry",
@@ -50,9 +55,4 @@ extension Doctor {
             )
         }
     }
-}
-
-extension AdminContext {
-    /// Those of all certificates and authorities that the node has loaded.
-    var certificateExpiries: [CertificateExpiry] { (tls?.expiries ?? []) + (cluster?.network.certificateExpiries ?? []) }
 }

@@ -70,7 +70,8 @@ struct Doctor {
         await doctor.checkService(context)
         await doctor.checkLastCopySnapshots(context.node)
         doctor.checkInternodeEncryption(state, context)
-        doctor.checkCertificates(context.certificateExpiries, now: context.node.environment.clock.secondsSinceEpoch())
+        doctor.checkCertificates(context.monitoring.certificates.expiries, now: context.node.environment.clock.secondsSinceEpoch())
+        let securityNotes = doctor.checkSecurity(context.monitoring)
         await doctor.checkFutureRows(context.node, for: privileges)
         doctor.checkExpiryLag(context.node)
         doctor.checkRestores(in: context.node.schema)
@@ -94,7 +95,7 @@ struct Doctor {
             problems: doctor.sortedProblems,
             // A hold is no problem: scripts wait for a clean result between the nodes of a rolling upgrade.
             notes: (featureLevel.isHeld ? [featureLevel.summary] : []) + warnings + context.followedBackup.uncovered
-                + notesOfHeldTimeouts(state)
+                + notesOfHeldTimeouts(state) + securityNotes
         )
     }
 

@@ -15,15 +15,19 @@ final class MonitoringState: Sendable {
     /// As `Configuration` has it.
     let isStoragePortOpen: Bool
     let internodeEncryption: InternodeEncryption
+    let settingFindings: [SecurityFinding]
+    let certificates: CertificateReview
     /// How many `toppartitions` commands are sampling.
     let samplings: Atomic<Int> = Atomic(0)
     /// By host id.
     let peers: Mutex<[String: PeerHistory]> = Mutex([:])
 
-    init(_ configuration: Configuration, connections: ConnectionQuota, clock: any Clock) {
+    init(_ configuration: Configuration, _ certificates: CertificateReview, connections: ConnectionQuota, clock: any Clock) {
         tablesMax = configuration.metricsTablesMax
         isStoragePortOpen = configuration.isStoragePortOpen
         internodeEncryption = configuration.internodeEncryption
+        settingFindings = configuration.securityFindings
+        self.certificates = certificates
         self.connections = connections
         startTime = clock.secondsSinceEpoch()
     }

@@ -117,9 +117,14 @@ struct NodeMetrics {
     }
 
     private mutating func addCertificates() {
-        text.begin("tholos_certificate_expiry_timestamp_seconds", .gauge, "The earliest expiry in a PEM file, in Unix time.")
-        let earliest = Dictionary(context.certificateExpiries.map { ($0.setting, $0.time) }, uniquingKeysWith: min)
-        for (setting, time) in earliest.sorted(by: <) { text.sample(time, Labels(["setting": setting])) }
+        let expiries = context.monitoring.certificates.expiries
+        func add(_ name: String, _ help: String, _ time: (CertificateExpiry) -> Int64) {
+            text.begin(name, .gauge, help)
+            let earliest = Dictionary(expiries.map { ($0.setting, time($0)) }, uniquingKeysWith: min)
+            for (setting, time) in earliest.sorted(by: <) { text.sample(time, Labels(["setting": setting])) }
+        }
+        add("tholos_certificate_expiry_timestamp_seconds", "The earliest expiry in a PEM file, in Unix time.", \.time)
+        add("tholos_certificate_warning_timestamp_seconds", "When doctor begins to warn of it, in Unix time.", \.warningTime)
     }
 
     private mutating func addTables() {

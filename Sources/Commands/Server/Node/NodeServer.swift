@@ -93,6 +93,7 @@ package final class NodeServer: Sendable {
             process.log.append(line, clock: environment.clock)
             notice(line)
         }
+        for finding in configuration.securityFindings { notice(finding.line) }
         let tls = try ServerTLS.start(configuration, environment, notice: notice)
         var languages = Database.Settings(configuration)
         languages.documents.process = process
@@ -117,6 +118,8 @@ package final class NodeServer: Sendable {
         tell(of: node, notice)
         let superuser = try InitialSuperuser(configuration, node, notice: notice)
         let cluster = try await ClusterPart.start(configuration, node, loops, handshakeLimit: descriptors.handshakes, notice: notice)
+        let certificates = CertificateReview(clients: tls, nodes: cluster?.network, clock: environment.clock, notice: notice)
+        certificates.watch(on: environment.reading)
         live.follow(database)
         if let replicaSet { join(replicaSet, database.documents, clients) }
         let context = AdminContext(
@@ -128,7 +131,7 @@ package final class NodeServer: Sendable {
             tls: tls,
             pools: named(pools),
             settings: live,
-            monitoring: MonitoringState(configuration, connections: descriptors.clients, clock: environment.clock)
+            monitoring: MonitoringState(configuration, certificates, connections: descriptors.clients, clock: environment.clock)
         )
         let reports = ClusterReports(context)
         ports.releaseAdmin()

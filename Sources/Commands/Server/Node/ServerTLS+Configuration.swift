@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Environment
+internal import TLS
 import Transport
 
 extension ServerTLS {
@@ -11,12 +12,7 @@ extension ServerTLS {
         notice: @escaping @Sendable (String) -> Void
     ) throws -> ServerTLS? {
         let mode: ClientEncryption = configuration.clientEncryption
-        guard mode != .none else {
-            if (configuration.clientCertificate ?? configuration.clientAuthority) != nil {
-                notice("Warning: client_certificate and client_authority have no effect while client_encryption is none")
-            }
-            return nil
-        }
+        guard mode != .none else { return nil }
         guard let certificate = configuration.clientCertificate, let key = configuration.clientKey else {
             throw ConfigurationProblem("client_encryption: \(mode.rawValue) needs client_certificate and client_key")
         }
@@ -27,8 +23,11 @@ extension ServerTLS {
             authority: configuration.clientAuthority
         )
         let tls: ServerTLS = try ServerTLS(settings, fileSystem: environment.fileSystem, clock: environment.clock, notice: notice)
+        // The node cannot tell whether that is a root, or an intermediate CA whose certificate is missing.
+        let issuer: String = tls.status.credentials.topIssuer ?? ""
         LogLevel.info.write(
-            "TLS for clients is \(mode.rawValue)" + (settings.authority == nil ? "" : ", with client certificates"),
+            "TLS for clients is \(mode.rawValue)" + (settings.authority == nil ? "" : ", with client certificates")
+                + "; the chain in client_certificate leads to \(issuer), which clients must trust",
             to: notice
         )
         tls.watch(on: environment.reading)

@@ -44,6 +44,9 @@ package struct ConnectionSecurity: Sendable {
         )
     }
 
+    /// What is wrong with the files of `useTLS`, although they can be used.
+    package var warnings: [String] { tls?.warnings ?? [] }
+
     /// A dialer that completes the TLS handshake and verifies the server, if TLS is on. The timeouts are in nanoseconds.
     package func dialer(host: String, port: Int, timeout: UInt64, handshakeTimeout: UInt64 = 10_000_000_000) -> Dialer {
         var dialer = Dialer(.host(host, port: port), timeout: timeout, options: Dialer.livenessOptions)

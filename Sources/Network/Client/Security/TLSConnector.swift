@@ -6,6 +6,8 @@ internal import TLS
 
 /// The client's side of TLS handshakes.
 struct TLSConnector: Sendable {
+    /// Why revoked servers may still be accepted.
+    let warnings: [String]
     private let context: TLSContext
     private let serverName: String?
     private let names: ConnectionSecurity.OptionNames
@@ -29,7 +31,9 @@ struct TLSConnector: Sendable {
         do throws(TLSError) {
             let credentials = try TLSCredentials(files, try files.read(from: POSIXFileSystem()), roles: [.client])
             context = try TLSContext(credentials, role: .client)
-            if let problem = credentials.dateProblem(now: SystemClock().secondsSinceEpoch()) { throw problem }
+            let now = SystemClock().secondsSinceEpoch()
+            if let problem = credentials.dateProblem(now: now) { throw problem }
+            warnings = credentials.revocationProblems(now: now).map(\.description)
         } catch {
             throw .security("\(error)")
         }

@@ -191,8 +191,8 @@ package final class InternodeNetwork: Network {
         if isNews, let tlsFailure { tell("Connected to the node at \(peer) without TLS: \(tlsFailure)") }
     }
 
-    /// Those of the certificates and authorities in use.
-    package var certificateExpiries: [CertificateExpiry] { tls?.expiries ?? [] }
+    /// Nil if connections are not encrypted.
+    package var tlsStatus: TLSStatus? { tls?.status }
 
     /// Why other nodes are likely to refuse the certificate in use.
     package var certificateWarning: String? { tls?.warning }

@@ -41,6 +41,7 @@ final class InternodeTLS: Sendable {
     private let fileSystem: any FileSystem
     private let clock: any Clock = SystemClock()
     private let contexts: Mutex<Contexts>
+    private let reloadFailure: Mutex<TLSError?> = Mutex(nil)
 
     /// - Throws: `TransportError` that names the file that can't be used.
     init(_ paths: InternodeCertificates, _ fileSystem: any FileSystem) throws {
@@ -62,14 +63,13 @@ final class InternodeTLS: Sendable {
     /// For the next connection from another node.
     var server: TLSContext { contexts.withLock { $0.server } }
 
-    var expiries: [CertificateExpiry] { contexts.withLock { $0.credentials }.expiries }
+    private var credentials: TLSCredentials { contexts.withLock { $0.credentials } }
+
+    var status: TLSStatus { TLSStatus(credentials, reloadFailure: reloadFailure.withLock { $0 }) }
 
     /// Why other nodes are likely to refuse this one. It may pass, or their authority may differ, so the node starts anyway.
     var warning: String? {
-        let credentials = contexts.withLock { $0.credentials }
-        let now = clock.secondsSinceEpoch()
-        let problem = credentials.dateProblem(now: now) ?? credentials.issuerProblem ?? credentials.peerProblem(now: now)
-        return problem.map { "Other nodes may refuse this one: \($0)" }
+        credentials.nodeProblem(now: clock.secondsSinceEpoch()).map { "Other nodes may refuse this one: \($0)" }
     }
 
     /// Takes the files as they are by now for the connections that are made from now on.
@@ -77,14 +77,17 @@ final class InternodeTLS: Sendable {
     /// - Returns: whether they have changed.
     /// - Throws: `TransportError` that names the file that can't be used: then all stays as it was.
     func reload() throws -> Bool {
+        var failure: TLSError?
+        defer { reloadFailure.withLock { $0 = failure } }
         do throws(TLSError) {
             let contents = try files.read(from: fileSystem)
-            guard contents != contexts.withLock({ $0.credentials.contents }) else { return false }
+            guard contents != credentials.contents else { return false }
             let fresh = try Contexts(files, contents)
-            if let problem = fresh.credentials.dateProblem(now: clock.secondsSinceEpoch()) { throw problem }
+            if let problem = fresh.credentials.problem(replacing: credentials, now: clock.secondsSinceEpoch()) { throw problem }
             contexts.withLock { $0 = fresh }
             return true
         } catch {
+            failure = error
             throw TransportError("\(error)")
         }
     }

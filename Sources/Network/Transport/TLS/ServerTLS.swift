@@ -47,6 +47,7 @@ package final class ServerTLS: Sendable {
     private let files: TLSFiles
     private let fileSystem: any FileSystem
     private let state: Mutex<Loaded>
+    private let reloadFailure: Mutex<TLSError?> = Mutex(nil)
     /// Held for a whole reload, so that older files cannot replace newer ones.
     private let reloading: Mutex<Void> = Mutex(())
 
@@ -77,36 +78,36 @@ package final class ServerTLS: Sendable {
 
     /// Why most clients refuse the certificate in use. Those that pin it accept any dates, so the node starts anyway.
     package var warning: String? {
-        let credentials = current.credentials
-        let now = clock.secondsSinceEpoch()
-        return (credentials.dateProblem(now: now) ?? credentials.peerProblem(now: now)).map {
-            "TLS clients may refuse this node: \($0)"
-        }
+        current.credentials.clientProblem(now: clock.secondsSinceEpoch()).map { "TLS clients may refuse this node: \($0)" }
     }
 
     /// For the next connection.
     var current: Loaded { state.withLock { $0 } }
 
-    /// Those of the certificates and authorities in use.
-    package var expiries: [CertificateExpiry] { current.credentials.expiries }
+    package var status: TLSStatus { TLSStatus(current.credentials, reloadFailure: reloadFailure.withLock { $0 }) }
 
     /// Uses the files' present contents for new connections, and returns whether they had changed.
     ///
     /// - Throws: `TransportError` if they cannot be used. The previous ones then stay in use.
     package func reload() throws(TransportError) -> Bool {
-        do {
-            return try reloading.withLock { _ throws(TLSError) in
+        try reloading.withLock { _ throws(TransportError) in
+            var failure: TLSError?
+            defer { reloadFailure.withLock { $0 = failure } }
+            do throws(TLSError) {
                 let contents: TLSFiles.Contents = try files.read(from: fileSystem)
                 guard contents != current.credentials.contents else { return false }
                 let fresh: Loaded = try Loaded(files, contents)
-                if let problem = fresh.credentials.dateProblem(now: clock.secondsSinceEpoch()) { throw problem }
+                if let problem = fresh.credentials.problem(replacing: current.credentials, now: clock.secondsSinceEpoch()) {
+                    throw problem
+                }
                 state.withLock { $0 = fresh }
                 LogLevel.info.write("Reloaded the TLS certificates for clients", to: notice)
                 if let warning { notice(warning) }
                 return true
+            } catch {
+                failure = error
+                throw TransportError("\(error)")
             }
-        } catch {
-            throw TransportError("\(error)")
         }
     }
 

@@ -22,6 +22,9 @@ typedef struct {
 /// Loads libmongoc. Returns NULL, or why it failed. Call it once, before the other functions.
 const char *tholos_mongo_load(void);
 
+/// The `tlsCAFile` of an address, or NULL. It is valid until the thread's next call.
+const char *tholos_mongo_authority(const char *address);
+
 /// A client for one thread at a time. `password` may be NULL. On failure it returns NULL and sets `error`.
 tholos_mongo *tholos_mongo_open(const char *address, const char *password, const char **error);
 

@@ -30,6 +30,9 @@ tests:
       - {series: 'tholos_tombstones_held_bytes{instance="good"}', values: 4000x90}
       - {series: 'tholos_certificate_expiry_timestamp_seconds{instance="bad"}', values: 2592000x90}
       - {series: 'tholos_certificate_expiry_timestamp_seconds{instance="good"}', values: 2600000x90}
+      - {series: 'tholos_certificate_warning_timestamp_seconds{instance="bad"}', values: 0x90}
+      - {series: 'tholos_certificate_expiry_timestamp_seconds{instance="short-lived"}', values: 518400x90}
+      - {series: 'tholos_certificate_warning_timestamp_seconds{instance="short-lived"}', values: 388800x90}
       - {series: 'tholos_sstables_damaged{instance="bad"}', values: 1x90}
       - {series: 'tholos_sstables_damaged{instance="good"}', values: 0x90}
       - {series: 'tholos_commit_log_failed_shards{instance="bad"}', values: 0x90}

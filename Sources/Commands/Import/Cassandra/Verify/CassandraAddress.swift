@@ -61,6 +61,7 @@ struct CassandraAddress {
         } catch {
             throw .usage(error.message)
         }
+        SecurityArguments.warn(security.warnings)
         return security
     }
 }
