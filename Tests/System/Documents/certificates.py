@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Makes certificates with the openssl command."""
 
+import shutil
 import ssl
 import subprocess
+import time
 
 P256 = "ec -pkeyopt ec_paramgen_curve:P-256"
 P521 = "ec -pkeyopt ec_paramgen_curve:P-521"
@@ -25,6 +27,18 @@ commonName = supplied
 """
 
 
+def from_now(start, end):
+    """The dates for a certificate, from two numbers of seconds."""
+    return tuple(time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + seconds)) for seconds in (start, end))
+
+
+def bundle(file, *parts):
+    """Joins PEM files. The result appears at once, since a node may be reading it."""
+    new = file.with_suffix(".new")
+    new.write_bytes(b"".join(part.read_bytes() for part in parts))
+    return new.replace(file)
+
+
 class Authority:
     """A CA in a folder of its own. `file` is its certificate."""
 
@@ -39,15 +53,32 @@ class Authority:
     def openssl(self, arguments):
         subprocess.run(["openssl", *arguments.split()], cwd=self.folder, check=True, capture_output=True)
 
-    def issue(self, name, names="IP:127.0.0.1", key=P256, usage=None, dates=CURRENT, digest="sha256"):
+    def issue(self, name, names="IP:127.0.0.1", key=P256, usage=None, dates=CURRENT, digest="sha256", more=()):
         """Returns the files of a new certificate and its key."""
         extensions = f"-addext subjectAltName={names}" + (f" -addext extendedKeyUsage={usage}" if usage else "")
+        extensions += "".join(f" -addext {extension}" for extension in more)
         self.openssl(f"req -newkey {key} -nodes -subj /CN={name} {extensions} -keyout {name}.key -out {name}.csr")
         self.openssl(
             f"ca -batch -notext -config ca.conf -cert ca.pem -keyfile ca.key -startdate {dates[0]} -enddate {dates[1]}"
             f" -md {digest} -in {name}.csr -out {name}.pem"
         )
         return self.folder / f"{name}.pem", self.folder / f"{name}.key"
+
+    def subordinate(self, name, more=("basicConstraints=critical,CA:true",), **options):
+        """A CA that this one has signed."""
+        made = Authority(self.folder / name)
+        for file in self.issue(name, more=more, **options):
+            shutil.copy(file, made.file.with_suffix(file.suffix))
+        return made
+
+    def revocation_list(self, name, *revoked, dates=CURRENT):
+        """Returns the file of a list with just these certificates."""
+        (self.folder / "index.txt").write_text("")
+        own = "ca -config ca.conf -cert ca.pem -keyfile ca.key"
+        for certificate in revoked:
+            self.openssl(f"{own} -revoke {certificate}")
+        self.openssl(f"{own} -gencrl -crl_lastupdate {dates[0]} -crl_nextupdate {dates[1]} -out {name}.crl")
+        return self.folder / f"{name}.crl"
 
     def context(self, identity=None):
         """For a client that trusts this authority."""
