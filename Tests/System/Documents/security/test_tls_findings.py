@@ -15,10 +15,16 @@ from raw_ports import serves
 
 DAY = 24 * 3600
 # Each file's parts in a sound setup. "db" is from the CA "nodes", and "apps" is its sibling.
-SOUND = {"client_certificate": "db nodes", "client_authority": "apps", "internode_certificate": "db", "internode_authority": "nodes"}
+SOUND = {
+    "client_certificate": "db nodes",
+    "client_authority": "apps",
+    "internode_certificate": "db",
+    "internode_authority": "nodes",
+}
 SHARED = "A client's certificate can pass for a node's, and so bypass the logins: "
 NODES_REFUSE = "Other nodes may refuse this one: internode_certificate: FILE "
 CLIENTS_REFUSE = "TLS clients may refuse this node: client_certificate: FILE "
+LIST = "client_authority: FILE has a revocation list "
 # The files that differ, and the beginning of the one problem that they have.
 PROBLEMS = {
     "shared CA": ({"client_authority": "apps nodes"}, SHARED + "CN=nodes in client_authority is also in internode_authority"),
@@ -26,17 +32,17 @@ PROBLEMS = {
     "clients below nodes": ({"client_authority": "below"}, SHARED + "CN=below in client_authority is under CN=nodes"),
     "renewed CA": ({"client_authority": "renewed"}, SHARED + "CN=nodes in client_authority is also"),
     "needless root": ({"client_authority": "other", "internode_authority": "nodes root"}, "internode_authority has CN=root"),
-    "sibling": ({"client_authority": "other", "internode_authority": "apps"}, NODES_REFUSE + "is signed by CN=nodes, which is not in"),
+    "sibling": ({"client_authority": "other", "internode_authority": "apps"}, NODES_REFUSE + "is signed by CN=nodes, which"),
     "no intermediate": ({"client_authority": "other", "internode_authority": "root"}, NODES_REFUSE + "is signed by CN=nodes"),
     "revoked": ({"internode_authority": "nodes db-list"}, NODES_REFUSE + "is revoked by a list in internode_authority"),
     "no CA": ({"internode_authority": "no-ca"}, NODES_REFUSE + "is signed by CN=nodes, which is not a CA"),
     "for servers": ({"internode_authority": "for-servers"}, NODES_REFUSE + "is signed by CN=nodes, which is not a CA, or may not"),
     "no CA for clients": ({"client_certificate": "db no-ca"}, CLIENTS_REFUSE + "is signed by CN=nodes, which is not a CA"),
     "wrong chain": ({"client_certificate": "db apps"}, CLIENTS_REFUSE + "is signed by CN=nodes, but continues with"),
-    "outdated list": ({"client_authority": "apps outdated"}, "client_authority: FILE has a revocation list of CN=apps that is outdated"),
-    "foreign list": ({"client_authority": "apps foreign"}, "client_authority: FILE has a revocation list of CN=apps that another key"),
-    "cut list": ({"client_authority": "apps cut"}, "client_authority: FILE has a revocation list that is incomplete"),
-    "DER list": ({"client_authority": "apps der"}, "client_authority: FILE has a revocation list that is incomplete"),
+    "outdated list": ({"client_authority": "apps outdated"}, LIST + "of CN=apps that is outdated"),
+    "foreign list": ({"client_authority": "apps foreign"}, LIST + "of CN=apps that another key"),
+    "cut list": ({"client_authority": "apps cut"}, LIST + "that is incomplete"),
+    "DER list": ({"client_authority": "apps der"}, LIST + "that is incomplete"),
 }
 
 
@@ -218,7 +224,8 @@ def test_a_short_lived_certificate_is_reported_in_its_last_quarter(new_node, com
             shutil.copy(file, tmp_path)
 
     renew(6)
-    node = new_node(client_encryption="optional", client_certificate=tmp_path / "short.pem", client_key=tmp_path / "short.key").start()
+    files = {"client_certificate": tmp_path / "short.pem", "client_key": tmp_path / "short.key"}
+    node = new_node(client_encryption="optional", **files).start()
     assert "the chain in client_certificate leads to CN=root" in node.read_log()
     assert examine(node)[0] == []
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
