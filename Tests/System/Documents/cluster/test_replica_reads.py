@@ -278,3 +278,16 @@ def test_cql_aggregates_stay_on_replicas(node, cluster):
                     run(replicated, text, ConsistencyLevel.ONE)
         for text in [SELECTS[3], SELECTS[1], SELECTS[0]]:
             assert run(replicated, text) == run(alone, text), text
+
+
+def test_the_first_rows_of_named_partitions_cost_little_more_than_naming_them(cluster):
+    with keyspace(cluster[0], "latest", 2) as session:
+        noise, partitions = random.Random(1), tuple(range(20))
+        for p in partitions:
+            rows = [f"INSERT INTO t (p, c, d, note) VALUES ({p}, 0, {d}, '{noise.randbytes(2000).hex()}');" for d in range(20)]
+            run(session, f"BEGIN UNLOGGED BATCH {' '.join(rows)} APPLY BATCH")
+        limited, named = (
+            f"SELECT * FROM latest.t WHERE p IN {partitions} {end}" for end in ("PER PARTITION LIMIT 1", "AND c = 0 AND d = 0")
+        )
+        assert run(session, limited) == run(session, named)
+        assert bytes_through_each(cluster, limited) < 4 * bytes_through_each(cluster, named)

@@ -196,7 +196,9 @@ extension SelectExecution {
         // Of what replicas send most is wanted; if it turns out otherwise, more is asked for. Without conditions that is where
         // one of them hasn't heard of the deletions of many rows: each stretch ends with the few that it was asked for.
         if isFiltered || rowCount == 0 { wanted = min(wanted << min(2 * stretchCount, 12), Self.stretchRowsMax - 1) }
-        if perPartitionLimit < wanted { wanted = max(perPartitionLimit, 16, min(rowsWantedOfPartitions, wanted)) }
+        // A named partition needs no spare rows, unless a filter drops some or a second stretch would fail the read.
+        let floor = plan.restrictions.namesPartitions && !isFiltered && !readsAtomically ? 0 : 16
+        if perPartitionLimit < wanted { wanted = max(perPartitionLimit, floor, min(rowsWantedOfPartitions, wanted)) }
         // So it may be where rows were found before, and the last one of the page is looked for, or the one behind it.
         return max(wanted + 1, 1 << min(2 * vainStretchCount, 12))
     }
