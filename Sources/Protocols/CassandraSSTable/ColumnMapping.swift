@@ -13,9 +13,11 @@ package struct LoadDestination: Sendable {
     package private(set) var droppedInSource: Set<String> = []
     /// Whether columns that the table lacks are skipped instead of refused.
     package let ignoresUnknown: Bool
+    let valueOrder: ValueOrder
 
-    package init(table: TableSchema, ignoresUnknown: Bool = false) {
+    package init(table: TableSchema, ignoresUnknown: Bool = false, valueOrder: ValueOrder = .unchanged) {
         self.table = table
+        self.valueOrder = valueOrder
         self.ignoresUnknown = ignoresUnknown
         dropTimes = Dictionary(table.droppedColumns.map { ($0.name, $0.droppedTime) }, uniquingKeysWith: max)
     }
@@ -44,11 +46,13 @@ final class ColumnMapping {
     let fixedLength: Int?
     let target: Target
     let dropTime: Int64
+    let sorters: ValueOrder.Column?
     var skippedCellCount: Int = 0
 
-    init(_ column: SerializationHeader.Column, _ target: Target, type: CQLType?, dropTime: Int64?) {
+    init(_ column: SerializationHeader.Column, _ target: Target, type: CQLType?, dropTime: Int64?, order: ValueOrder) {
         name = column.name
         self.type = type ?? column.type.type
+        sorters = type.flatMap(order.column)
         isComplex = column.type.isComplex
         fixedLength = column.type.fixedLength
         self.target = target
@@ -120,7 +124,7 @@ struct TableMapping {
             }
             let target = target(of: column, kind, existing, wasDropped: dropTime != nil)
             if case .refused(let problem) = target, dropTime == nil { problems.append(problem) }
-            mappings.append(ColumnMapping(column, target, type: existing?.type, dropTime: dropTime))
+            mappings.append(ColumnMapping(column, target, type: existing?.type, dropTime: dropTime, order: destination.valueOrder))
         }
         return mappings.filter { !$0.isComplex } + mappings.filter(\.isComplex)
     }

@@ -42,6 +42,8 @@ final class RowDecoder {
     private var unsorted: ByteWriter = ByteWriter()
     private var cells: [Cell] = []
     private var path: ByteWriter = ByteWriter()
+    private var sortedPath: ByteWriter = ByteWriter()
+    private var sortedValue: ByteWriter = ByteWriter()
     private var isPresent: [Bool] = []
 
     init(_ header: SerializationHeader) { self.header = header }
@@ -168,6 +170,7 @@ final class RowDecoder {
                 }
                 return
             }
+            if let sorters = column.sorters { sort(&cell, with: sorters) }
             let key = cell.path
             if cell.flags.contains(.path) {
                 try convert(path: cell.path, of: column, reader)
@@ -177,6 +180,20 @@ final class RowDecoder {
             if cell.flags.contains(.path), cell.flags.hasValue, let type = column.type.pathType {
                 OriginalKey.append(key, type: type, after: cell, base: base, to: &unsorted)
             }
+        }
+    }
+
+    /// The cell is valid until the next call.
+    private func sort(_ cell: inout Cell, with sorters: ValueOrder.Column) {
+        if cell.flags.hasValue, let sorted = sorters.sorter(ofValueAt: cell.path)?(cell.value) {
+            sortedValue.removeAll()
+            sortedValue.append(sorted)
+            cell.value = sortedValue.view
+        }
+        if cell.flags.contains(.path), let sorted = sorters.path?(cell.path) {
+            sortedPath.removeAll()
+            sortedPath.append(sorted)
+            cell.path = sortedPath.view
         }
     }
 

@@ -34,16 +34,25 @@ package final class SSTableScanner {
     private(set) var order: ByteWriter = ByteWriter()
     /// The uncompressed offset of the entry; after the last one, the length of the data.
     private(set) var entryOffset: Int = 0
+    /// Whether `ValueOrder` has changed a clustering key so far, and so moved a row within its partition.
+    package private(set) var hasMovedRow: Bool = false
+    /// Whether a range deletion so far has ended between two values of a column that `ValueOrder` sorts.
+    ///
+    /// A moved row may enter or leave such a range.
+    package private(set) var hasRangeOfSortedValues: Bool = false
 
     private let table: TableSchema
     private let header: SerializationHeader
     private let mapping: TableMapping
     private let clusteringLengths: [Int?]
+    private let partitionSorters: [ValueOrder.Sorter?]
+    private let clusteringSorters: [ValueOrder.Sorter?]
     private let stream: DataStream
     private let rows: RowDecoder
     private var previousOrder: ByteWriter = ByteWriter()
     private var openRangeStart: ByteWriter = ByteWriter()
     private var openRange: Deletion?
+    private var opensAtSortedValue: Bool = false
     /// The clustering values of the entry that its key does not decode to, by column id.
     private var originalKeys: [UInt32: [UInt8]] = [:]
     /// How many bytes of `key` and `order` are the partition's; nil between partitions.
@@ -69,6 +78,8 @@ package final class SSTableScanner {
         self.partitioner = partitioner
         mapping = try TableMapping(sstable, header, destination)
         clusteringLengths = header.clustering.map(\.fixedLength)
+        partitionSorters = destination.table.partitionKey.map { destination.valueOrder.sorter($0.type) }
+        clusteringSorters = destination.table.clustering.map { destination.valueOrder.sorter($0.type) }
         rows = RowDecoder(header)
     }
 
@@ -186,7 +197,11 @@ package final class SSTableScanner {
         entry = .partition
         let partitionKey = try stream.read(try stream.readInteger(UInt16.self))
         key.removeAll()
-        Key.appendPartition(partitionKey, to: &key)
+        if let sorted = sorted(partitionKey: partitionKey) {
+            sorted.withView { Key.appendPartition($0, to: &key) }
+        } else {
+            Key.appendPartition(partitionKey, to: &key)
+        }
         partitioner.appendOrder(of: partitionKey, to: &order)
         partitionLengths = (key.count, order.count)
         append(Key.partitionDeletion)
@@ -200,6 +215,19 @@ package final class SSTableScanner {
             localTime = first == 0x80 ? 0 : try stream.readInteger(UInt32.self)
         }
         deletion = timestamp == .min ? nil : Deletion(timestamp: timestamp, localTime: Int64(localTime))
+    }
+
+    /// Nil if the key needs no sorting, or is malformed.
+    private func sorted(partitionKey: ByteView) -> [UInt8]? {
+        guard partitionSorters.contains(where: { $0 != nil }),
+            let parts = try? Key.splitPartitionKey(partitionKey, count: partitionSorters.count)
+        else { return nil }
+        let values = zip(parts, partitionSorters).map { part, sorter in sorter?(part) ?? part.array }
+        guard values.count > 1 else { return values[0] }
+        guard parts.reduce(0, { $0 + $1.count + 3 }) == partitionKey.count else { return nil }
+        var sorted = ByteWriter()
+        for value in values { value.withView { Key.appendCompositePart($0, to: &sorted) } }
+        return sorted.array
     }
 
     /// Returns false at the end of the partition.
@@ -249,6 +277,14 @@ package final class SSTableScanner {
         }
         try readClustering(count: count)
         append(kind <= 2 ? Key.endBefore : Key.endAfter)
+        let isAtSortedValue = count > 0 && clusteringSorters[count - 1] != nil
+        // The deletion of one value with all its rows moves with them.
+        if closes, isAtSortedValue || opensAtSortedValue,
+            !key.view.prefix(key.count - 1).equals(openRangeStart.view.prefix(openRangeStart.count - 1))
+        {
+            hasRangeOfSortedValues = true
+        }
+        opensAtSortedValue = isAtSortedValue
         closedRanges.removeAll()
         try readBody { (reader) throws(MalformedBytes) in
             if let openRange {
@@ -281,14 +317,22 @@ package final class SSTableScanner {
                 throw refusal("a row has no value for \(column.name), which Tholos requires")
             }
             if let reason = column.type.validate(component) { throw refusal("column \(column.name): \(reason)") }
-            if column.type.hasDecimal, column.type.canonical(component) != component.array {
-                originalKeys[column.id] = component.array
-            }
             let start = key.count
             Key.appendComponent(component, type: column.type, descending: column.isDescending, to: &key)
             // Cassandra sorts the empty value of a descending column last, and Tholos sorts it first.
             let isLast = column.isDescending && key.view[start] == Key.componentEmpty
             if isLast { order.append(ClusteringRange.emptyLast) } else { order.append(key.view.dropFirst(start)) }
+            let sorted = clusteringSorters[index]?(component)
+            if let sorted, sorted != component.array {
+                hasMovedRow = true
+                key.truncate(to: start)
+                sorted.withView { Key.appendComponent($0, type: column.type, descending: column.isDescending, to: &key) }
+            }
+            if column.type.hasDecimal, case let written = sorted ?? component.array,
+                written.withView(column.type.canonical) != written
+            {
+                originalKeys[column.id] = written
+            }
         }
     }
 

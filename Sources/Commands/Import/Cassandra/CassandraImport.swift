@@ -2,6 +2,7 @@
 
 internal import Assembly
 internal import Bytes
+internal import CQL
 internal import CassandraSSTable
 internal import Client
 internal import Environment
@@ -103,7 +104,11 @@ struct CassandraImport {
 
     func run(_ finder: SSTableFinder, _ connection: BulkConnection) async throws(ImportError) {
         let start = now
-        var destination = LoadDestination(table: try await connection.schema(), ignoresUnknown: options.ignoreUnknown)
+        var destination = LoadDestination(
+            table: try await connection.schema(),
+            ignoresUnknown: options.ignoreUnknown,
+            valueOrder: ValueOrder { $0.sorter }
+        )
         // The node refuses too, but only after all files are verified, and not in a dry run.
         guard !destination.table.options.isTracked else {
             throw .failure(
@@ -231,6 +236,7 @@ struct CassandraImport {
         var skipped: [String: Int] = [:]
         var warnings: [String] = []
         var refusedCount = 0
+        var (hasMovedRow, hasRangeOfSortedValues) = (false, false)
         for sstable in sstables {
             let scanner = try scanner(sstable, destination)
             let verifier = SSTableVerifier(scanner, table: destination.table)
@@ -248,6 +254,8 @@ struct CassandraImport {
             }
             (rows, bytes) = (rows + verifier.rowCount, bytes + scanner.size)
             skipped.merge(scanner.skippedCellCounts, uniquingKeysWith: +)
+            hasMovedRow = hasMovedRow || scanner.hasMovedRow
+            hasRangeOfSortedValues = hasRangeOfSortedValues || scanner.hasRangeOfSortedValues
             if !scanner.hasChecksums {
                 warnings.append("Warning: \(sstable.dataPath) has no CRC.db or Digest.crc32 to verify it with")
             }
@@ -257,6 +265,12 @@ struct CassandraImport {
             throw .failure(
                 "\(Text.count(refusedCount, "partition")) cannot be loaded; correct or delete each in Cassandra, compact, and take a "
                     + "new snapshot\(Self.nothingWritten)"
+            )
+        }
+        guard !(hasMovedRow && hasRangeOfSortedValues) else {
+            throw .failure(
+                "a clustering column of \(options.table) has unsorted sets or maps, which Tholos sorts, so the range deletions on "
+                    + "that column would cover other rows; move this table as CSV\(Self.nothingWritten)"
             )
         }
         warnings.forEach(output.line)
