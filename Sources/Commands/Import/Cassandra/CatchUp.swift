@@ -239,13 +239,14 @@ struct CatchUp {
     /// Decides `continuity`, and advances the remembered time if it is unbroken (invariant 3).
     private mutating func compareTimes(of snapshots: [SnapshotFolder], grace: Int) {
         let times = snapshots.compactMap(\.time)
-        let effect =
-            "the table may have rows that were deleted in between; for an exact copy, TRUNCATE it and import one whole snapshot"
         guard let previous = begun.snapshotTime, let oldest = times.min(), times.count == snapshots.count else {
             continuity = .unknown
             completed.snapshotTime = begun.snapshotTime ?? times.min()
+            // The rows of dual writes may be nowhere in these files, so a TRUNCATE would lose them.
             return warnings.append(
-                "the table already has data. If that is more than gc_grace_seconds (\(grace.grouped)) older than these files, \(effect)"
+                "the table already has data. With dual writes that is expected: keep it, and run --repair after the last import. "
+                    + "Without them, it is an earlier copy. If that is more than gc_grace_seconds (\(grace.grouped)) older "
+                    + "than these files, rows that were deleted in between may stay; --repair removes them"
             )
         }
         guard oldest != previous else { return }
@@ -257,7 +258,8 @@ struct CatchUp {
         // The remembered time stays, because no later snapshot has the purged tombstones either.
         warnings.append(
             "this snapshot is of \(Self.text(late)), and the table has one of \(Self.text(previous)). "
-                + "They are more than gc_grace_seconds (\(grace.grouped)) apart, so \(effect)"
+                + "They are more than gc_grace_seconds (\(grace.grouped)) apart, so the table may have rows that were deleted in "
+                + "between; for an exact copy, TRUNCATE it and import one whole snapshot"
         )
     }
 
