@@ -50,6 +50,7 @@ extension ImportCommand {
               tholos import --host db1 node1/shop node2/shop node3/shop
               tholos import --host db1 --from cassandra://cassandra1/shop --verify
               tholos import --host db1 --from cassandra://cassandra1/shop --repair
+              tholos import --host db1 --undo repair-20270305T141500123.undo
               tholos import --host db1 dump/
               tholos import --host db1 --from mongodb://mongo1,mongo2 --follow
 

@@ -45,7 +45,9 @@ struct BulkConnection: Sendable {
         }
     }
 
-    func schema() async throws(ImportError) -> TableSchema {
+    func schema() async throws(ImportError) -> TableSchema { try await Self.schema(of: table, connection) }
+
+    static func schema(of table: TableName, _ connection: DatabaseConnection) async throws(ImportError) -> TableSchema {
         let result: StatementResult
         do throws(ClientError) {
             result = try await connection.query("BULK DESCRIBE \(table.cql)")

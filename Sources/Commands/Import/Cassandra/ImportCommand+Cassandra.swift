@@ -4,23 +4,25 @@ internal import Client
 internal import ClientOptions
 internal import Environment
 internal import Model
+internal import TextFormat
 internal import ToolSupport
 
 extension ImportCommand {
     private static let moveOptions: Set<Substring> = targetOptions.subtracting(["--documents", "--document-port"])
         .union(["--port", "--consistency", "--rate", "--resume", "--fresh", "--exclude", "--in-flight"])
 
-    /// Compares a running Cassandra or loads whole keyspaces, and returns the exit code; nil if the arguments ask for neither.
+    /// Compares a running Cassandra, undoes a repair or loads keyspaces. Returns the exit code; nil if none is asked for.
     ///
     /// `words` is the command line, which tells the options that were given from their defaults.
     func moveFromCassandra(words: [String], _ output: ImportOutput) async throws(ImportError) -> Int32? {
         let given = words.prefix { $0 != "--" }.filter { $0.hasPrefix("--") }.map { $0.prefix { $0 != "=" } }
-        if migration.from?.hasPrefix(CassandraAddress.scheme) != true,
+        if migration.comparison.undo == nil, migration.from?.hasPrefix(CassandraAddress.scheme) != true,
             let option = given.first(where: ComparisonArguments.names.contains)
         {
             throw .usage("\(option) needs --from cassandra://HOST")
         }
         do {
+            if let path = migration.comparison.undo { return try await undo(path, given: given, output) }
             if let from = migration.from {
                 return from.hasPrefix(CassandraAddress.scheme) ? try await verify(from, given: given, output) : nil
             }
@@ -62,9 +64,13 @@ extension ImportCommand {
         var own = ComparisonArguments.names.union([
             "--from", "--from-password-file", "--verify", "--no-users", "--skip-unsupported",
         ])
-        if repairs { own.insert("--dry-run") }
-        var options = try options(for: "--from cassandra://", given: given, own: own)
-        guard !repairs || [.localQuorum, .quorum, .eachQuorum, .all].contains(options.writes.consistency) else {
+        if repairs { own.insert("--dry-run") } else { own.subtract(["--force", "--undo-folder"]) }
+        var options = try options(
+            for: repairs ? "--from cassandra://" : "--from cassandra:// without --repair",
+            given: given,
+            own: own
+        )
+        guard !repairs || options.readsQuorum else {
             throw ImportError.usage(
                 "--repair at \(options.writes.consistency) would delete rows that one replica lacks; use a quorum or ALL"
             )
@@ -72,10 +78,46 @@ extension ImportCommand {
         guard migration.comparison.keys == nil || resume == nil else {
             throw ImportError.usage("--resume does not apply to --keys, which always checks all its keys")
         }
+        if let folder = migration.comparison.undoFolder, try POSIXFileSystem().kind(folder) != .directory {
+            throw ImportError.usage("--undo-folder: there is no folder \(folder)")
+        }
         if !given.contains("--in-flight") { options.batchesInFlight = CassandraVerification.defaultParallelism }
         let job = Migration(self, environment: .system(), output: output)
         let address = try CassandraAddress(from, password: job.sourcePassword())
         return try await CassandraVerification.run(from: address, to: targetSettings(), options, job)
+    }
+
+    private func undo(_ path: String, given: [Substring], _ output: ImportOutput) async throws -> Int32 {
+        guard table.isEmpty else { throw ImportError.usage("--undo takes one file and no table; --exclude leaves out a table") }
+        if let option = given.first(where: { $0 == "--resume" || $0 == "--fresh" }) {
+            throw ImportError.usage("\(option) does not apply to --undo")
+        }
+        var options = try options(for: "--undo", given: given, own: ["--undo", "--force", "--dry-run"])
+        guard options.readsQuorum else {
+            throw ImportError.usage("--undo at \(options.writes.consistency) could overlook later writes; use a quorum or ALL")
+        }
+        if !given.contains("--in-flight") { options.batchesInFlight = CassandraVerification.defaultParallelism }
+        return try await RepairUndo.run(
+            path,
+            on: targetSettings(),
+            options,
+            Migration(self, environment: .system(), output: output)
+        )
+    }
+
+    /// Where a repair saves what it changes. By default, that is a folder to which the command writes anyway.
+    var undoFolder: String {
+        migration.comparison.undoFolder ?? (migration.comparison.saveKeys ?? resume).flatMap(FilePath.parent) ?? "."
+    }
+
+    /// The line with the command that undoes a repair of this target.
+    func undoAdvice(for path: String) -> String {
+        let place: KeyValuePairs<String, String?> = [
+            "--embedded": embedded.map(InputStore.resolved), "--host": host, "--port": port?.description,
+            "--consistency": writes.consistency,
+        ]
+        let words = place.flatMap { option, value in value.map { [option, $0] } ?? [] } + security.words
+        return "to undo this run: tholos import \(ShellWords.joined(words + ["--undo", InputStore.resolved(path)]))"
     }
 
     /// The options, with all arguments as `files` and a placeholder as `table`.
@@ -98,4 +140,8 @@ extension ImportCommand {
             throw .usage(error.message)
         }
     }
+}
+
+extension ImportOptions {
+    fileprivate var readsQuorum: Bool { [.localQuorum, .quorum, .eachQuorum, .all].contains(writes.consistency) }
 }

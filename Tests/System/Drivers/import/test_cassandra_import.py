@@ -10,12 +10,15 @@ import shutil
 import struct
 import subprocess
 import time
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cassandra import InvalidRequest
 from cassandra_fixtures import EXPECTED, FIXTURES, MOVES, definitions, rows
+from dual_writes import collection, fields
 from nodes import BINARY, wait_for
+from sstable_writer import range_deletion, row_entry, write_sstable
 
 VECTORS = os.environ.get("THOLOS_TEST_VECTORS")
 
@@ -520,3 +523,65 @@ def test_the_sstable_tool_reads_the_files(tmp_path):
     data = folder / "me-1-big-Data.db"
     data.write_bytes(data.read_bytes()[:-9] + bytes(9))
     assert "damaged" in sstable("info", data, code=1)
+
+
+def contact(*phones):
+    return fields(b"Ada", collection(*(part for phone in phones for part in (phone, b"1")), width=2))
+
+
+CONTACT_TYPE = f"$UserType(k,{b'contact'.hex()},{b'name'.hex()}:$UTF8Type,{b'phones'.hex()}:$MapType($UTF8Type,$UTF8Type))"
+FROZEN_CONTACT = f"$FrozenType({CONTACT_TYPE})"
+CONTACT = "{name: 'Ada', phones: {'h': '1', 'w': '1'}}"
+UNSORTED = contact(b"w", b"h")
+
+
+@pytest.mark.parametrize(
+    ("kind", "stored_type", "path", "value", "literal"),
+    [
+        ("frozen<contact>", FROZEN_CONTACT, None, UNSORTED, CONTACT),
+        ("set<frozen<contact>>", f"$SetType({FROZEN_CONTACT})", UNSORTED, None, f"{{{CONTACT}}}"),
+        (
+            "list<frozen<contact>>",
+            f"$ListType({FROZEN_CONTACT})",
+            uuid.UUID(int=1 << 100, version=1).bytes,
+            UNSORTED,
+            f"[{CONTACT}]",
+        ),
+        (
+            "map<frozen<contact>, frozen<contact>>",
+            f"$MapType({FROZEN_CONTACT},{FROZEN_CONTACT})",
+            UNSORTED,
+            UNSORTED,
+            f"{{{CONTACT}: {CONTACT}}}",
+        ),
+        ("contact", CONTACT_TYPE, b"\0\1", UNSORTED[11:], "{phones: {'h': '1', 'w': '1'}}"),
+    ],
+    ids=["frozen", "set", "list", "map", "field"],
+)
+def test_maps_inside_values_and_keys_get_the_order_of_bound_values(
+    session, load, tmp_path, kind, stored_type, path, value, literal
+):
+    session.execute("CREATE TYPE contact (name text, phones frozen<map<text, text>>)")
+    session.execute(f"CREATE TABLE t (p frozen<contact>, n int, c frozen<contact>, v {kind}, PRIMARY KEY ((p, n), c))")
+    key = b"".join(struct.pack(">H", len(part)) + part + b"\0" for part in (UNSORTED, bytes(4)))
+    types = (f"$CompositeType({FROZEN_CONTACT},$Int32Type)", FROZEN_CONTACT, stored_type)
+    load("t", write_sstable(tmp_path / "files", types, key, [row_entry(UNSORTED, path, value)]))
+    assert session.execute(f"DELETE FROM t WHERE p = {CONTACT} AND n = 0 AND c = {CONTACT} IF v = {literal}").was_applied
+
+
+def test_a_range_deletion_that_sorting_would_change_is_refused(session, load, tmp_path):
+    session.execute("CREATE TYPE contact (name text, phones frozen<map<text, text>>)")
+    session.execute("CREATE TABLE t (p text, c frozen<contact>, v text, PRIMARY KEY (p, c))")
+    types, kept = ("$UTF8Type", FROZEN_CONTACT, "$UTF8Type"), row_entry(UNSORTED, None, b"kept")
+    # In Cassandra, the row comes after this range. Sorted, it would lie within.
+    wide = write_sstable(tmp_path / "wide", types, b"p", [range_deletion(contact(b"a"), contact(b"m")), kept])
+    assert "would cover other rows" in load("t", wide, code=3)
+    load("t", write_sstable(tmp_path / "one", types, b"p", [range_deletion(contact(b"m", b"a"), contact(b"m", b"a")), kept]))
+    assert [found.v for found in session.execute(f"SELECT v FROM t WHERE p = 'p' AND c = {CONTACT}")] == ["kept"]
+
+
+def test_an_import_beside_dual_writes_advises_no_truncation(session, load):
+    create(session, "altered")
+    session.execute("INSERT INTO altered (k, kept) VALUES (99, 'written to both')")
+    output = load("altered", FIXTURES / "altered")
+    assert "With dual writes that is expected: keep it" in output and "TRUNCATE" not in output

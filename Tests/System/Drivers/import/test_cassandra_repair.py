@@ -1,137 +1,32 @@
 # SPDX-License-Identifier: Apache-2.0
 """A move with dual writes: `--verify` and `--repair` between two nodes. A relay gives the source the habits of Cassandra."""
 
-import contextlib
 import json
 import os
 import random
 import re
-import socket
-import socketserver
-import struct
-import subprocess
-import threading
 import time
 
 import pytest
 from cassandra_fixtures import FIXTURES
-from keyspace_move import TYPES, Move
-from login_settings import KEYSPACE
+from dual_writes import (  # noqa: F401
+    COLUMNS,
+    LAST_RUN,
+    LIST,
+    REPAIR,
+    SET,
+    ago,
+    collection,
+    error,
+    fields,
+    move_fixture,
+    random_write,
+    read_failure,
+    sides_fixture,
+)
 from node import Node
-from nodes import BINARY, wait_for
+from nodes import wait_for
 from seeds import seeds
-
-REPAIR = ("--repair", "--ignore-write-times", "--save-keys", "keys")
-LAST_RUN = (*REPAIR, "--keys", "keys", "--writes-stopped")
-
-
-class Relay(socketserver.StreamRequestHandler):
-    """Passes each reply through the server's `change`. It refuses version 5 of the protocol, whose frames have checksums."""
-
-    disable_nagle_algorithm = True
-
-    def handle(self):
-        def frame(stream):
-            header = stream.read(9)
-            return header + stream.read(int.from_bytes(header[5:], "big"))
-
-        with (
-            contextlib.suppress(ConnectionError),
-            socket.create_connection(self.server.node) as node,
-            node.makefile("rb") as replies,
-        ):
-            while request := frame(self.rfile):
-                if request[0] == 5:
-                    self.wfile.write(error(request, 10, b"unsupported protocol version"))
-                    return
-                node.sendall(request)
-                # A client that knows the shard-aware port would connect to the node directly.
-                self.wfile.write(self.server.change(request, frame(replies).replace(b"SCYLLA_", b"HIDDEN_")))
-
-
-def error(request, code, text, details=b""):
-    body = struct.pack(">IH", code, len(text)) + text + details
-    return struct.pack(">BB2sBI", request[0] | 0x80, 0, request[2:4], 0, len(body)) + body
-
-
-def read_failure(request):
-    return error(request, 0x1300, b"READ_TOO_MANY_TOMBSTONES", struct.pack(">HiiiB", 6, 0, 1, 1, 0))
-
-
-class DualWrites(Move):
-    host = None
-
-    def start(self, *options, path="k"):
-        command = [BINARY, "import", "--host", self.host, "--from", f"cassandra://{self.address}/{path}", "--quiet", *options]
-        command += [] if "--repair" in options else ["--verify"]
-        return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, cwd=self.folder)
-
-    def run(self, *options, code=0):
-        return "\n".join(self.verify(*options, code=code))
-
-    def keys(self):
-        return sorted(re.findall(r"(?m)^0x.* # (.*)", (self.folder / "keys").read_text()))
-
-    def rows(self, query):
-        return [[tuple(row) for row in side.execute(query)] for side in (self.source, self.target)]
-
-    def assert_equal(self, query):
-        originals, copies = self.rows(query)
-        assert originals and copies == originals
-
-    @contextlib.contextmanager
-    def relayed(self, change, side="address"):
-        direct = getattr(self, side)
-        with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as relay:
-            relay.node, relay.change = direct.split(":"), change
-            setattr(self, side, f"127.0.0.1:{relay.server_address[1]}")
-            threading.Thread(target=relay.serve_forever, args=[0.05]).start()
-            try:
-                yield
-            finally:
-                relay.shutdown()
-                setattr(self, side, direct)
-
-
-@pytest.fixture(scope="module")
-def sides(node, tmp_path_factory):
-    with Node(tmp_path_factory.mktemp("target")) as target, node.connect() as first, target.connect() as second:
-        yield first.connect(), second.connect(), target.port
-
-
-@pytest.fixture
-def move(node, sides, tmp_path):
-    both = DualWrites(*sides[:2], node.port, tmp_path)
-    both.host = f"127.0.0.1:{sides[2]}"
-    both.both("DROP KEYSPACE IF EXISTS k", KEYSPACE.format("k"), "USE k", "CREATE TYPE point (x int, y int)")
-    return both
-
-
-COLUMNS = {f"v{index}": name for index, name in enumerate(TYPES)}
-LIST, SET, MAP, POINT = list(COLUMNS)[-4:]
-
-
-def random_write(generator):
-    p, c, number = generator.randrange(12), generator.randrange(4), generator.randrange(4)
-    row = f"WHERE p = {p} AND c = {c}"
-    ttl = f"USING TTL {generator.choice([0, 0, 9000, 20000])}"
-    values = {name: generator.choice([*TYPES[COLUMNS[name]], "null"]) for name in generator.sample(list(COLUMNS), 12)}
-    insert = f"INSERT INTO t (p, c, {', '.join(values)}) VALUES ({p}, {c}, {', '.join(values.values())})"
-    changes = [f"{LIST} = {LIST} + [{number}]", f"{LIST} = [{number}] + {LIST}", f"{LIST} = {LIST} - [{number}]"]
-    changes += [f"{SET} = {SET} + {{'{number}'}}", f"{SET} = {SET} - {{'a'}}", f"{MAP}[{number}] = '{c}'", f"{POINT}.y = {number}"]
-    scope = generator.choice([row, row, f"WHERE p = {p} AND c > {c}", f"WHERE p = {p}"])
-    return generator.choice(
-        [
-            *[f"{insert} {ttl}", f"UPDATE t {ttl} SET {generator.choice(changes)} {row}"] * 3,
-            *[f"UPDATE counts SET n = n + {number - 1} {row}", f"UPDATE counts SET s = s + 1 WHERE p = {p}"],
-            f"{insert} IF NOT EXISTS {ttl}",
-            f"UPDATE t SET v2 = {number}, {LIST} = [{number}] {row} IF v2 != 2",
-            f"INSERT INTO t (p, c) VALUES ({p}, {c})",
-            f"UPDATE t {ttl} SET s = s + [{number}] WHERE p = {p}",
-            f"DELETE FROM {generator.choice(['t', 'counts'])} {scope}",
-            f"DELETE FROM t {row} IF v2 = 2",
-        ]
-    )
 
 
 @pytest.mark.parametrize("seed", seeds(1))
@@ -330,6 +225,18 @@ def test_keys_of_version_1_are_read(move):
     assert "1 table, 1 row," in move.run("--repair", "--dry-run", "--keys", FIXTURES / "version-1.keys", code=1)
 
 
+def test_keys_of_version_2_name_their_clusters_and_past_deletions(move):
+    move.both("CREATE TABLE t (p text, c int, PRIMARY KEY (p, c)) WITH ID = 00000000-0000-1000-8000-000000000001")
+    move.insert(f"INSERT INTO t (p, c) VALUES ('a', {c})" for c in range(4))
+    assert "keys of another source" in move.run("--repair", "--keys", FIXTURES / "version-2.keys", code=2)
+    text = (FIXTURES / "version-2.keys").read_text()
+    for name, side in [("source", move.source), ("target", move.target)]:
+        text = re.sub(f"(?m)^{name} .*", rf"\g<0> {side.execute('SELECT host_id FROM system.local').one()[0]}", text)
+    (move.folder / "keys").write_text(text)
+    move.target.execute("DELETE FROM t WHERE p = 'a'")
+    assert re.findall(r"c = (\d) is missing", move.run("--keys", "keys", code=1)) == ["1", "2"]
+
+
 def test_refused_pages_shrink_and_a_failed_table_stops_no_other(move):
     move.both(*(f"CREATE TABLE {table} (p int, c int, v text, PRIMARY KEY (p, c))" for table in "abc"))
     move.insert(f"INSERT INTO c (p, c, v) VALUES (1, {c}, 'still open')" for c in range(200))
@@ -396,3 +303,162 @@ def test_a_repair_that_could_destroy_data_is_refused(move):
     with move.relayed(lambda request, reply: error(request, 0x2000, b"syntax") if b"BULK" in request else reply, side="host"):
         assert "writes only to Tholos" in move.run("--repair", code=2)
     assert "k.t is not repaired" in move.run("--repair", code=1) and move.rows("SELECT * FROM t")[1] == [(1, 1)]
+
+
+def test_keys_of_another_source_stop_a_repair(move, tmp_path_factory):
+    table = "CREATE TABLE k.t (p int PRIMARY KEY, v int) WITH ID = 00000000-0000-1000-8000-000000000002"
+    move.both(table)
+    move.insert(f"INSERT INTO t (p, v) VALUES ({p}, 1)" for p in range(30))
+    move.run(*REPAIR)
+    before = move.rows("SELECT * FROM t")[1]
+    with Node(tmp_path_factory.mktemp("rehearsal")) as rehearsal, rehearsal.connect() as cluster:
+        session = cluster.connect()
+        session.execute("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+        session.execute(table)
+        move.address = f"127.0.0.1:{rehearsal.port}"
+        assert "keys has the keys of another source" in move.run(*LAST_RUN, code=2)
+        assert "k.t: comparing all rows" in move.run("--keys", "keys", code=1)
+        assert "has found no row in the source" in move.run(*REPAIR, code=3)
+        assert move.rows("SELECT * FROM t")[1] == before and not move.undo_files()
+        assert "repaired 30 rows" in move.run(*LAST_RUN, "--force", code=1)
+    move.undo(*move.undo_files())
+    assert move.rows("SELECT * FROM t")[1] == before
+
+
+def load(side, keys, age):
+    rows = "; ".join(f"INSERT INTO t (p, c, v) VALUES ({p}, {c}, 1)" for p, c in keys)
+    side.execute(f"BEGIN UNLOGGED BATCH USING TIMESTAMP {ago(age)} {rows} APPLY BATCH")
+
+
+@pytest.mark.parametrize(
+    ("shared_count", "age", "reason"),
+    [(600, 60, "long after the source's latest write"), (300, 86400, "only 300 rows in the source")],
+)
+def test_a_repair_of_a_table_that_has_moved_stops(move, shared_count, age, reason):
+    move.both("CREATE TABLE t (p int, c int, v int, PRIMARY KEY (p, c))")
+    for side in (move.source, move.target):
+        load(side, [(0, c) for c in range(shared_count)], 86400)
+    load(move.target, [(p, 0) for p in range(1, 111)], age)
+    assert reason in move.run(*REPAIR, code=3)
+    assert "without --force, it stops here" in move.run(*REPAIR, "--dry-run", code=1) and len(move.keys()) == 110
+    assert reason in move.run(*LAST_RUN, code=3)
+    assert len(move.rows("SELECT * FROM t")[1]) == shared_count + 110 and not move.undo_files()
+
+
+def test_the_differences_of_an_ordinary_move_stop_no_repair(move):
+    move.both(
+        "CREATE TABLE t (p int, c int, v int, l list<int>, PRIMARY KEY (p, c))", "CREATE TABLE u (p int PRIMARY KEY, n counter)"
+    )
+    keys = f"p IN {tuple(range(110))}"
+    # The import has doubled each list and counter, and the target has missed an update of each row and one large deletion.
+    for side in (move.source, move.target, move.target):
+        side.execute(f"UPDATE t USING TIMESTAMP {ago(90)} SET v = 1, l = l + [1] WHERE {keys} AND c = 0")
+        side.execute(f"UPDATE u SET n = n + 1 WHERE {keys}")
+    move.source.execute(f"UPDATE t USING TIMESTAMP {ago(60)} SET v = 2 WHERE {keys} AND c = 0")
+    load(move.target, [(-1, c) for c in range(150)], 90)
+    assert "k.t: repaired 260 rows" in move.run(*REPAIR, "--writes-stopped")
+
+
+@pytest.mark.parametrize("between", [(*REPAIR, "--keys", "keys"), REPAIR, None])
+def test_the_last_run_finds_a_retried_write_that_a_repair_has_hidden(move, between):
+    move.both("CREATE TABLE t (p int PRIMARY KEY, v int)")
+    write = f"INSERT INTO t (p, v) VALUES (1, 500) USING TIMESTAMP {ago(60)}"
+    if not between:
+        move.run(*REPAIR)
+    move.target.execute(write)
+    if between:
+        assert "repaired 1 row" in move.run(*REPAIR)
+        move.run(*between)
+    else:
+        with move.start(*REPAIR) as process:
+            wait_for(lambda: not move.rows("SELECT * FROM t")[1])
+            process.kill()
+    move.both(write)
+    move.run(*LAST_RUN)
+    move.assert_equal("SELECT * FROM t")
+    assert "deleted" not in (move.folder / "keys").read_text()
+
+
+def test_a_repair_warns_of_a_key_that_outlives_its_values(move):
+    move.both("CREATE TABLE t (p int PRIMARY KEY, v int)")
+    move.insert(["INSERT INTO t (p, v) VALUES (1, 1)", "INSERT INTO t (p, v) VALUES (2, 1) USING TTL 500"])
+    move.insert(["UPDATE t SET v = 1 WHERE p = 3", "INSERT INTO t (p, v) VALUES (4, 1) USING TTL 900"])
+    for p in range(1, 6):
+        move.source.execute(f"INSERT INTO t (p, v) VALUES ({p}, 2) USING TTL 600")
+    assert sorted(re.findall(r"warning: k.t: p = (\d): the key stays", move.run(*REPAIR, "--dry-run", code=1))) == ["1", "4"]
+
+
+def test_a_source_before_5_is_asked_for_the_times_of_frozen_collections(move):
+    move.both("CREATE TABLE t (p int PRIMARY KEY, l frozen<list<int>>, v int)")
+    move.source.execute(f"INSERT INTO t (p, l) VALUES (1, [1]) USING TIMESTAMP {ago(60)}")
+    move.both(f"UPDATE t USING TTL 600 AND TIMESTAMP {ago(30)} SET v = 1 WHERE p = 1")
+    version = move.source.execute("SELECT release_version FROM system.local").one()[0].encode()
+
+    def patched(_, reply):
+        return reply.replace(version, b"4" + version[1:])
+
+    def unpatched(request, reply):
+        return error(request, 0x2200, b"not on collections") if b'writetime("l")' in request else patched(request, reply)
+
+    with move.relayed(unpatched):
+        assert "missing values of l get the longest TTL" in move.run("--repair", "--dry-run", code=1)
+    with move.relayed(patched):
+        assert "warning" not in move.run("--repair", "--writes-stopped")
+    assert move.rows("SELECT l, ttl(l) FROM t")[1] == [([1], None)]
+
+
+SENT, SORTED = (collection(*entries, width=2) for entries in ((b"w", b"2", b"h", b"1"), (b"h", b"1", b"w", b"2")))
+CONTACT = "{name: 'Ada', phones: {'h': '1', 'w': '2'}}"
+
+
+def test_the_order_of_maps_inside_values_is_no_difference(move):
+    move.both("CREATE TYPE contact (name text, phones frozen<map<text, text>>)")
+    columns = {
+        "a set<frozen<contact>>": f"{{{CONTACT}, {{name: 'Bo'}}}}",
+        "b list<frozen<contact>>": f"[{CONTACT}]",
+        "c map<frozen<contact>, frozen<contact>>": f"{{{CONTACT}: {CONTACT}}}",
+        "d contact": CONTACT,
+        "e frozen<contact>": CONTACT,
+        "f frozen<map<text, text>>": "{'h': '1', 'w': '2'}",
+        "g tuple<int, frozen<contact>>": f"(1, {CONTACT})",
+    }
+    move.both(f"CREATE TABLE t (p int PRIMARY KEY, {', '.join(columns)})")
+    insert = f"INSERT INTO t (p, {', '.join(name[0] for name in columns)}) VALUES (%d, {', '.join(columns.values())})"
+    move.insert([insert % 1, insert % 2])
+    move.source.execute(f"UPDATE t USING TIMESTAMP 6 AND TTL 900 SET a = a + {{{CONTACT}}} WHERE p = 2")
+    with move.relayed(lambda _, reply: reply.replace(SORTED, SENT)):
+        assert re.findall("plan: k.t: (.*)", move.run("--repair", "--writes-stopped")) == ["p = 2: write a"]
+    move.assert_equal("SELECT JSON p, a, writetime(a) FROM t")
+
+
+def test_a_field_that_a_type_has_gained_is_no_difference_in_a_set(move):
+    move.both(
+        "CREATE TYPE label (text text)", "CREATE TABLE t (p int PRIMARY KEY, s set<frozen<label>>)", "ALTER TYPE label ADD n int"
+    )
+    move.insert(["INSERT INTO t (p, s) VALUES (1, {{text: 'long'}})"])
+    stored, written = (fields(collection(fields(b"long") + rest)) for rest in (b"\xff" * 4, b""))
+    shortened = []
+
+    def as_written(_, reply):
+        shortened.append(stored in reply)
+        body = reply[9:].replace(stored, written)
+        return reply[:5] + fields(body)
+
+    with move.relayed(as_written):
+        move.run()
+    assert any(shortened)
+
+
+@pytest.mark.parametrize("key", ["(k, n)", "(n, k)"])
+def test_a_row_with_an_unsorted_key_is_found_in_the_source(move, key):
+    move.both("CREATE TYPE contact (name text, phones frozen<map<text, text>>)")
+    move.both(f"CREATE TABLE t (k frozen<contact>, n int, v int, PRIMARY KEY {key})")
+    move.insert(f"INSERT INTO t (k, n, v) VALUES ({CONTACT}, {n}, 1)" for n in range(3))
+    move.source.execute(f"UPDATE t USING TIMESTAMP 6 SET v = 2 WHERE k = {CONTACT} AND n = 1")
+    move.source.execute(f"DELETE FROM t WHERE k = {CONTACT} AND n = 2")
+    # Cassandra finds the rows only by the bytes that were sent.
+    with move.relayed(
+        lambda _, reply: reply.replace(SORTED, SENT), ask=lambda request: request.replace(SORTED, SORTED.replace(b"h", b"i"))
+    ):
+        assert sorted(re.findall("plan: .*: (.*)", move.run(*REPAIR, "--writes-stopped"))) == ["delete the row", "write v"]
+    move.assert_equal("SELECT JSON * FROM t")

@@ -18,23 +18,27 @@ struct RepairPlan {
         var raisesTimes: Bool { writesStopped && !table.comparesWriteTimes }
     }
 
-    typealias Statement = (text: String, values: [[UInt8]])
-    private typealias Cell = RowVersion.Cell
+    private typealias Cell = ComparedCell
     private typealias Column = ClusterCatalog.Column
 
     static let lastRun: String = "left for a run with --writes-stopped"
-    /// For how many microseconds a write that the target has may still be on its way to the source.
-    private static let flightTime: Int64 = 10_000_000
     /// By how many microseconds a client's clock may be ahead.
-    private static let clockSkew: Int64 = 2_000_000
+    static let clockSkew: Int64 = 2_000_000
+    /// For how many microseconds a write that the target has is usually on its way to the source. `DeletedKeys` covers later ones.
+    private static let flightTime: Int64 = 10_000_000
 
-    private(set) var statements: [Statement] = []
+    private(set) var writes: RowWrites
     /// What the statements do, without any values.
     private(set) var actions: [String] = []
+    /// What an undo needs to know of the statements.
+    private(set) var changes: [SavedRow.Change] = []
     /// Why the statements must not run.
     private(set) var obstacle: String?
+    /// Whether the statements write a tombstone.
+    private(set) var deletes: Bool = false
+    /// Whether the row's key will outlast all its values in the target. The source does not tell if it does there too.
+    private(set) var outlivesValues: Bool = false
     private let rules: Rules
-    private let key: ComparedTable.RowKey
     private let now: Int64
     private let floor: Int64
     /// Whether the row's write times are microseconds of a clock, so that later writes exceed any time up to the present.
@@ -51,7 +55,8 @@ struct RepairPlan {
         now: Int64,
         floor: Int64 = .min
     ) {
-        (self.key, self.rules, self.now, self.floor) = (key, rules, now, floor)
+        (self.rules, self.now, self.floor) = (rules, now, floor)
+        writes = RowWrites(at: key, of: rules.table)
         // The target's times stand in for those that the source does not tell. An earlier repair may have written 0 for them.
         let standIns = target.cells.compactMap(\.time).filter { $0 != 0 }
         let latest = source.cells.compactMap(\.time).max() ?? standIns.max()
@@ -59,22 +64,17 @@ struct RepairPlan {
         let isRow = key.count == table.keys.count
         guard isRow || table.isStatic(key) else { return }
         if isRow, !source.exists, !table.hasCounters {
-            if let time = (target.cells.map(\.time) + [target.markerTime]).compactMap(\.self).max() {
-                add("delete the row", "DELETE FROM \(table.name.cql) \(removing(upTo: time))")
-            }
+            deleteRow(target)
             return
         }
         // Cassandra tells no times of a row itself, nor of collections before 5.0. The row's other values are the best estimate.
         let timed = source.cells.filter { $0.time != nil }
         let times = timed.compactMap(\.time)
         let lifetime = timed.contains { $0.timeToLive == 0 } ? 0 : timed.map(\.timeToLive).max()
-        if isRow, rules.keepsEmptyRows, !table.hasCounters, !target.exists || (source.cells.isEmpty && target.markerTime == nil) {
-            let names = table.keys.map { CQLIdentifier.quoted($0.name) }.joined(separator: ", ")
-            let markers = key.map { _ in "?" }.joined(separator: ", ")
-            statements.append(
-                ("INSERT INTO \(table.name.cql) (\(names)) VALUES (\(markers)) \(using(times.min() ?? 0, lifetime))", key)
-            )
-            actions.append("insert the row")
+        if isRow, rules.keepsEmptyRows, !table.hasCounters, !target.exists || (source.cells.isEmpty && target.marker == nil) {
+            let time = max(times.min() ?? 0, floor)
+            writes.insertKey(at: time, lifetime: lifetime)
+            note("insert the row", SavedRow.Change(after: [Self.written(Cell(), at: time, lifetime)], time: time))
         }
         for ((column, originals), (_, copies)) in zip(source.columns, target.columns) {
             let estimate = Estimate(time: (times + copies.compactMap(\.time)).max() ?? 0, lifetime: lifetime)
@@ -86,7 +86,10 @@ struct RepairPlan {
                 mendCells(column, originals, copies, estimate)
             }
         }
-        if floor > .min, !statements.isEmpty { requireClockTimes() }
+        if floor > .min, !writes.isEmpty { requireClockTimes() }
+        if let marker = target.marker, let lifetime, lifetime > 0, rules.keepsEmptyRows, !writes.isEmpty {
+            outlivesValues = marker.timeToLive == 0 || Int(marker.timeToLive) > Int(lifetime) + RowComparison.expiryTolerance
+        }
     }
 
     /// Stands in for the times that the source does not tell. Without a lifetime, the table's default applies.
@@ -95,43 +98,61 @@ struct RepairPlan {
         let lifetime: Int32?
     }
 
+    private mutating func deleteRow(_ row: RowVersion) {
+        guard let time = (row.cells.map(\.time) + [row.marker?.time]).compactMap(\.self).max() else { return }
+        checkRemoval(upTo: time)
+        writes.deleteRow(at: time)
+        note("delete the row", SavedRow.Change(before: rules.keepsEmptyRows ? row.marker.map { [$0] } ?? [] : [], time: time))
+        for (column, cells) in row.columns {
+            let slots = column.hasElements && column.type.isList && !cells.isEmpty ? [cells] : cells.map { [$0] }
+            changes += slots.map { SavedRow.Change(column: column.name, slot: column.slot(of: $0[0]), before: $0, time: time) }
+        }
+    }
+
     private mutating func mendCounter(_ column: Column, _ original: Cell?, _ copy: Cell?) {
         guard original?.value != copy?.value else { return }
-        let name = CQLIdentifier.quoted(column.name)
+        let change = SavedRow.Change(
+            column: column.name,
+            before: copy.map { [$0] } ?? [],
+            after: original.map { [$0] } ?? [],
+            time: 0
+        )
         guard let total = original?.value.withView({ Int64(cql: $0) }) else {
             if !rules.writesStopped { obstacle = "deleting a counter could hide an increment; \(Self.lastRun)" }
-            return add("delete \(column.name)", "DELETE \(name) FROM \(table.name.cql)")
+            writes.delete(column, at: nil)
+            return note("delete \(column.name)", change)
         }
-        let missing = total &- (copy?.value.withView { Int64(cql: $0) } ?? 0)
-        add("adjust \(column.name)", "UPDATE \(table.name.cql) SET \(name) = \(name) + ?", ValueCoding.int64(missing))
+        writes.increment(column, by: total &- (copy?.value.withView { Int64(cql: $0) } ?? 0))
+        note("adjust \(column.name)", change)
     }
 
     /// Removes the old elements by value. A deletion of the whole list would also cover the new ones, which have the same times.
     private mutating func mendList(_ column: Column, _ originals: [Cell], _ copies: [Cell], _ estimate: Estimate) {
         guard !originals.elementsEqual(copies, by: areEqual) else { return }
-        let (name, action) = (CQLIdentifier.quoted(column.name), "rewrite \(column.name)")
         let times = copies.compactMap(\.time)
+        var change = SavedRow.Change(column: column.name, before: copies, time: times.max() ?? .min)
         if let latest = times.max() {
-            let old = ValueCoding.collection(copies.map(\.value))
-            add(action, "UPDATE \(table.name.cql) \(removing(upTo: latest)) SET \(name) = \(name) - ?", old)
+            checkRemoval(upTo: latest)
+            writes.update(column, " -= ?", at: latest, lifetime: nil, [ValueCoding.collection(copies.map(\.value))])
         }
         // A conditional write may have replaced the list later than in the source. Its tombstone is below the oldest element.
         let least = table.comparesWriteTimes ? .min : times.min() ?? .min
         let byValue = Dictionary(copies.map { ($0.value, $0) }) { $1 }
         for cell in originals {
             if floor > .min { requireClockTimes(of: cell) }
-            let clause = using(
-                max(least, cell.time ?? byValue[cell.value]?.time ?? estimate.time),
-                lifetime(of: cell, byValue[cell.value], estimate)
-            )
-            add(action, "UPDATE \(table.name.cql) \(clause) SET \(name) = \(name) + ?", ValueCoding.collection([cell.value]))
+            let time = max(least, floor, cell.time ?? byValue[cell.value]?.time ?? estimate.time)
+            let seconds = lifetime(of: cell, byValue[cell.value], estimate)
+            writes.update(column, " += ?", at: time, lifetime: seconds, [ValueCoding.collection([cell.value])])
+            change.after.append(Self.written(cell, at: time, seconds))
+            change.time = max(change.time, time)
         }
+        note("rewrite \(column.name)", change)
     }
 
     private mutating func mendCells(_ column: Column, _ originals: [Cell], _ copies: [Cell], _ estimate: Estimate) {
-        var unmatched = Dictionary(copies.map { ($0.path, $0) }) { $1 }
+        var unmatched = Dictionary(copies.map { (column.slot(of: $0), $0) }) { $1 }
         for cell in originals {
-            let copy = unmatched.removeValue(forKey: cell.path)
+            let copy = unmatched.removeValue(forKey: column.slot(of: cell))
             if let copy, areEqual(cell, copy) { continue }
             if floor > .min { requireClockTimes(of: cell) }
             var time = cell.time ?? estimate.time
@@ -141,32 +162,31 @@ struct RepairPlan {
                 refuseFuture(rival)
                 time = rival &+ 1
             }
-            assign(column, cell.path, cell.value, using(time, lifetime(of: cell, copy, estimate)))
+            assign(column, cell, replacing: copy, at: max(time, floor), lifetime(of: cell, copy, estimate))
         }
-        for cell in copies where unmatched[cell.path] != nil { assign(column, cell.path, nil, removing(upTo: cell.time ?? 0)) }
+        for cell in copies where unmatched[column.slot(of: cell)] != nil {
+            checkRemoval(upTo: cell.time ?? 0)
+            assign(column, nil, replacing: cell, at: cell.time ?? 0, nil)
+        }
     }
 
-    /// Writes or deletes one cell.
-    private mutating func assign(_ column: Column, _ path: [UInt8], _ value: [UInt8]?, _ clause: String) {
-        let name = CQLIdentifier.quoted(column.name)
-        let update = "UPDATE \(table.name.cql) \(clause) SET \(name)"
-        let action = "\(value != nil ? "write" : column.hasElements ? "delete from" : "delete") \(column.name)"
-        let term = value == nil ? "null" : "?"
-        switch column.hasElements ? column.type : nil {
-        case .set: add(action, "\(update) = \(name) \(value == nil ? "-" : "+") ?", ValueCoding.collection([path]))
-        case .map: add(action, "\(update)[?] = \(term)", path, value)
-        case .userDefined(let type, _):
-            guard let place = path.withView(type.place(ofPath:)) else { return obstacle = "the type of \(column.name) has changed" }
-            add(action, "\(update).\(CQLIdentifier.quoted(type.fields[place].name)) = \(term)", value)
-        default: add(action, "\(update) = \(term)", value)
+    /// Writes one cell, or deletes the old one if there is no new one.
+    private mutating func assign(_ column: Column, _ new: Cell?, replacing old: Cell?, at time: Int64, _ lifetime: Int32?) {
+        guard let cell = new ?? old else { return }
+        guard writes.assign(column, cell.path, new?.value, at: time, lifetime: lifetime) else {
+            return obstacle = "the type of \(column.name) has changed"
         }
+        let (before, after) = (old.map { [$0] } ?? [], new.map { [Self.written($0, at: time, lifetime)] } ?? [])
+        note(
+            "\(new != nil ? "write" : column.hasElements ? "delete from" : "delete") \(column.name)",
+            SavedRow.Change(column: column.name, slot: column.slot(of: cell), before: before, after: after, time: time)
+        )
     }
 
     private func areEqual(_ original: Cell, _ copy: Cell) -> Bool {
-        guard original.value == copy.value else { return false }
+        guard original.content == copy.content else { return false }
         guard original.time != nil else { return true }
-        return (original.time == copy.time || !table.comparesWriteTimes) && (original.timeToLive == 0) == (copy.timeToLive == 0)
-            && abs(original.timeToLive - copy.timeToLive) <= RowComparison.expiryTolerance
+        return (original.time == copy.time || !table.comparesWriteTimes) && original.expires(with: copy)
     }
 
     /// Where the source does not tell, a value keeps the TTL that it has in the target.
@@ -174,16 +194,17 @@ struct RepairPlan {
         original.time != nil ? original.timeToLive : copy?.value == original.value ? copy?.timeToLive : estimate.lifetime
     }
 
-    private func using(_ time: Int64, _ lifetime: Int32?) -> String {
-        "USING TIMESTAMP \(max(time, floor))" + (lifetime.map { " AND TTL \($0)" } ?? "")
+    /// A cell with the table's default TTL gets the shortest one here, so that an undo does not count on finding it.
+    private static func written(_ cell: Cell, at time: Int64, _ lifetime: Int32?) -> Cell {
+        Cell(path: cell.path, value: cell.value, time: time, timeToLive: lifetime ?? 1)
     }
 
-    private mutating func removing(upTo time: Int64) -> String {
+    private mutating func checkRemoval(upTo time: Int64) {
+        deletes = true
         if !rules.writesStopped, time > now - Self.flightTime {
             obstacle = "its last write may still reach the source; \(Self.lastRun)"
         }
         refuseFuture(time)
-        return "USING TIMESTAMP \(time)"
     }
 
     /// The cell's own time decides if it is known, since an application may choose the timestamps of only some columns.
@@ -198,8 +219,8 @@ struct RepairPlan {
         obstacle = "the target's write time \(time) is in the future, so a repair would hide later writes; correct the row yourself"
     }
 
-    private mutating func add(_ action: String, _ text: String, _ values: [UInt8]?...) {
-        statements.append(("\(text) WHERE \(table.condition(for: key))", values.compactMap(\.self) + key))
+    private mutating func note(_ action: String, _ change: SavedRow.Change) {
+        changes.append(change)
         if actions.last != action { actions.append(action) }
     }
 }

@@ -1,26 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import CQLProtocol
-internal import Client
 internal import Environment
 internal import ToolSupport
 
-/// Plans and writes the repair of single rows. It remembers nothing, so a killed repair can simply run again.
+/// Plans and writes the repair of single rows. It needs no memory of earlier runs, so a killed repair can simply run again.
 struct RowRepair: Sendable {
     /// A differing row as it was first seen.
     struct Sighting: Sendable {
         let key: ComparedTable.RowKey
         let actions: String
         let obstacle: String?
+        let deletes: Bool
+        let outlivesValues: Bool
+        let loss: LossGuard.Loss?
         fileprivate let time: Int64
         fileprivate let digests: (source: Int, target: Int)
-    }
 
-    private static let batchBytes: Int = 256 << 10
+        var isRepairable: Bool { obstacle == nil && !actions.isEmpty }
+    }
 
     let rules: RepairPlan.Rules
     let source: ComparedCluster
     let target: ComparedCluster
+    let undo: UndoWriter
 
     func inspect(_ key: ComparedTable.RowKey) async throws -> Sighting {
         let now = target.clock.microsecondsSinceEpoch()
@@ -30,6 +32,9 @@ struct RowRepair: Sendable {
             key: key,
             actions: plan.actions.joined(separator: ", "),
             obstacle: plan.obstacle,
+            deletes: plan.deletes,
+            outlivesValues: plan.outlivesValues,
+            loss: copy.loss(to: original),
             time: now,
             digests: (original.digest, copy.digest)
         )
@@ -41,13 +46,13 @@ struct RowRepair: Sendable {
             rules.writesStopped ? "it has changed, although the writes should have stopped" : "it is busy; \(RepairPlan.lastRun)"
         var (original, copy) = try await read(seen.key)
         guard (original.digest, copy.digest) == seen.digests else { return isBusy }
-        guard !seen.actions.isEmpty else { return "no write can correct that" }
-        if let reason = try await run(RepairPlan(at: seen.key, from: original, to: copy, rules, now: seen.time)) { return reason }
+        guard seen.isRepairable else { return seen.obstacle ?? "no write can correct that" }
+        if let reason = try await repair(seen, from: original, to: copy) { return reason }
         guard rules.raisesTimes, !rules.table.hasCounters else { return nil }
         // CQL does not show tombstones. One that hides the new values is older than the first sighting.
         (original, copy) = try await read(seen.key)
         guard original.digest == seen.digests.source else { return isBusy }
-        return try await run(RepairPlan(at: seen.key, from: original, to: copy, rules, now: seen.time, floor: seen.time))
+        return try await repair(seen, from: original, to: copy, floor: seen.time)
     }
 
     private func read(_ key: ComparedTable.RowKey) async throws -> (RowVersion, RowVersion) {
@@ -56,28 +61,19 @@ struct RowRepair: Sendable {
         return (try await original, copy)
     }
 
-    /// Returns why the plan could not run.
-    private func run(_ plan: RepairPlan) async throws -> String? {
-        if let obstacle = plan.obstacle { return obstacle }
-        var pending = plan.statements[...]
-        while !pending.isEmpty {
-            var text = "BEGIN \(rules.table.hasCounters ? "COUNTER" : "UNLOGGED") BATCH "
-            var values: [[UInt8]] = []
-            var byteCount = 0
-            while text.utf8.count + byteCount < Self.batchBytes, let statement = pending.popFirst() {
-                text += statement.text + "; "
-                values += statement.values
-                byteCount += statement.values.reduce(0) { $0 + 4 + $1.count }
-            }
-            let parameters = QueryParameters(consistency: target.consistency, values: BoundValues(values))
-            // A second attempt could double an increment or a list's elements.
-            do throws(ClientError) {
-                _ = try await target.connection.query(text + "APPLY BATCH", parameters, isIdempotent: false)
-            } catch {
-                guard error.serverError?.kind == .unauthorized else { return "the write failed: \(error.message)" }
-                throw ImportError.failure("cannot repair \(rules.table.name): \(error.message)")
-            }
-        }
+    /// Saves what it changes, and then changes it. Returns why it could not.
+    private func repair(
+        _ seen: Sighting,
+        from original: RowVersion,
+        to copy: RowVersion,
+        floor: Int64 = .min
+    ) async throws -> String? {
+        let plan = RepairPlan(at: seen.key, from: original, to: copy, rules, now: seen.time, floor: floor)
+        guard plan.obstacle == nil, !plan.writes.isEmpty else { return plan.obstacle }
+        let row = SavedRow(key: rules.table.sorted(seen.key), second: target.clock.secondsSinceEpoch(), changes: plan.changes)
+        let offset = try await undo.save(row)
+        if let failure = try await plan.writes.send(to: target) { return failure }
+        try await undo.confirm(rowAt: offset)
         return nil
     }
 }

@@ -30,12 +30,7 @@ struct BusyCounters: Sendable {
     }
 
     func forEachPage(in range: ClosedRange<Int64>, _ body: ([ComparedTable.RowKey]) throws -> Void) async throws {
-        var parameters = QueryParameters(consistency: cluster.consistency, pageSize: 5000)
-        repeat {
-            let page = try await cluster.page("\(select) WHERE \(table.condition(for: range))", shrinking: &parameters)
-            try body(busyKeys(in: page))
-            parameters.pagingState = page.metadata.pagingState
-        } while parameters.pagingState != nil
+        try await cluster.forEachPage(of: "\(select) WHERE \(table.condition(for: range))") { try body(busyKeys(in: $0)) }
     }
 
     func keyIfBusy(_ key: ComparedTable.RowKey) async throws -> ComparedTable.RowKey? {

@@ -20,8 +20,13 @@ struct CassandraVerification {
     let migration: Migration
     let report: DifferenceReport
     let savedKeys: KeyFileWriter?
+    let undo: UndoWriter
 
     var arguments: ComparisonArguments { migration.arguments.comparison }
+    var pace: RowPace { RowPace(options, migration.environment) }
+
+    /// A dry run may preview the last run while clients still write, so it must keep the keys that the real one needs.
+    var expectsWrites: Bool { !arguments.writesStopped || options.dryRun }
 
     /// By default, `system_auth` has one replica in the whole cluster, which may be in another data center.
     private var roleConsistency: Consistency { migration.command.writes.consistency == nil ? .quorum : source.consistency }
@@ -34,34 +39,16 @@ struct CassandraVerification {
         _ migration: Migration
     ) async throws -> Int32 {
         var opened: [DatabaseConnection] = []
-        func open(
-            _ name: String,
-            _ settings: ClientSettings,
-            _ connect: () async throws -> DatabaseConnection
-        ) async throws -> ComparedCluster {
-            let connection: DatabaseConnection
-            do { connection = try await connect() } catch { throw ImportError.failure("\(name): \(error)") }
-            opened.append(connection)
-            return ComparedCluster(
-                name: name,
-                user: settings.security.credentials?.user,
-                connection: connection,
-                consistency: options.writes.consistency,
-                clock: migration.environment.clock
-            )
-        }
+        let (consistency, clock) = (options.writes.consistency, migration.environment.clock)
         let folder = migration.command.embedded
         if let folder, !EmbeddedDatabase.exists(in: folder) { throw ImportError.usage("there is no database in \(folder)") }
         Interruption.catchSignals()
         let result: Result<Int32, any Error>
         do {
-            let source = try await open("the source", address.settings) {
-                .cluster(try await ClusterClient.connect(address.settings))
-            }
-            let target = try await open("the target", node) {
-                if let folder { return .embedded(try await EmbeddedDatabase(folder: folder)) }
-                return .cluster(try await ClusterClient.connect(node))
-            }
+            let source = try await ComparedCluster("the source", address.settings, consistency: consistency, clock: clock)
+            opened.append(source.connection)
+            let target = try await ComparedCluster("the target", node, embedded: folder, consistency: consistency, clock: clock)
+            opened.append(target.connection)
             let verification = Self(
                 source: source,
                 target: target,
@@ -69,8 +56,9 @@ struct CassandraVerification {
                 migration: migration,
                 report: DifferenceReport(migration),
                 savedKeys: try migration.arguments.comparison.saveKeys.map {
-                    try KeyFileWriter($0, migration.environment.fileSystem)
-                }
+                    try KeyFileWriter($0, source: source.nodeIDs, target: target.nodeIDs, migration.environment.fileSystem)
+                },
+                undo: UndoWriter(in: migration.command.undoFolder, migration.environment)
             )
             result = .success(try await verification.compare(address.selection))
         } catch {
@@ -87,8 +75,11 @@ struct CassandraVerification {
             throw ImportError.usage("the source and the target are the same cluster; name a node of Tholos with --host")
         }
         if arguments.repair { try await requireTholos() }
-        let keys = try arguments.keys.map { try KeyFile($0, migration.environment.fileSystem) }
-        if let path = arguments.keys { try warnOfUnlistedRows(in: path) }
+        let keys = try arguments.keys.map(keyFile)
+        let deleted = try DeletedKeys(
+            in: [arguments.keys, arguments.saveKeys].compactMap(\.self),
+            migration.environment.fileSystem
+        )
         let (original, copy) = try await catalogs(selection)
         var perhapsMasked: Set<String> = []
         for (cluster, catalog) in [(source, original), (target, copy)] {
@@ -108,7 +99,7 @@ struct CassandraVerification {
             startTime: source.clock.microsecondsSinceEpoch()
         )
         if try keys != nil || !state.resume(report, migration, keys: savedKeys) {
-            try savedKeys?.begin(runOf: state.startTime)
+            try savedKeys?.begin(runOf: state.startTime, keeping: deleted)
             report.compare(original.schema, copy.schema)
             compareIndexClasses(original, copy)
             report.compare(original.roles, copy.roles.filter { original.roles[$0.key] != nil })
@@ -128,11 +119,20 @@ struct CassandraVerification {
             "before 5.0, Cassandra does not tell the write times and expiry of these columns",
             tables.flatMap { table in table.untimedColumns.map { "\(table.name).\($0)" } }
         )
-        let failed = try await compareRows(of: tables, original, copy, keys: keys, &state)
+        let failed: [String]
+        do { failed = try await compareRows(of: tables, original, copy, keys: keys, deleted, &state) } catch {
+            try? await finishUndoFile()
+            throw error
+        }
+        try await finishUndoFile()
         try await awaitBuilds(of: copy)
         if let savedKeys {
-            try savedKeys.finish()
-            migration.say("saved \(Migration.count(savedKeys.keyCount, "key")) in \(savedKeys.path), which --keys checks again")
+            try savedKeys.finish(keepsDeleted: expectsWrites || !arguments.repair)
+            let deletions =
+                savedKeys.deletedCount > 0 ? " and the keys of \(Migration.count(savedKeys.deletedCount, "deletion"))" : ""
+            migration.say(
+                "saved \(Migration.count(savedKeys.keyCount, "key"))\(deletions) in \(savedKeys.path), which --keys checks again"
+            )
         }
         // After a failure, the state or the saved keys tell the next run where to go on.
         if keys == nil, savedKeys != nil || failed.isEmpty { try? state.file.remove() }
@@ -151,6 +151,7 @@ struct CassandraVerification {
         _ original: ClusterCatalog,
         _ copy: ClusterCatalog,
         keys: KeyFile?,
+        _ deleted: DeletedKeys,
         _ state: inout VerificationState
     ) async throws -> [String] {
         let unreadable = original.unreadable.merging(copy.unreadable) { first, _ in first }
@@ -168,7 +169,7 @@ struct CassandraVerification {
             } else if arguments.repair {
                 migration.say("warning: \(name) is not repaired while its columns or types differ")
             }
-            let listed = keys?.tables[fingerprint]
+            let listed = keys?.tables[fingerprint].map { ListedKeys($0, deleted: deleted.cursors(of: table)) }
             if let path = arguments.keys, listed == nil {
                 migration.say("\(name): comparing all rows, since \(path) has no complete keys of the table as it is defined now")
             }
@@ -179,6 +180,30 @@ struct CassandraVerification {
             }
         }
         return (failed + unreadable.keys).map(\.description).sorted()
+    }
+
+    /// Reads the file of `--keys`. The keys of other clusters say nothing about these two, so it then has none.
+    private func keyFile(at path: String) throws -> KeyFile {
+        var file = try KeyFile(path, migration.environment.fileSystem)
+        // Nodes may be replaced during a move, so one in common suffices.
+        let sides = [(file.sourceIDs, source), (file.targetIDs, target)]
+        let others = sides.filter { !$0.isEmpty && !$1.nodeIDs.isEmpty && $0.isDisjoint(with: $1.nodeIDs) }.map(\.1.name)
+        if others.contains(source.name), arguments.repair, !arguments.force, !options.dryRun {
+            throw ImportError.usage(
+                "\(path) has the keys of another source, so --from may name the wrong cluster; nothing was changed. "
+                    + "If the address is right, --force repairs all rows from it"
+            )
+        }
+        for name in others { migration.say("warning: \(path) was saved with another cluster as \(name)") }
+        if others.isEmpty { try warnOfUnlistedRows(in: path) } else { file.tables = [:] }
+        return file
+    }
+
+    /// Repeats the command that undoes the run, since the plan has probably pushed it off the screen.
+    private func finishUndoFile() async throws {
+        guard let path = await undo.path else { return }
+        migration.say(migration.command.undoAdvice(for: path))
+        try await undo.finish()
     }
 
     /// Names the differences that a file of keys may lack although the manual's steps were followed.
@@ -254,7 +279,7 @@ struct CassandraVerification {
         return Self.hash(parts)
     }
 
-    private static func hash(_ parts: [[String]]) -> Int64 {
+    static func hash(_ parts: [[String]]) -> Int64 {
         Int64(bitPattern: Array("\(parts.map { $0.sorted() })".utf8).withView { Checksum.xxh3($0) })
     }
 

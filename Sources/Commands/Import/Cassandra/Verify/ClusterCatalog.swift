@@ -44,6 +44,10 @@ struct ClusterCatalog {
     private(set) var indexes: [TableName: (table: TableName, kind: String)] = [:]
     /// The compact tables in which a row exists only by its values.
     private(set) var tablesWithoutEmptyRows: Set<TableName> = []
+    /// Whether `writetime()` and `ttl()` take frozen collections; nil if no table has one.
+    ///
+    /// Each line of releases before 5.0 learned that in a patch (CASSANDRA-17628), so the major version does not tell.
+    private(set) var hasTimesOfFrozenCollections: Bool?
     private var maskedTables: Set<TableName> = []
     private let cluster: ComparedCluster
     /// Is asked with an empty table name for what belongs to a whole keyspace.
@@ -201,7 +205,14 @@ struct ClusterCatalog {
         let listed = Dictionary(grouping: try await records("columns"), by: \.0).mapValues { $0.map(\.1) }
         for (name, table) in try await records("tables") {
             let columns: [Column]
-            do { columns = try await self.columns(of: name, listed: listed[name] ?? []) } catch {
+            do {
+                columns = try await self.columns(of: name, listed: listed[name] ?? [])
+                if hasTimesOfFrozenCollections == nil,
+                    let frozen = columns.first(where: { !$0.isKey && $0.type.isCollection && !$0.hasElements })
+                {
+                    hasTimesOfFrozenCollections = try await tellsTimes(of: frozen, among: columns, in: name)
+                }
+            } catch {
                 guard case .failure(let message) = error else { throw error }
                 unreadable[name] = message
                 continue
@@ -225,11 +236,28 @@ struct ClusterCatalog {
         }
     }
 
+    private func tellsTimes(of column: Column, among columns: [Column], in table: TableName) async throws(ImportError) -> Bool {
+        guard majorVersion < 5 else { return true }
+        let name = CQLIdentifier.quoted(column.name)
+        let key = columns.filter { $0.kind == .partitionKey }.map(\.name)
+        let query = Self.probe("writetime(\(name)), ttl(\(name))", of: table, partitionKey: key)
+        do { _ = try await cluster.connection.page(query, QueryParameters(consistency: cluster.consistency)) } catch {
+            guard error.serverError?.kind != .invalid else { return false }
+            throw .failure("cannot read \(table) in \(cluster.name): \(error.message)")
+        }
+        return true
+    }
+
+    /// A query that reads next to nothing.
+    private static func probe(_ selectors: String, of table: TableName, partitionKey: [String]) -> String {
+        let token = "token(\(partitionKey.map(CQLIdentifier.quoted).joined(separator: ", ")))"
+        return "SELECT \(selectors) FROM \(table.cql) WHERE \(token) >= 0 AND \(token) <= 0 LIMIT 1"
+    }
+
     /// `system_schema` also lists the hidden columns of compact tables, so the result of a SELECT decides which exist.
     private func columns(of table: TableName, listed: [ComparedCluster.Record]) async throws(ImportError) -> [Column] {
         let key = listed.filter { $0["kind"] == "partition_key" }.sorted { Int($0["position"]) ?? 0 < Int($1["position"]) ?? 0 }
-        let token = "token(\(key.map { CQLIdentifier.quoted($0["column_name"]) }.joined(separator: ", ")))"
-        let query = "SELECT * FROM \(table.cql) WHERE \(token) >= 0 AND \(token) <= 0 LIMIT 1"
+        let query = Self.probe("*", of: table, partitionKey: key.map { $0["column_name"] })
         let records = Dictionary(listed.map { ($0["column_name"], $0) }) { $1 }
         let visible = try await cluster.page(query, QueryParameters(consistency: cluster.consistency)).metadata.columns.columns
         let isClustered = visible.contains { records[$0.name]?["kind"] == "clustering" }

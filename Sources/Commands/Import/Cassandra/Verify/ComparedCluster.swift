@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Assembly
 internal import Bytes
 internal import CQLProtocol
 internal import Client
@@ -38,6 +39,27 @@ struct ComparedCluster: Sendable {
     let consistency: Consistency
     let clock: any Clock
 
+    /// - Parameter folder: an embedded database to open instead of the cluster of `settings`.
+    init(
+        _ name: String,
+        _ settings: ClientSettings,
+        embedded folder: String? = nil,
+        consistency: Consistency,
+        clock: any Clock
+    ) async throws(ImportError) {
+        (self.name, self.consistency, self.clock) = (name, consistency, clock)
+        user = settings.security.credentials?.user
+        do {
+            if let folder {
+                connection = .embedded(try await EmbeddedDatabase(folder: folder))
+            } else {
+                connection = .cluster(try await ClusterClient.connect(settings))
+            }
+        } catch {
+            throw .failure("\(name): \(error)")
+        }
+    }
+
     var nodeIDs: Set<NodeID> { if case .cluster(let client) = connection { client.nodeIDs } else { [] } }
 
     func page(_ text: String, _ parameters: QueryParameters) async throws(ImportError) -> RowsResult {
@@ -59,6 +81,16 @@ struct ComparedCluster: Sendable {
             }
         }
         throw .interrupted("stopped; the same command resumes")
+    }
+
+    /// Passes all pages of a statement to `body`.
+    func forEachPage(of text: String, values: [[UInt8]] = [], _ body: (RowsResult) throws -> Void) async throws {
+        var parameters = QueryParameters(consistency: consistency, values: BoundValues(values), pageSize: 5000)
+        repeat {
+            let page = try await page(text, shrinking: &parameters)
+            try body(page)
+            parameters.pagingState = page.metadata.pagingState
+        } while parameters.pagingState != nil
     }
 
     /// The rows of a system table that differs from node to node.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import CQL
 internal import CQLProtocol
 internal import Model
 internal import ToolSupport
@@ -20,7 +21,7 @@ struct ComparedTable: Sendable {
     let untimedColumns: [String]
     let comparesWriteTimes: Bool
     let keys: [ClusterCatalog.Column]
-    private let partitionKeyCount: Int
+    let partitionKeyCount: Int
     let columns: [(column: ClusterCatalog.Column, hasTimes: Bool)]
     private let select: String
 
@@ -30,9 +31,11 @@ struct ComparedTable: Sendable {
         let shared = copies.filter { copy in originals.contains { $0.name == copy.name && $0.definition == copy.definition } }
         let keys = shared.filter(\.isKey)
         guard !keys.isEmpty, [originals, copies].allSatisfy({ $0.count(where: \.isKey) == keys.count }) else { return nil }
-        // Before 5.0, Cassandra has no times for values of several cells, and older releases none for frozen collections either.
+        // Before 5.0, Cassandra has no times for values of several cells.
         let untimed = shared.filter { column in
-            source.majorVersion < 5 && !column.isKey && (column.type.isCollection || column.hasElements)
+            guard !column.isKey else { return false }
+            return column.hasElements
+                ? source.majorVersion < 5 : column.type.isCollection && source.hasTimesOfFrozenCollections == false
         }.map(\.name)
         self.name = name
         self.keys = keys
@@ -104,6 +107,31 @@ struct ComparedTable: Sendable {
         return false
     }
 
+    /// The latest write time in a page, among those up to `limit`.
+    func latestWrite(in page: ByteView, upTo limit: Int64) -> Int64? {
+        var latest: Int64?
+        func note(_ time: ByteView?) {
+            if let time = time.flatMap({ Int64(cql: $0) }), time <= limit { latest = max(latest ?? time, time) }
+        }
+        var cells = ElementReader(tuple: page)
+        while !cells.isAtEnd {
+            for (column, hasTimes) in columns {
+                _ = cells.nextField()
+                guard hasTimes, let times = (cells.nextField(), cells.nextField()).0 else { continue }
+                guard column.hasElements else {
+                    note(times)
+                    continue
+                }
+                var elements = ElementReader(tuple: times.dropFirst(min(4, times.count)))
+                while !elements.isAtEnd { note(elements.nextField()) }
+            }
+        }
+        return latest
+    }
+
+    /// The key as Tholos stores it, with its sets and maps in order.
+    func sorted(_ key: RowKey) -> RowKey { zip(keys, key).map { column, value in column.type.sorted(value) } }
+
     /// The key as a WHERE clause has it.
     func text(of key: RowKey) -> String {
         zip(keys, key).map { column, value in
@@ -114,13 +142,16 @@ struct ComparedTable: Sendable {
     }
 
     /// Negative if a scan returns `first` before `second`, and 0 if they have the same primary key.
-    func order(_ first: ByteView, _ second: ByteView) -> Int {
+    ///
+    /// - Parameter sortsKeys: whether keys are the same if only the order of their sets and maps differs.
+    func order(_ first: ByteView, _ second: ByteView, sortsKeys: Bool = false) -> Int {
         var firstCells = ElementReader(tuple: first)
         var secondCells = ElementReader(tuple: second)
         for column in keys {
             let pair = (firstCells.nextField(), secondCells.nextField())
             if Self.areEqual(pair.0, pair.1) { continue }
             guard let left = pair.0, let right = pair.1 else { return pair.0 == nil ? -1 : 1 }
+            if sortsKeys, let sorter = column.type.sorter, sorter(left) == sorter(right) { continue }
             if column.kind == .partitionKey {
                 return partition(of: first).lexicographicallyPrecedes(partition(of: second)) ? -1 : 1
             }
@@ -157,12 +188,21 @@ struct ComparedTable: Sendable {
             let times = hasTimes ? (originals.nextField(), copies.nextField()) : (nil, nil)
             let lifetimes = hasTimes ? (originals.nextField(), copies.nextField()) : (nil, nil)
             guard (column.kind == .static) == inStatics else { continue }
-            if !Self.areEqual(values.0, values.1) {
+            var agree = (times: true, expiry: true)
+            if Self.areEqual(values.0, values.1) {
+                guard values.0 != nil else { continue }
+                agree = (Self.areEqual(times.0, times.1), Self.expireTogether(lifetimes.0, lifetimes.1, drift))
+            } else if column.mayChangeWhenStored, values.0 != nil, values.1 != nil,
+                let first = column.cells(of: values.0?.array, hasTimes ? (times.0?.array, lifetimes.0?.array) : nil),
+                let second = column.cells(of: values.1?.array, hasTimes ? (times.1?.array, lifetimes.1?.array) : nil),
+                first.map(\.content) == second.map(\.content)
+            {
+                agree = (first.map(\.time) == second.map(\.time), zip(first, second).allSatisfy { $0.expires(with: $1, drift) })
+            } else {
                 found.append("the value of \(column.name)")
-            } else if values.0 != nil {
-                if comparesWriteTimes, !Self.areEqual(times.0, times.1) { found.append("the write time of \(column.name)") }
-                if !Self.expireTogether(lifetimes.0, lifetimes.1, drift) { found.append("the expiry of \(column.name)") }
             }
+            if comparesWriteTimes, !agree.times { found.append("the write time of \(column.name)") }
+            if !agree.expiry { found.append("the expiry of \(column.name)") }
         }
         return found
     }

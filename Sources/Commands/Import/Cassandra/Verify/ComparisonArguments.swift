@@ -4,9 +4,11 @@ internal import Arguments
 internal import ClientOptions
 internal import ToolSupport
 
-/// The arguments that only `--from cassandra://` takes.
+/// The arguments that only `--from cassandra://` and `--undo` take.
 struct ComparisonArguments: ParsableArguments {
-    static let names: Set<Substring> = ["--repair", "--ignore-write-times", "--save-keys", "--keys", "--writes-stopped"]
+    static let names: Set<Substring> = [
+        "--repair", "--ignore-write-times", "--save-keys", "--keys", "--writes-stopped", "--force", "--undo-folder",
+    ]
 
     @Flag(help: "Compare with Cassandra, and make the target's differing rows equal to it. --dry-run only prints the plan.")
     var repair: Bool = false
@@ -25,4 +27,19 @@ struct ComparisonArguments: ParsableArguments {
 
     @Flag(help: "No client writes to either database, so --repair may also do what is unsafe beside writers.")
     var writesStopped: Bool = false
+
+    @Flag(help: "Let --repair or --undo go on where it would stop at what looks like a mistake.")
+    var force: Bool = false
+
+    @Option(
+        help: ArgumentHelp("Where --repair saves what it changes. (default: beside the file of --save-keys)", valueName: "folder"),
+        transform: LocalPath.parse
+    )
+    var undoFolder: String?
+
+    @Option(
+        help: ArgumentHelp("Take back the run of --repair that saved this file. Later writes stay.", valueName: "file"),
+        transform: LocalPath.parse
+    )
+    var undo: String?
 }

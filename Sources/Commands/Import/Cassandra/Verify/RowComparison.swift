@@ -14,6 +14,8 @@ struct RowComparison: Sendable {
         var extraRowCount: Int = 0
         var byteCount: Int = 0
         var hasRowWithoutValues: Bool = false
+        /// In the source's new page, if it is wanted.
+        var latestWrite: Int64?
         /// The rows that differ, perhaps only because a write was in flight.
         var suspects: [ComparedTable.RowKey] = []
         /// The size of a page that was served after a larger one was refused.
@@ -103,7 +105,8 @@ struct RowComparison: Sendable {
                 if isStatic, table.hasStatics, found.isEmpty { return nil }
                 // Reading a part of a key, as a compact table may have, can return another row.
                 let order =
-                    original.isEmpty || copy.isEmpty ? copy.count - original.count : isStatic ? 0 : table.order(original, copy)
+                    original.isEmpty || copy.isEmpty
+                    ? copy.count - original.count : isStatic ? 0 : table.order(original, copy, sortsKeys: true)
                 guard order == 0 else { return order < 0 ? "is missing in the target" : "is only in the target" }
                 return found.isEmpty ? nil : "differs in \(found.joined(separator: ", "))"
             }
@@ -111,13 +114,18 @@ struct RowComparison: Sendable {
     }
 
     /// Fetches the pages that are due, and compares rows until one side needs another.
-    mutating func step(pageSize: Int) async throws -> Findings {
+    mutating func step(pageSize: Int, findsLatestWrite: Bool = false) async throws -> Findings {
         let isNewPage = source.needsPage
         try await fetch(pageSize: pageSize)
         let pages = (source.cells, target.cells)
         let before = (rows: source.rowsLeft, bytes: source.offset + target.offset)
         var findings = pages.0.withView { originals in pages.1.withView { merge(originals, $0) } }
         findings.hasRowWithoutValues = isNewPage && pages.0.withView { table.hasRowWithoutValues($0) }
+        if isNewPage, findsLatestWrite {
+            // A time in the future says nothing of how recently the source has been written to.
+            let limit = source.cluster.clock.microsecondsSinceEpoch() + RepairPlan.clockSkew
+            findings.latestWrite = pages.0.withView { table.latestWrite(in: $0, upTo: limit) }
+        }
         findings.rowCount = before.rows - source.rowsLeft
         findings.byteCount = source.offset + target.offset - before.bytes
         findings.shrunkPageSize = [source.shrunkPageSize.take(), target.shrunkPageSize.take()].compactMap(\.self).min()

@@ -20,6 +20,9 @@ struct TableVerification {
     private var ranges: TokenRanges
     private var limiter: RateLimiter
     private var suspects: [ComparedTable.RowKey] = []
+    private var sourceKeys: SourceKeys
+    /// What the scan has seen of the source so far, or what the file of keys tells of an earlier scan.
+    private var survey: SourceSurvey?
     /// Starts small, because Cassandra does not limit the bytes of a page.
     private var pageSize: Int = 8
     /// Falls when a page is refused, and recovers slowly, since tombstones may fill only a part of the table.
@@ -34,12 +37,9 @@ struct TableVerification {
     private var checkpointSeconds: Double { repair == nil ? 2 : 20 }
     private var suspectCountMax: Int { repair == nil ? 100 : 4096 }
 
-    /// A dry run may preview the last run while clients still write, so it must keep the keys that the real one needs.
-    private var expectsWrites: Bool { !job.arguments.writesStopped || job.options.dryRun }
-
     /// Nil unless they are to be saved.
     private var busyCounters: BusyCounters? {
-        guard table.hasCounters, job.savedKeys != nil, expectsWrites else { return nil }
+        guard table.hasCounters, job.savedKeys != nil, job.expectsWrites else { return nil }
         return BusyCounters(of: table, in: job.target)
     }
 
@@ -47,6 +47,7 @@ struct TableVerification {
         self.table = table
         self.fingerprint = fingerprint
         self.job = job
+        sourceKeys = SourceKeys(of: table, job)
         reachedToken = state.token
         self.state = state
         ranges = TokenRanges(state.token ... .max)
@@ -54,10 +55,11 @@ struct TableVerification {
     }
 
     /// Compares all rows or the listed ones, and returns the state in which the next table begins.
-    mutating func run(only listed: KeyFile.Lines?) async throws -> VerificationState {
-        if state.token == .min { try job.savedKeys?.begin(table.name) }
+    mutating func run(only listed: ListedKeys?) async throws -> VerificationState {
+        let isResumed = state.token != .min
+        if !isResumed { try job.savedKeys?.begin(table.name) }
         if let listed { try await compare(listed) } else { try await compareAll() }
-        try job.savedKeys?.endTable(fingerprint: fingerprint)
+        try job.savedKeys?.endTable(fingerprint: fingerprint, survey: isResumed ? nil : survey)
         if let count = repair?.repairedCount, count > 0 {
             job.migration.say("\(table.name): repaired \(Migration.count(count, "row"))")
         }
@@ -67,6 +69,7 @@ struct TableVerification {
     }
 
     private mutating func compareAll() async throws {
+        survey = SourceSurvey()
         while let start = ranges.start {
             let busy = busyCounters
             try await scan(until: job.migration.seconds + checkpointSeconds)
@@ -79,21 +82,24 @@ struct TableVerification {
         }
     }
 
-    private mutating func compare(_ listed: KeyFile.Lines) async throws {
-        var lines = listed
-        var next = try lines.nextKey(of: table)
+    private mutating func compare(_ listed: ListedKeys) async throws {
+        survey = listed.survey
+        sourceKeys.searchesTable = false
+        var keys = listed
+        var next = try keys.next(of: table)
         while next != nil {
             var batch: [ComparedTable.RowKey] = []
             while batch.count < suspectCountMax, let key = next {
                 batch.append(key)
-                next = try lines.nextKey(of: table)
+                next = try keys.next(of: table)
             }
+            try sourceKeys.note(batch)
             if table.spreadsDifferences { batch = try await comparePartitions(of: batch) }
             state.rowCount += batch.count
             suspects = table.withStaticKeys(batch)
-            let (keys, busy) = (suspects, busyCounters)
+            let (checked, busy) = (suspects, busyCounters)
             let saved = try await settleSuspects(areUnread: true)
-            if let busy { try save(busy: await job.map(keys, busy.keyIfBusy).compactMap(\.self), except: saved) }
+            if let busy { try save(busy: await job.pace.map(checked, busy.keyIfBusy).compactMap(\.self), except: saved) }
             job.migration.show("compared \(Migration.count(state.rowCount, "row")), now \(table.name)")
         }
     }
@@ -107,7 +113,7 @@ struct TableVerification {
         let partitions = keys.map(table.partitionKey).filter { seen.insert($0).inserted }
         for start in stride(from: 0, to: partitions.count, by: job.options.batchesInFlight) {
             let group = Array(partitions[start...].prefix(job.options.batchesInFlight))
-            let checks = try await job.map(group) { [table, source = job.source, target = job.target] in
+            let checks = try await job.pace.map(group) { [table, source = job.source, target = job.target] in
                 try await PartitionCheck($0, of: table, source, target)
             }
             for (partition, check) in zip(group, checks) {
@@ -131,7 +137,7 @@ struct TableVerification {
 
     /// Saves one key of each partition that has differed, since the difference may have spread before it ended.
     private func save(settled keys: [ComparedTable.RowKey], except saved: [ComparedTable.RowKey]) throws {
-        guard table.spreadsDifferences, expectsWrites, let file = job.savedKeys else { return }
+        guard table.spreadsDifferences, job.expectsWrites, let file = job.savedKeys else { return }
         var seen = Set(saved.map(table.partitionKey))
         try file.add(keys.filter { seen.insert(table.partitionKey(of: $0)).inserted }, of: table)
     }
@@ -174,9 +180,10 @@ struct TableVerification {
     private func nextStep(of comparison: RowComparison, end: Int64) -> @Sendable () async throws -> Step {
         // Ten pages a second keep the load even.
         let size = max(1, min(pageSize, pageSizeMax, (job.options.writes.rate ?? .max) / 10))
+        let findsLatestWrite = repair != nil || job.savedKeys != nil
         return {
             var comparison = comparison
-            let findings = try await comparison.step(pageSize: size)
+            let findings = try await comparison.step(pageSize: size, findsLatestWrite: findsLatestWrite)
             return (comparison, end, findings)
         }
     }
@@ -184,6 +191,7 @@ struct TableVerification {
     private mutating func record(_ step: Step) async throws {
         let count = step.findings.rowCount + step.findings.extraRowCount
         state.rowCount += step.findings.rowCount
+        survey?.add(step.findings)
         byteCount += step.findings.byteCount / 2
         pageSizeMax = step.findings.shrunkPageSize ?? min(5000, pageSizeMax + 1 + pageSizeMax / 64)
         pageSize = step.findings.pageSize(after: pageSize, atMost: pageSizeMax)
@@ -211,9 +219,10 @@ struct TableVerification {
 
     /// Repairs or confirms the suspects. It reports, saves and returns those that still differ.
     private mutating func settleSuspects(areUnread: Bool = false) async throws -> Set<ComparedTable.RowKey> {
-        let keys = suspects
+        let keys = try await sourceKeys.resolve(suspects)
         suspects = []
-        let differing = if let left = try await repair?.mend(keys) { left } else { try await confirm(keys, areUnread: areUnread) }
+        let left = try await repair?.mend(keys, survey)
+        let differing = if let left { left } else { try await confirm(keys, areUnread: areUnread) }
         for (key, text) in differing { job.report.note(table.name, "\(table.text(of: key)) \(text)") }
         try job.savedKeys?.add(differing.map(\.key), of: table)
         if !areUnread { try save(settled: keys, except: differing.map(\.key)) }
@@ -235,26 +244,8 @@ struct TableVerification {
 
 extension CassandraVerification {
     func differences(at keys: [ComparedTable.RowKey], of table: ComparedTable) async throws -> [ComparedTable.Difference] {
-        try await map(keys) { [source, target] key in
+        try await pace.map(keys) { [source, target] key in
             try await RowComparison.difference(at: key, of: table, source, target).map { (key, $0) }
         }.compactMap(\.self)
-    }
-
-    /// Works on single rows within `--in-flight` and `--rate`, and returns the results in their order.
-    func map<Row: Sendable, Result: Sendable>(
-        _ rows: [Row],
-        _ work: @escaping @Sendable (Row) async throws -> Result
-    ) async throws -> [Result] {
-        var limiter = RateLimiter(rowsPerSecond: options.writes.rate, environment: migration.environment)
-        return try await withThrowingTaskGroup(of: (index: Int, result: Result).self) { group in
-            var results: [(index: Int, result: Result)] = []
-            for (index, row) in rows.enumerated() {
-                if index >= options.batchesInFlight, let done = try await group.next() { results.append(done) }
-                group.addTask { (index, try await work(row)) }
-                await limiter.wait(for: 1)
-            }
-            while let done = try await group.next() { results.append(done) }
-            return results.sorted { $0.index < $1.index }.map(\.result)
-        }
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Environment
+internal import Model
 
 /// Reads the file of `--keys`, without holding its keys in memory.
 struct KeyFile {
@@ -32,18 +33,31 @@ struct KeyFile {
             return String(decoding: line.last == UInt8(ascii: "\r") ? line.dropLast() : line, as: UTF8.self)
         }
 
+        /// Like `next`, but it ends where a crash has cut the file.
+        mutating func nextComplete() throws -> String? {
+            do { return try next().flatMap { offset <= file.size ? $0 : nil } } catch is ImportError { return nil }
+        }
+
         /// Returns the next key of a table; nil after its last.
         mutating func nextKey(of table: ComparedTable) throws -> ComparedTable.RowKey? {
-            guard let words = try nextWords(), words[0] != "end" else { return nil }
+            while let words = try nextWords(), words[0] != "end" {
+                if words[0].hasPrefix("0x") { return try key(in: words, of: table) }
+            }
+            return nil
+        }
+
+        func key(in words: [Substring], of table: ComparedTable) throws -> ComparedTable.RowKey {
             let key = try key(in: words)
             guard table.isValid(key) else { throw malformed("a primary key of \(table.name)") }
             return key
         }
 
+        static func words(of line: String) -> [Substring] { line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace) }
+
         /// Skips comments and empty lines.
         fileprivate mutating func nextWords() throws -> [Substring]? {
             while let line = try next() {
-                let words = line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace)
+                let words = Self.words(of: line)
                 if !words.isEmpty { return words }
             }
             return nil
@@ -59,28 +73,62 @@ struct KeyFile {
             }
         }
 
+        fileprivate func nodeIDs(in words: ArraySlice<Substring>) throws -> Set<NodeID> {
+            let ids = words.compactMap { UUID(String($0)).map(NodeID.init) }
+            guard !ids.isEmpty, ids.count == words.count else { throw malformed("the host ids of a cluster") }
+            return Set(ids)
+        }
+
+        fileprivate func survey(in words: ArraySlice<Substring>) throws -> SourceSurvey {
+            let numbers = words.compactMap { Int64($0) }
+            guard (1...2).contains(words.count), numbers.count == words.count, numbers[0] >= 0 else {
+                throw malformed("\"scanned\", a number of rows and a write time")
+            }
+            return SourceSurvey(rowCount: Int(numbers[0]), latestWrite: numbers.dropFirst().first)
+        }
+
         fileprivate func malformed(_ expected: String) -> ImportError {
             .usage("\(file.path), line \(number): expected \(expected); --save-keys writes such a file")
         }
     }
 
-    static let title: String = "tholos-verify-keys 1"
+    struct Table {
+        /// At its first key.
+        let lines: Lines
+        var survey: SourceSurvey?
+    }
+
+    static let title: String = "tholos-verify-keys 2"
+    static let titles: [String] = ["tholos-verify-keys 1", title]
 
     /// By their fingerprints, the tables whose keys are complete.
-    private(set) var tables: [Int64: Lines] = [:]
+    var tables: [Int64: Table] = [:]
+    /// The nodes of the compared clusters; empty if the file does not tell.
+    private(set) var sourceIDs: Set<NodeID> = []
+    private(set) var targetIDs: Set<NodeID> = []
 
     init(_ path: String, _ fileSystem: any FileSystem) throws {
         guard case .file? = try fileSystem.kind(path) else { throw ImportError.usage("--keys: there is no file \(path)") }
         var lines = Lines(file: try fileSystem.open(path))
-        guard try lines.nextWords()?.joined(separator: " ").trimmingPrefix("\u{FEFF}") == Self.title[...] else {
+        guard let title = try lines.nextWords()?.joined(separator: " ").trimmingPrefix("\u{FEFF}"),
+            Self.titles.contains(String(title))
+        else {
             throw lines.malformed("\"\(Self.title)\"")
         }
-        var start: Lines?
+        var start: Table?
         while let words = try lines.nextWords() {
             if words[0] == "table" {
-                start = lines
+                start = Table(lines: lines)
+            } else if words[0] == "source" {
+                sourceIDs.formUnion(try lines.nodeIDs(in: words.dropFirst()))
+            } else if words[0] == "target" {
+                targetIDs.formUnion(try lines.nodeIDs(in: words.dropFirst()))
+            } else if words[0] == DeletedKeys.word {
+                _ = try lines.key(in: Array(words.dropFirst(2)))
             } else if start == nil {
                 throw lines.malformed("\"table\" and its name")
+            } else if words[0] == "scanned" {
+                start?.survey = try lines.survey(in: words.dropFirst())
             } else if words[0] == "end" {
                 guard words.count == 2, let fingerprint = Int64(words[1]), tables[fingerprint] == nil else {
                     throw lines.malformed("\"end\" and the fingerprint of a new table")
