@@ -90,11 +90,19 @@ package struct AdminCommand: AsyncParsableCommand {
 
     package init() {}
 
-    package func validate() throws { try security.check(host: connection.host) }
+    package func validate() throws {
+        // It comes first, since the other errors would repeat a password.
+        try security.check(host: connection.host)
+        guard let host = connection.host else { return }
+        guard let address = HostAddress(host) else { throw ValidationError("--host: expected HOST or HOST:PORT, got \"\(host)\"") }
+        if let port = connection.port, let other = address.port, port != other {
+            throw ValidationError("Different ports are given: \(other) in --host and \(port) in --port; omit one.")
+        }
+    }
 
     /// Which node, and how it is printed. May stand before the command or behind it.
     struct Connection: ParsableArguments {
-        @Option(help: "The node's admin address. (default: 127.0.0.1)")
+        @Option(help: "The node's admin address, as host or host:port. (default: 127.0.0.1)")
         var host: String?
 
         @Option(help: "The node's admin port. (default: 7780)")
@@ -150,9 +158,10 @@ protocol AdminSubcommand: ConnectedCommand {
 
 extension ConnectedCommand {
     var client: AdminClient {
-        AdminClient(
-            host: connection.host ?? parent.connection.host ?? "127.0.0.1",
-            port: connection.port ?? parent.connection.port ?? 7780
+        let address = (connection.host ?? parent.connection.host).flatMap(HostAddress.init)
+        return AdminClient(
+            host: address?.host ?? "127.0.0.1",
+            port: connection.port ?? parent.connection.port ?? address?.port.map(Int.init) ?? 7780
         )
     }
 

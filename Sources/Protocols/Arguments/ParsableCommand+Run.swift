@@ -22,10 +22,15 @@ extension ParsableCommand {
     package static func main(_ arguments: @autoclosure () throws -> [String]) async {
         let root = CommandPath(command: self)
         do {
-            var parser = Parser(root: self, arguments: try arguments())
+            let words = try arguments()
+            var parser = Parser(root: self, arguments: words)
             do {
                 try await run(parser.parse())
             } catch is HelpRequest {
+                // A bare name asks for help. With options, as in `admin --host db1`, something was meant to run.
+                guard words.count == parser.path.parents.count else {
+                    throw Termination(after: Mistake(message: "Missing expected subcommand"), in: parser.path)
+                }
                 throw Termination(answer: HelpPage(parser.path).text)
             }
         } catch {

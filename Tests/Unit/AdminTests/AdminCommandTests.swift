@@ -247,6 +247,17 @@ import Testing
         #expect(throws: (any Error).self) { try parse("nonsense") }
     }
 
+    @Test func theHostMayIncludeThePort() throws {
+        let addresses = [("h:7", "h", 7), ("h:7 --port 7", "h", 7), ("[::1]:7", "::1", 7), ("::1", "::1", 7780)]
+        for (words, host, port) in addresses {
+            let client = try parse("--host \(words) status").client
+            #expect(client.host == host && client.port == port)
+        }
+        for words in ["h:7 --port 8", "h:0", "h:x"] {
+            #expect(throws: (any Error).self) { try parse("status --host \(words)") }
+        }
+    }
+
     /// Where these asked for help, a script went on as if all had been done.
     @Test func theNodeIsNamedAsInNodetool() throws {
         func translated(_ line: String) throws -> String {

@@ -64,6 +64,32 @@ import Testing
         #expect(refusal(line)?.hasPrefix("Error: Unknown option '--typo'") == true)
     }
 
+    @Test(arguments: [
+        "shell -h db1", "shell -h=db1", "shell -qh db1", "shell -hdb1", "shell -kshow a", "shell -header a b",
+        "admin repair k -h db1 --port 1",
+        "admin repair -h --json k", "-h db1 shell", "admin repair k --version 3", "admin repair k --version=3",
+    ])
+    func aLineThatIsMeantToRunGetsNoHelp(line: String) {
+        #expect(refusal(line)?.hasPrefix("Error: ") == true)
+    }
+
+    @Test(arguments: [
+        "-h", "-h admin", "shell -help", "shell -qh", "shell db1 -h", "shell --help db1", "admin repair k -h --port 1",
+        "admin repair k -h db1 --help", "--version admin",
+    ])
+    func aRequestForHelpSucceeds(line: String) {
+        let end = #expect(throws: Termination.self) { try Sample.parseAsRoot(line.words) }
+        #expect(end?.code == .success)
+    }
+
+    @Test func anEmptyValueDoesNotTakeAPositionalArgument() throws {
+        for line in ["copy-files --tag= a b c", "shell --keyspace= db1", "admin repair --user= k t"] {
+            #expect(refusal(line)?.hasPrefix("Error: Missing value after '--") == true)
+        }
+        #expect(try repair("repair --port= 3 k").connection.port == 3)
+        #expect(try shell("--quiet= db1").host == "db1")
+    }
+
     @Test func parentsAndGroupsAreValidated() {
         #expect(refusal("admin jobs --password x") == "Error: A password is visible.")
         #expect(refusal("admin jobs --port 0") == "Error: The port is 0.")

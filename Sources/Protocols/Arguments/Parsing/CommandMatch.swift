@@ -7,6 +7,8 @@ struct CommandMatch {
         let parameter: Parameter
         var name: String?
         let word: String
+        /// Whether it was given as `--name= word`.
+        var isDetached: Bool = false
     }
 
     let path: CommandPath
@@ -29,15 +31,18 @@ struct CommandMatch {
         var unread = words[...]
         var others: [Word] = []
         while let word = unread.popFirst() {
-            let isCluster = options[word.optionName ?? ""] == nil && word.letters.contains { options[$0.text] != nil }
+            let letters = word.text == "-help" || options[word.optionName ?? ""] != nil ? [] : word.letters.map { $0.text }
+            let isCluster = letters.contains { options[$0] != nil }
+            // A mistyped word such as `-header` stays whole, so that its first letter does not ask for help.
+            let isMistyped = letters.contains("-h") && letters.contains { $0 != "-h" && options[$0] == nil }
             for part in isCluster ? word.letters : [word] {
                 guard case .option(let name, let attached) = part.form, let option = options[name] else {
-                    others.append(part)
+                    others.append(isMistyped ? word : part)
                     continue
                 }
                 do {
                     let value = try Self.value(of: option, named: name, attached: attached, from: &unread)
-                    assignments.append(Assignment(parameter: option, name: name, word: value))
+                    assignments.append(Assignment(parameter: option, name: name, word: value, isDetached: part.endsAtEquals))
                 } catch {
                     throw isCluster ? error.within(word.text, among: signature.parameters) : error
                 }
@@ -61,6 +66,20 @@ struct CommandMatch {
             throw .missingValue(of: option, named: name)
         }
         return next.text
+    }
+
+    var hasPositionals: Bool { signature.parameters.contains { $0.kind == .positional } }
+
+    func hasOption(named name: String) -> Bool { signature.parameters.contains { $0.names.contains(name) } }
+
+    /// Refuses `--tag= shop` where `shop` may as well be a positional argument, as after `--tag=$UNSET`.
+    ///
+    /// An option that cannot be empty, such as a number, keeps the word: no other reading is valid.
+    func refuseDetachedValues() throws(Mistake) {
+        for assignment in assignments where assignment.isDetached && assignment.parameter.kind != .flag {
+            guard let name = assignment.name, (try? assignment.parameter.rule.store("")) != nil else { continue }
+            throw .detachedValue(of: name)
+        }
     }
 
     /// Gives values to the positional arguments, and returns those that are left.

@@ -30,6 +30,17 @@ struct Mistake: Error {
         return Mistake(message: "Missing value for '\(option.synopsis(as: name))'", hint: hint(for: option, named: name))
     }
 
+    static func detachedValue(of name: String) -> Mistake {
+        Mistake(message: "Missing value after '\(name)='. Write '\(name)=VALUE' without a space, or \(name) '' for an empty value.")
+    }
+
+    /// It leaves out the value, which may be an address with a password.
+    static func valueAfterRequest(_ name: String, suggestsHost: Bool) -> Mistake {
+        let subject = name == "-h" ? "help" : "version"
+        let advice = suggestsHost ? "To name a node, use '--host'." : "Give it alone, or leave it out."
+        return Mistake(message: "The option '\(name)' shows the \(subject), and takes no value. \(advice)")
+    }
+
     static func missing(_ parameter: Parameter) -> Mistake {
         Mistake(message: "Missing expected argument '\(parameter.usage)'", hint: hint(for: parameter, named: parameter.names.first))
     }

@@ -30,13 +30,14 @@ struct Parser {
         if let word = words.first(where: { $0.isMalformed }) { throw Mistake(message: "Invalid option: \(word.text)") }
         if let script = try requestedCompletions() { throw Termination(answer: script) }
         var (parents, last) = try followSubcommands()
-        let answer = requestedAnswer
+        let answer = try requestedAnswer(takesHost: (parents + [last]).contains { $0.hasOption(named: "--host") })
         if answer == nil, let name = words.compactMap({ $0.optionName }).first {
             throw Mistake.unknownOption(name, among: path.parameters)
         }
         let extra = last.takePositionals(from: words.filter { $0.form == .value }.map { $0.text })
         for match in parents + [last] {
             path = match.path
+            if last.hasPositionals, answer == nil { try match.refuseDetachedValues() }
             try match.storeValues()
         }
         if let answer { throw Termination(answer: answer) }
@@ -69,12 +70,28 @@ struct Parser {
     }
 
     /// The text that a flag such as `--help` asks for.
-    private var requestedAnswer: String? {
-        let names = Set(words.flatMap { [$0] + $0.letters }.compactMap { $0.optionName })
-        if names.contains("-h") || names.contains("--help") { return HelpPage(path, layout: layout).text }
+    private func requestedAnswer(takesHost: Bool) throws(Mistake) -> String? {
+        let names = Set(words.compactMap { $0.optionName })
+        if names.contains("--help") || names.contains("-help") { return HelpPage(path, layout: layout).text }
+        if names.contains("-h") {
+            try requireNoValue(after: "-h", mayMeanHost: takesHost)
+            return HelpPage(path, layout: layout).text
+        }
         if names.contains("--help-hidden") { return HelpPage(path, showing: .hidden, layout: layout).text }
         if names.contains("--experimental-dump-help") { return CommandOutline.json(of: path) }
-        return names.contains("--version") ? path.root.configuration.version : nil
+        guard names.contains("--version"), let version = path.root.configuration.version else { return nil }
+        try requireNoValue(after: "--version", mayMeanHost: false)
+        return version
+    }
+
+    /// `backup DIR -h db1` is meant to run, so a script must not take its help for a success. `tholos -h admin` asks for help.
+    private func requireNoValue(after name: String, mayMeanHost: Bool) throws(Mistake) {
+        let rest = words.drop { $0.optionName != name }
+        if rest.first?.text == name {
+            guard let value = rest.first(where: { $0.form == .value }) else { return }
+            if !mayMeanHost, path.child(named: value.text) != nil { return }
+        }
+        throw .valueAfterRequest(name, suggestsHost: mayMeanHost)
     }
 
     /// The script that `--generate-completion-script SHELL` asks for.

@@ -20,6 +20,9 @@ struct Word {
     /// Whether it has too many dashes, or no name.
     var isMalformed: Bool { optionName == "-" || optionName?.hasPrefix("---") == true }
 
+    /// Whether it is `--name=`, with nothing after the equals sign.
+    var endsAtEquals: Bool { optionName.map { text == $0 + "=" && text.hasPrefix("--") } ?? false }
+
     /// `-a`, `-b` and `-c` for `-abc`. It is empty for a word of any other form.
     var letters: [Word] {
         guard case .option(let name, nil) = form, !name.hasPrefix("--"), name.count > 2 else { return [] }
@@ -38,7 +41,7 @@ struct Word {
         let scalars = text.unicodeScalars
         guard let equals = scalars.firstIndex(of: "=") else { return .option(name: text, attached: nil) }
         let value = scalars[equals...].dropFirst()
-        // `--name=` takes the next word, but `-n=` has the empty value.
+        // `--name=` may take the next word, but `-n=` has the empty value.
         return .option(name: String(scalars[..<equals]), attached: value.isEmpty && text.hasPrefix("--") ? nil : String(value))
     }
 }
