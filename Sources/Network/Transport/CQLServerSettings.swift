@@ -81,8 +81,10 @@ package struct CQLServerSettings: Sendable {
 package struct TransportError: Error, Equatable, CustomStringConvertible, Sendable {
     /// What failed, where and why.
     package let message: String
+    /// Whether the cause is that another program has the port.
+    package let isPortInUse: Bool
 
-    package init(_ message: String) { self.message = message }
+    package init(_ message: String, isPortInUse: Bool = false) { (self.message, self.isPortInUse) = (message, isPortInUse) }
 
     package var description: String { message }
 }

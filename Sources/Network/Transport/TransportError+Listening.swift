@@ -10,7 +10,8 @@ extension TransportError {
     ///   - what: for what it was to be.
     ///   - place: the address with the port.
     static func cannotListen(for what: String, on place: String, _ error: NetworkError) -> TransportError {
-        TransportError("cannot listen for \(what) on \(place): \(reason(error))")
+        let isPortInUse = if case .system(EADDRINUSE) = error { true } else { false }
+        return TransportError("cannot listen for \(what) on \(place): \(reason(error))", isPortInUse: isPortInUse)
     }
 
     private static func reason(_ error: NetworkError) -> String {

@@ -309,6 +309,9 @@ struct Doctor {
         case .superseded:
             let advice = "Follow its log. See 'A second cluster' in docs/troubleshooting.md."
             add("not_ready", .critical, "This node belongs to a second cluster that was founded by mistake.", advice)
+        case .noDocumentPort:
+            let text = "This node serves no MongoDB clients: \(context.clients.documentFault?.message ?? "see its log")."
+            add("not_ready", .critical, text, "Correct document_address, and restart the node.")
         case .drained: add("not_ready", .warning, "This node is drained and refuses writes.", "Restart it.")
         case .disabled: add("not_ready", .warning, "This node's client ports are disabled.", "Run 'tholos admin enablebinary'.")
         case .ended: add("not_ready", .warning, "This node has left the cluster or is stopping.", "Stop it, and use another node.")

@@ -64,6 +64,7 @@ enum Unreadiness: String, Sendable {
     case superseded = "it belongs to a second cluster that was founded by mistake; see its log"
     case diskFailing = "its disk fails or hangs; see its log"
     case diskFull = "its disk is full"
+    case noDocumentPort = "it cannot listen on its document_address; see its log"
 
     init(_ outage: MemberOutage) {
         self =
@@ -85,7 +86,7 @@ extension AdminContext {
         case .starting: .starting
         case .ended: .ended
         case .disabled: isDrained ? .drained : outage == .diskFailing ? .diskFailing : .disabled
-        case nil: isDrained ? .drained : outage.map(Unreadiness.init)
+        case nil: isDrained ? .drained : outage.map(Unreadiness.init) ?? (clients.documentFault == nil ? nil : .noDocumentPort)
         }
     }
 }

@@ -10,14 +10,14 @@ import Transport
 
 /// Opens the port for MongoDB clients, and connects them to the node's `DocumentService`.
 struct DocumentListener: Sendable {
-    static let advice = "choose another port with --document-port, or 0 to disable it"
-
     private static let pollInterval: UInt64 = 50_000_000
     /// How long a stopping node holds new transactions and change streams at first, in nanoseconds.
     private static let firstHoldTime: UInt64 = 300_000_000
 
     private var settings = DocumentServerSettings()
     private let isRequired: Bool
+    /// Whether the operator has set `document_address`, and so expects MongoDB clients.
+    private let hasOwnAddress: Bool
     private let service: DocumentService
     private let latencies: RequestLatencies
 
@@ -34,6 +34,7 @@ struct DocumentListener: Sendable {
         self.service = service
         self.latencies = latencies
         isRequired = configuration.documentPort.isExplicit
+        hasOwnAddress = configuration.documentAddress != nil
         settings.host = configuration.documentHost
         settings.port = configuration.documentPort.number
         settings.connectionLimit = configuration.nativeTransportConnectionsMax
@@ -45,19 +46,31 @@ struct DocumentListener: Sendable {
         settings.notice = notice
     }
 
-    /// Starts to listen.
+    /// Why the port cannot be opened, and what to do.
+    static func explained(_ error: TransportError) -> TransportError {
+        let advice: String =
+            error.isPortInUse
+            ? "choose another port with --document-port, or 0 to disable it"
+            : "check that document_address is one address of this machine, or 0.0.0.0 for all; --document-port 0 disables the port"
+        return TransportError("\(error); \(advice)", isPortInUse: error.isPortInUse)
+    }
+
+    /// Starts to listen. If the port is the default and can't be bound, the node runs without it, after a line in the log.
     ///
-    /// Returns nil, after a line in the log, if the port is the default and can't be bound.
-    func open(on loops: LoopGroup) async throws -> DocumentServer? {
+    /// That is a `fault` if the operator has set an address that cannot be used.
+    func open(on loops: LoopGroup) async throws -> (server: DocumentServer?, fault: TransportError?) {
         service.quiesce.phase = .serving
         do {
-            return try await DocumentServer(settings, on: loops) { [service, latencies] in
+            let server = try await DocumentServer(settings, on: loops) { [service, latencies] in
                 DocumentConnection($0, service, latencies.shards[$0.shard])
             }
-        } catch {
-            guard !isRequired else { throw TransportError("\(error); \(Self.advice)") }
-            settings.notice("Running without documents: \(error); \(Self.advice)")
-            return nil
+            return (server, nil)
+        } catch let cause as TransportError {
+            let error = Self.explained(cause)
+            guard !isRequired else { throw error }
+            let isFault = hasOwnAddress && !error.isPortInUse
+            settings.notice("Running without documents\(isFault ? ", and failing /ready" : ""): \(error)")
+            return (nil, isFault ? error : nil)
         }
     }
 

@@ -22,7 +22,7 @@ struct HeldPorts {
                 let port = configuration.documentPort.number
                 clients.append(try HeldPort(host: configuration.documentHost, port: port, for: "documents"))
             } catch {
-                throw TransportError("\(error); \(DocumentListener.advice)")
+                throw DocumentListener.explained(error)
             }
         }
         self.clients = clients

@@ -36,6 +36,7 @@ final class ServedClients: Sendable {
         /// Nil while the ports are closed.
         var server: CQLServer?
         var documentServer: DocumentServer?
+        var documentFault: TransportError?
         /// How many requests had come when the ports were closed, by shard.
         var requestCounts: [Int] = []
         /// Opens or closes the ports; the next one waits for it.
@@ -59,6 +60,9 @@ final class ServedClients: Sendable {
 
     /// The port for MongoDB clients; nil while it is closed.
     var documentPort: Int? { state.withLock { $0.documentServer?.port } }
+
+    /// Why the node serves CQL but not the MongoDB clients that it was set up for; nil if that is not so.
+    var documentFault: TransportError? { state.withLock { $0.documentFault } }
 
     /// How many MongoDB clients are connected.
     var documentCount: Int { state.withLock { $0.documentServer }?.connectionCount ?? 0 }
@@ -109,9 +113,9 @@ final class ServedClients: Sendable {
             requestCounts: state.withLock { $0.requestCounts }
         )
         do {
-            let documentServer = try await listening.documents?.open(on: listening.loops)
-            state.withLock { ($0.server, $0.documentServer) = (server, documentServer) }
-            listening.documents?.note(isOpen: documentServer != nil)
+            let documents = try await listening.documents?.open(on: listening.loops)
+            state.withLock { ($0.server, $0.documentServer, $0.documentFault) = (server, documents?.server, documents?.fault) }
+            listening.documents?.note(isOpen: documents?.server != nil)
             return server
         } catch {
             await server.shutdown(gracePeriod: 0)

@@ -3,11 +3,19 @@
 
 import contextlib
 import socket
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from nodes import wait_for
 from pymongo.errors import PyMongoError
+from raw_ports import connect
+
+
+def readiness(node):
+    with connect(node, "admin") as connection:
+        connection.sendall(b"GET /ready HTTP/1.0\r\n\r\n")
+        return connection.makefile("rb").readline()
 
 
 def test_port_that_was_set_and_is_taken_ends_the_start(new_node):
@@ -26,7 +34,15 @@ def test_default_port_that_is_taken_does_not(new_node):
             stack.enter_context(socket.create_server(("127.0.0.1", 27017)))
         node = new_node(document_port=None).start()
     assert "Running without documents" in node.read_log()
+    assert b" 200 " in readiness(node)
     assert node.terminate() == 0
+
+
+def test_unusable_address_fails_the_probe_and_doctor(new_node):
+    node = new_node(document_port=None, document_address="127.0.0.1,127.0.0.2").start()
+    assert b" 503 " in readiness(node)
+    doctor = subprocess.run([node.binary, "admin", "--port", str(node.admin_port), "doctor"], capture_output=True, check=False)
+    assert doctor.returncode == 1 and b"127.0.0.1,127.0.0.2" in doctor.stdout and b"document_address" in doctor.stdout
 
 
 def test_port_0_is_none(new_node):
