@@ -11,7 +11,7 @@ internal import TLS
 ///
 /// Responses of one turn of the loop leave in one write. Reading stops while too much is in work
 /// or unread by the client.
-final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
+final class CQLConnectionHandler: ServedConnection, WatchedConnection, @unchecked Sendable {
     // Owner: the connection's event loop. Only `server` and `connection` are for all, and `inbox` under its lock.
 
     private enum Phase {
@@ -77,6 +77,7 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
     private var phase = Phase.open
     private var decoder: FrameDecoder
     private var encoder = FrameEncoder()
+    private(set) var isSilent = true
     private var isStarted = false
     private var login: Login = .done
     private var loginTimer: LoopTimer?
@@ -103,8 +104,7 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
     private var isAnswerSpaceFull: Bool?
     /// This connection's part of its registry's `keptByteCount`.
     private var keptByteCount: Int = 0
-    private var stallTimer: LoopTimer?
-    private var arrivalTimer: LoopTimer?
+    private let watch: StallWatch
     private var shrinkTimer: LoopTimer?
 
     init(server: CQLServer.Core, connection: CQLConnection, link: Connection) {
@@ -114,6 +114,7 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
         requestSpace = server.registry(connection.shard).requestSpace
         self.link = link
         eventLoop = link.loop
+        watch = StallWatch(link, server.listener.stalls)
         self.decoder = FrameDecoder(role: .server, bodyLimit: Self.greetingMax)
         if server.settings.authenticator != nil { requireLogin() }
     }
@@ -148,19 +149,8 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
     }
 
     func connectionBecameWritable(_ link: Connection) {
-        if unsentCountedBytes == 0 { stallTimer.take()?.cancel() }
         resume()
         finishIfDone()
-    }
-
-    /// Cuts the client off once it has taken nothing for the whole timeout.
-    private func watchReader() {
-        guard stallTimer == nil else { return }
-        let before = link.sentByteCount
-        stallTimer = eventLoop.timer(after: server.settings.stallTimeout) {
-            self.stallTimer = nil
-            if self.link.sentByteCount > before { self.watchReader() } else { self.close() }
-        }
     }
 
     func connectionDidEndInput(_ link: Connection) {
@@ -177,7 +167,7 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
 
     func connection(_ link: Connection, didCloseWith error: NetworkError?) {
         phase = .closed
-        stallTimer?.cancel()
+        watch.stop()
         shrinkTimer?.cancel()
         loginTimer?.cancel()
         endArrival()
@@ -233,28 +223,13 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
         if phase == .open, arrivingByteCount == 0, decoder.awaitedCount > Self.shortMax {
             arrivingByteCount = max(decoder.awaitedCount, decoder.expandedCount)
             requestSpace.take(arrivingByteCount)
-            watchArrival()
-        }
-    }
-
-    /// Cuts the client off once it has sent nothing more of a long request for the whole timeout: others wait for its room.
-    private func watchArrival() {
-        let before = decoder.bufferedCount
-        arrivalTimer?.cancel()
-        arrivalTimer = eventLoop.timer(after: server.settings.stallTimeout) {
-            if self.link.isReadingPaused || self.decoder.bufferedCount > before {
-                self.watchArrival()
-            } else {
-                self.close()
-            }
+            watch.beginArrival(on: self)
         }
     }
 
     private func endArrival() {
-        guard arrivingByteCount > 0 else { return }
-        requestSpace.giveBack(arrivingByteCount)
-        arrivingByteCount = 0
-        arrivalTimer?.cancel()
+        watch.unpark()
+        giveUpRoom()
     }
 
     /// There is room again, and it is this connection's turn.
@@ -302,6 +277,7 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
 
     private func take(_ frame: FrameView) throws(ProtocolError) {
         if isStarted, login == .done, frame.header.isExecute { return execute(frame) }
+        isSilent = false
         // Until STARTUP has been answered, each frame may be of another version, and so is its answer.
         if !isStarted { encoder.negotiate(version: frame.header.version, codec: .none) }
         if let error = Handshake.outOfTurn(frame.header, isStarted: isStarted) { return refuse(error) }
@@ -395,6 +371,7 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
             return false
         }
         if throwsOnOverload, let overload {
+            requestSpace.noteRefusal()
             answer(.error(CQLError(.overloaded, overload)), stream: frame.header.stream)
             return false
         }
@@ -528,8 +505,6 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
         guard isHeldUp || link.isReadingPaused, phase != .closed, !pauses() else { return }
         process()
         guard link.isReadingPaused, !pauses() else { return }
-        // The client couldn't send anything meanwhile.
-        if arrivingByteCount > 0 { watchArrival() }
         readOn()
     }
 
@@ -571,14 +546,13 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
         server.settings.answerSpace.take(byteCount)
         unsentCountedBytes += byteCount
         link.whenSent { self.noteSent(byteCount) }
-        watchReader()
+        watch.start(on: self)
     }
 
     private func noteSent(_ byteCount: Int) {
         server.settings.answerSpace.giveBack(byteCount)
         unsentCountedBytes -= byteCount
         guard unsentCountedBytes == 0, phase == .open || phase == .draining else { return }
-        if link.isWritable { stallTimer.take()?.cancel() }
         resume()
         finishIfDone()
     }
@@ -619,6 +593,20 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
         return registry.keptByteCount
     }
 
+    // MARK: Stalls
+
+    var partialRequest: PartialRequest? {
+        arrivingByteCount > 0 ? PartialRequest(receivedCount: decoder.bufferedCount, size: decoder.awaitedCount) : nil
+    }
+
+    var awaitsInput: Bool { (arrivingByteCount > 0 || watch.isParked) && !link.isReadingPaused }
+
+    var holdsUpRequests: Bool { requestSpace.isAwaited }
+
+    func giveUpRoom() {
+        if arrivingByteCount > 0 { requestSpace.giveBack(exchange(&arrivingByteCount, with: 0)) }
+    }
+
     // MARK: The end
 
     /// Refuses new requests; closes once those in work are answered.
@@ -645,6 +633,6 @@ final class CQLConnectionHandler: ServedConnection, @unchecked Sendable {
         flush()
         link.finish()
         // It would go on until the client's process ends, if that doesn't read.
-        watchReader()
+        watch.start(on: self)
     }
 }

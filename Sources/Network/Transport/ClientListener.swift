@@ -11,6 +11,8 @@ protocol ServedConnection: ConnectionDelegate, Sendable {
     var eventLoop: EventLoop { get }
     /// How many requests have arrived.
     var takenCount: Int { get }
+    /// Whether the client has yet to send its first message.
+    var isSilent: Bool { get }
     /// Resumes a connection that waited in its shard's `RequestSpace`.
     func goOn()
     /// Takes no more requests, and closes once the running ones are answered.
@@ -21,8 +23,14 @@ protocol ServedConnection: ConnectionDelegate, Sendable {
 
 /// What the client ports of every protocol have in common: binding, the limits on connections and memory, and a graceful stop.
 final class ClientListener<Served: ServedConnection>: Sendable {
+    /// A connection that has sent no request for this many nanoseconds since it opened gives way when the port is full.
+    ///
+    /// Drivers greet at once. It is not closed earlier, since a proxy may open connections ahead of their use.
+    private static var greetingTime: UInt64 { 10_000_000_000 }
+
     let loops: LoopGroup
     let notices: RareNotices
+    let stalls: StallPolicy
     private let ownQuota: ConnectionQuota
     private let sharedQuota: ConnectionQuota?
     private let tls: ServerTLS?
@@ -36,6 +44,7 @@ final class ClientListener<Served: ServedConnection>: Sendable {
     init(_ limits: some ListenerLimits, loops: LoopGroup, requestCounts: [Int] = []) {
         self.loops = loops
         notices = RareNotices(limits.notice)
+        stalls = StallPolicy(timeout: limits.stallTimeout, parkedSizeMax: limits.requestSpaceMax, notices: notices)
         ownQuota = ConnectionQuota(limit: limits.connectionLimit, origin: "set by native_transport_max_concurrent_connections")
         sharedQuota = limits.sharedQuota
         tls = limits.tls
@@ -49,6 +58,8 @@ final class ClientListener<Served: ServedConnection>: Sendable {
     }
 
     var connectionCount: Int { ownQuota.count }
+
+    private var quotas: [ConnectionQuota] { [ownQuota, sharedQuota].compactMap { $0 } }
 
     func registry(_ shard: Int) -> ConnectionRegistry<Served> { registries[shard] }
 
@@ -83,8 +94,8 @@ final class ClientListener<Served: ServedConnection>: Sendable {
         isShardAware: Bool,
         start: @escaping @Sendable (Connection) -> Void
     ) {
-        let quotas: [ConnectionQuota] = [ownQuota, sharedQuota].compactMap { $0 }
-        if let full = quotas.firstIndex(where: { !$0.acquire() }) {
+        let quotas: [ConnectionQuota] = self.quotas
+        if let full = quotas.firstIndex(where: { !$0.acquire(notices: notices) }) {
             for quota in quotas[..<full] { quota.release() }
             notices.tell("Refusing connections for \(name): \(quotas[full].limit) clients is the limit (\(quotas[full].origin))")
             sharedQuota?.noteRefusal()
@@ -107,6 +118,20 @@ final class ClientListener<Served: ServedConnection>: Sendable {
         connection.highWatermark = highWatermark
         connection.delegate = handler
         tls?.protect(connection, speaking: wire)
+        watchGreeting(of: handler, on: connection)
+    }
+
+    private func watchGreeting(of handler: Served, on connection: Connection) {
+        var wasSilent = false
+        let timer = connection.loop.timer(after: Self.greetingTime) {
+            wasSilent = handler.isSilent
+            for quota in self.quotas where wasSilent { quota.silent.insert(connection) { handler.isSilent } }
+        }
+        connection.onClose = { [release = connection.onClose] in
+            timer.cancel()
+            release?()
+            for quota in self.quotas where wasSilent { quota.silent.remove(connection) }
+        }
     }
 
     /// Runs `body` on every shard's loop, with that shard's connections.
@@ -151,6 +176,7 @@ protocol ListenerLimits {
     var tls: ServerTLS? { get }
     var requestSpaceMax: Int { get }
     var responseByteLimit: Int { get }
+    var stallTimeout: UInt64 { get }
     var notice: @Sendable (String) -> Void { get }
 }
 

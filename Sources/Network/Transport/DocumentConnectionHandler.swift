@@ -10,15 +10,13 @@ internal import Reactor
 ///
 /// Reading goes on while a command runs. That notices a client that closes, and saves the two system calls that pausing and
 /// resuming would add to each request. It pauses once `shortMax` bytes wait.
-final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
+final class DocumentConnectionHandler: ServedConnection, WatchedConnection, @unchecked Sendable {
     // Owner: the connection's event loop, which also runs the task of its command.
 
     /// A message that needs more memory than this waits for room in the shard's `RequestSpace`.
     ///
     /// Heartbeats never wait.
     private static let shortMax = 64 << 10
-    /// While replies take all their memory, a client that reads none of its own for this long is disconnected.
-    private static let stallTimeoutWhenFull: UInt64 = 3_000_000_000
 
     let id: UInt64
     let eventLoop: EventLoop
@@ -31,7 +29,7 @@ final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
     private let answerSpace: AnswerSpace
     private let largeMessages: LargeMessageSpace
     private let coding: (any Executor)?
-    private let stallTimeout: UInt64
+    private let watch: StallWatch
 
     private var input: MessageBuffer = MessageBuffer()
     /// The size of the message that is arriving or running, for which room has been taken.
@@ -56,7 +54,6 @@ final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
     private var isReleased: Bool = false
     private var isInputClosed = false
     private var isDraining = false
-    private var stallTimer: LoopTimer?
 
     init(
         _ link: Connection,
@@ -77,9 +74,11 @@ final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
         answerSpace = settings.answerSpace
         self.largeMessages = largeMessages
         coding = settings.coding
-        stallTimeout = settings.stallTimeout
+        watch = StallWatch(link, listener.stalls)
         commands.addConnection()
     }
+
+    var isSilent: Bool { takenCount == 0 && admitted == nil && !isInLine && !watch.isParked }
 
     // MARK: Events of the connection
 
@@ -101,7 +100,7 @@ final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
 
     func connection(_ connection: Connection, didCloseWith error: NetworkError?) {
         isClosed = true
-        stallTimer?.cancel()
+        watch.stop()
         // A client that leaves with unread bytes resets the connection. Its unacknowledged writes still run.
         if error == nil { isDraining = true }
         sendReply()
@@ -138,7 +137,7 @@ final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
         isDraining = true
     }
 
-    private var isMessageArriving: Bool { running == nil && admitted != nil }
+    private var isMessageArriving: Bool { partialRequest != nil }
 
     /// Nil until all of the message has arrived.
     private func nextMessageLength() throws(WireError) -> Int? {
@@ -146,7 +145,6 @@ final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
         guard let size = admitted else { return nil }
         guard input.count < size.length else { return size.length }
         input.reserve(forMessageOf: size.length)
-        watchClient()
         return nil
     }
 
@@ -172,6 +170,7 @@ final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
         }
         registry.requestSpace.take(size.memory)
         admitted = size
+        if input.count < size.length { watch.beginArrival(on: self) } else { watch.unpark() }
     }
 
     private func giveBackRoom() {
@@ -332,27 +331,26 @@ final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
             countedReplySize -= byteCount
             if countedReplySize == 0 { advance() }
         }
-        watchClient()
+        watch.start(on: self)
     }
 
-    /// Closes the connection if the client holds memory and, for a whole timeout, neither sends more nor reads more.
-    ///
-    /// - Parameter silence: for how long it has done neither.
-    private func watchClient(silence: UInt64 = 0) {
-        guard stallTimer == nil, !isClosed else { return }
-        let before = progress
-        let interval = min(stallTimeout, 1_000_000_000)
-        stallTimer = eventLoop.timer(after: interval) { [self] in
-            stallTimer = nil
-            guard isMessageArriving || link.unsentByteCount > 0 else { return }
-            let silence = progress == before ? silence + interval : 0
-            let isInTheWay: Bool = countedReplySize > 0 && silence >= Self.stallTimeoutWhenFull && answerSpace.isFull()
-            if isInTheWay { notices.tell("A document client was disconnected: it reads no replies, and their memory is used up") }
-            if silence < stallTimeout, !isInTheWay { watchClient(silence: silence) } else { link.close() }
-        }
+    // MARK: Stalls
+
+    var partialRequest: PartialRequest? {
+        guard running == nil, let length = admitted?.length, input.count < length else { return nil }
+        return PartialRequest(receivedCount: input.count, size: length)
     }
 
-    private var progress: (Int, Int, Int) { (takenCount, input.count, link.sentByteCount) }
+    var awaitsInput: Bool { isMessageArriving || (watch.isParked && !isInLine) }
+
+    var holdsUpRequests: Bool { registry.requestSpace.isAwaited || (largeSize > 0 && largeMessages.isAwaited) }
+
+    var holdsUpReplies: Bool { countedReplySize > 0 && answerSpace.isFull() }
+
+    func giveUpRoom() {
+        input.shrink()
+        giveBackRoom()
+    }
 
     // MARK: Closing
 
@@ -373,7 +371,7 @@ final class DocumentConnectionHandler: ServedConnection, @unchecked Sendable {
     private func finish() {
         isDraining = true
         guard !isClosed else { return release() }
-        if link.unsentByteCount > 0 { watchClient() }
+        if link.unsentByteCount > 0 { watch.start(on: self) }
         // A driver does not watch its idle connections, so waiting for it to close would only delay a stop.
         link.finish(linger: input.count > 0 ? Connection.defaultLinger : 0)
     }

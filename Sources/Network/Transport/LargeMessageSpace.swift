@@ -22,6 +22,9 @@ final class LargeMessageSpace: Sendable {
 
     init(sizeMax: Int) { self.sizeMax = sizeMax }
 
+    /// Whether a message waits for room.
+    var isAwaited: Bool { state.withLock { !$0.waiting.isEmpty } }
+
     /// Takes `size` bytes and returns true, or else calls `start` on any thread once it has taken them.
     func take(_ size: Int, for connection: UInt64, orLater start: @escaping @Sendable () -> Void) -> Bool {
         let size: Int = min(size, shareMax)

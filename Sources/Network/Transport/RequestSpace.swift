@@ -20,8 +20,15 @@ final class RequestSpace: @unchecked Sendable {  // Owner: the shard's event loo
     private(set) var isFull = false
     /// In the order in which they came.
     private var waiting: [any ServedConnection] = []
+    /// Whether a client that does not want to wait was refused since it became full.
+    private var hasRefused = false
 
     init(sizeMax: Int) { self.sizeMax = sizeMax }
+
+    /// Whether other clients need the room that is taken.
+    var isAwaited: Bool { isFull && (hasRefused || !waiting.isEmpty) }
+
+    func noteRefusal() { hasRefused = isFull }
 
     /// How much a request takes while it is in work.
     static func byteCount(of frame: FrameView) -> Int { frame.body.count + overhead }
@@ -35,7 +42,7 @@ final class RequestSpace: @unchecked Sendable {  // Owner: the shard's event loo
     func giveBack(_ byteCount: Int) {
         used -= byteCount
         guard isFull, used < sizeMax - sizeMax / 8 else { return }
-        isFull = false
+        (isFull, hasRefused) = (false, false)
         callNext()
     }
 

@@ -19,6 +19,8 @@ package final class HTTPParser {
         package let keepsAlive: Bool
         /// The Content-Length, or zero without one.
         package let announcedLength: UInt64
+        /// Such a sender knows no interim responses, and expects a close unless it is told otherwise.
+        package let isHTTP10: Bool
     }
 
     package enum Event: Sendable, Equatable {
@@ -174,7 +176,12 @@ package final class HTTPParser {
             let field = tholos_http_field(message, index)
             head.add(field.name.string, field.value.string)
         }
-        return .head(head, Framing(keepsAlive: parsed.keeps_alive, announcedLength: parsed.content_length))
+        let framing = Framing(
+            keepsAlive: parsed.keeps_alive,
+            announcedLength: parsed.content_length,
+            isHTTP10: parsed.version == 10
+        )
+        return .head(head, framing)
     }
 }
 

@@ -48,14 +48,18 @@ template <bool is_request> class Parser final : public TholosHTTPParser, private
     TholosHTTPProgress progress = {};
     std::string method, target, problem;
 
-    void on_request_impl(http::verb, string_view sent_method, string_view sent_target, int, error_code &) override {
+    void on_request_impl(http::verb, string_view sent_method, string_view sent_target, int version, error_code &) override {
         method = std::string(sent_method);
         target = std::string(sent_target);
         head.method = text(method);
         head.target = text(target);
+        head.version = version;
     }
 
-    void on_response_impl(int status, string_view, int, error_code &) override { head.status = status; }
+    void on_response_impl(int status, string_view, int version, error_code &) override {
+        head.status = status;
+        head.version = version;
+    }
 
     void on_field_impl(http::field field, string_view name, string_view value, error_code &error) override {
         // Trailers are dropped, since the head has already been acted on.

@@ -11,8 +11,12 @@ final class ScriptedSocket: Socket, @unchecked Sendable {  // Owner: the test.
     /// The most bytes for one call, given the position in the stream. 0 acts like `EAGAIN` or `EINTR`.
     var sendLimit: (Int) -> Int = { _ in .max }
     var receiveLimit: (Int) -> Int = { _ in .max }
+    /// How many of the sent bytes it pretends to have in the system's buffer.
+    var bufferedCount: Int = 0
     private(set) var sentCount: Int = 0
     private(set) var receivedCount: Int = 0
+
+    override var unacknowledgedCount: Int { bufferedCount }
 
     override func send(_ bytes: ByteView) throws(NetworkError) -> Int {
         let limit = min(bytes.count, sendAllowance, sendLimit(sentCount))

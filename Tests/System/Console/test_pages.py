@@ -241,6 +241,8 @@ def test_other_origins_are_refused_and_the_console_cannot_administer(nodes):
         for method, path in [("POST", "api/query"), ("OPTIONS", "api/query"), ("POST", "api/login"), ("GET", "main.js")]:
             response = nodes.request(method, f"/console/{path}", write, {"Origin": origin})
             assert response.status == 403 and "Access-Control-Allow-Origin" not in response.headers
+    # By default nginx replaces the Host with the node's address.
+    assert "proxy_set_header Host" in nodes.request("POST", "/console/api/login", None, {"Origin": "https://db.example"}).text
     rebound = {"Host": "example.com:7780", "Origin": "http://example.com:7780"}
     assert nodes.request("POST", "/console/api/query", write, rebound).status == 403
     assert nodes.request("POST", "/console/api/query", write, {"Content-Type": "text/plain"}).status == 400

@@ -23,7 +23,7 @@ import Testing
             peer.stepped.settle()
             let isWhole = areEqual(peer.received, long + [1, 2, 3])
             #expect(isWhole)
-            #expect(own.link.unsentByteCount == 0 && own.link.sentByteCount == long.count + 3)
+            #expect(own.link.unsentByteCount == 0 && own.link.deliveredByteCount == long.count + 3)
             #expect(peer.stepped.fallsAsleep())
         }
     }
@@ -183,6 +183,23 @@ import Testing
             own.link.move(to: stopped.loop) { Issue.record("it arrived") }
             try peer.stepped.settle { peer.ending != nil }
             #expect(own.events == [.closed])
+        }
+    }
+
+    @Test func bytesInTheSystemsBufferAreNotDelivered() throws {
+        try SteppedLoop.run { stepped in
+            let address = try SocketAddress.resolve("127.0.0.1", port: 0)[0]
+            let (listener, near) = (try Socket(for: address, isBlocking: true), try Socket(for: address))
+            try listener.bind(to: address)
+            try listener.listen(backlog: 1)
+            try near.connect(to: try #require(listener.localAddress))
+            let far = try listener.accept()
+            let link = try Connection(near, on: stepped.loop)
+            link.write(pattern(32 << 20))
+            #expect(link.deliveredByteCount < (32 << 20) - link.unsentByteCount && !link.isOutputDelivered)
+            let reader = try Connection(far, on: stepped.loop)
+            try stepped.settle { link.isOutputDelivered && reader.receivedByteCount == 32 << 20 }
+            #expect(link.deliveredByteCount == 32 << 20)
         }
     }
 }

@@ -204,6 +204,74 @@ import Testing
         }
     }
 
+    /// Connections whose hellos have arrived, and whose answers take a millisecond each.
+    private func storm(of count: Int, on stepped: SteppedLoop) throws -> [Session] {
+        try (0..<count).map { _ in
+            let session = try Session(on: stepped)
+            var nothing = ByteWriter(capacity: 0)
+            try session.peerTLS.decrypt(.empty, into: &nothing)
+            session.peer.linkSocket.sendLimit = { [clock = stepped.clock] _ in
+                clock.advance(nanoseconds: 1_000_000)
+                return .max
+            }
+            session.peer.sendWithoutTurn(try session.records([]))
+            return session
+        }
+    }
+
+    private func answeredCount(of sessions: [Session]) -> Int { sessions.count { $0.peer.linkSocket.sentCount > 0 } }
+
+    @Test func requestsPassAStormOfHandshakes() throws {
+        try SteppedLoop.run { stepped in
+            let sessions = try storm(of: 20, on: stepped)
+            let client = try stepped.connect()
+            var waitedFor: [Int] = []
+            Recorder(client.link).onReceive = { _, _ in waitedFor.append(answeredCount(of: sessions)) }
+            for _ in 0..<3 {
+                client.sendWithoutTurn([1])
+                stepped.turn()
+            }
+            #expect(waitedFor == [0, 2, 4])
+            stepped.settle()
+            #expect(answeredCount(of: sessions) == 20)
+        }
+    }
+
+    @Test func handshakesGetHalfOfABusyLoop() throws {
+        try SteppedLoop.run { stepped in
+            let sessions = try storm(of: 20, on: stepped)
+            stepped.loop.execute { [clock = stepped.clock] in clock.advance(nanoseconds: 10_000_000) }
+            stepped.turn()
+            #expect(answeredCount(of: sessions) == 10)
+        }
+    }
+
+    @Test func aBegunHandshakeEndsBeforeNewOnesBegin() throws {
+        try SteppedLoop.run { stepped in
+            let sessions = try storm(of: 20, on: stepped)
+            for _ in 0..<2 { stepped.turn() }
+            let first = sessions[0]
+            var nothing = ByteWriter(capacity: 0)
+            try first.peer.received.withView { try first.peerTLS.decrypt($0, into: &nothing) }
+            first.peer.sendWithoutTurn(try first.records([[1]]))
+            stepped.turn()
+            #expect(first.own.received == [1] && answeredCount(of: sessions) < 10)
+        }
+    }
+
+    @Test func inputBehindAWaitingHandshakeKeepsItsOrder() throws {
+        try SteppedLoop.run { stepped in
+            let session = try storm(of: 1, on: stepped)[0]
+            try #require(try session.read() == [])
+            let records = try session.records([[1], [2]])
+            // The end of the handshake waits while the rest and the close arrive.
+            records.dropLast(5).withUnsafeBytes { session.own.link.receive(ByteView($0)) }
+            session.peer.sendWithoutTurn(records.suffix(5))
+            session.peer.closeOutput()
+            #expect(session.own.received == [1, 2] && session.own.events == [.opened, .inputEnded])
+        }
+    }
+
     @Test func aPeerThatLeavesWithinTheHandshakeIsAFailure() throws {
         try SteppedLoop.run { stepped in
             let session = try Session(on: stepped, serverName: "localhost")

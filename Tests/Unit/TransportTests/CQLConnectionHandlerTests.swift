@@ -202,8 +202,7 @@ struct CQLConnectionHandlerTests {
                     #expect(clients.facts.requestCount == 1)
                     #expect(readCounts() == [request.count, 2000])
                     #expect(clients.requestSpace.isFull)
-                    // Its second part was read within the first timeout.
-                    second.stepped.advance(seconds: 121)
+                    second.stepped.advance(seconds: 61)
                     #expect(clients.facts.connections.count == 1)
                     #expect(!clients.requestSpace.isFull)
                 }
@@ -381,7 +380,6 @@ struct CQLConnectionHandlerTests {
             if wasOverLimit {
                 // What is under the limit again is still unread.
                 peer.allow(1000)
-                peer.stepped.advance(seconds: 60)
             }
             peer.stepped.advance(seconds: 59)
             #expect(clients.facts.connections.count == 1)

@@ -18,7 +18,7 @@ enum ConnectionEnd: CaseIterable {
         case .clientResets:
             client.linkSocket.sendAllowance = .max
             try client.reset()
-        case .clientStalls: client.stepped.advance(seconds: 121)
+        case .clientStalls: client.stepped.advance(seconds: 61)
         case .serverCloses: client.link.close()
         }
         try client.stepped.settle { client.link.delegate == nil }

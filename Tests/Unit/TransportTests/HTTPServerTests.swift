@@ -10,7 +10,7 @@ import Transport
     private var settings: HTTPServerSettings {
         var settings = HTTPServerSettings()
         settings.port = 0
-        settings.bodyLimit = 10
+        settings.bodyLimit = { _ in 10 }
         return settings
     }
 
@@ -84,6 +84,12 @@ import Transport
     @Test func http10ClosesAfterOneResponse() async throws {
         let answer = try await answer(to: "GET /a HTTP/1.0\r\n\r\nGET /b HTTP/1.0\r\n\r\n")
         #expect(bodies(of: answer) == ["GET /a - - "])
+    }
+
+    @Test func http10IsToldOfAKeepAlive() async throws {
+        let answer = try await answer(to: "GET /a HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\nGET /b HTTP/1.0\r\n\r\n")
+        #expect(bodies(of: answer) == ["GET /a - - ", "GET /b - - "])
+        #expect(answer.contains("connection: keep-alive\r\n\r\nGET /a"))
     }
 
     @Test func unreadInputDoesNotDestroyTheLastError() async throws {

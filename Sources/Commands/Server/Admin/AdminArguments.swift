@@ -36,6 +36,9 @@ package struct AdminArguments: Sendable {
         }
     }
 
+    /// The decoder needs some 50 bytes for each value, however short.
+    private static let valueCountMax = 200_000
+
     private var values: [String: Value] = [:]
     /// Who asks, for a command that shows only what that role may read.
     var principal: Principal = .anonymous
@@ -49,6 +52,12 @@ package struct AdminArguments: Sendable {
     /// - Throws: what is wrong, with what the command takes.
     init(_ body: [UInt8], of command: AdminCommandDescription) throws(AdminFailure) {
         guard !body.isEmpty else { return }
+        guard !Self.hasTooManyValues(body) else {
+            throw AdminFailure(
+                .badRequest,
+                "the body has more than \(Self.valueCountMax) JSON values; send only the arguments of \(command.name)"
+            )
+        }
         do {
             values = try JSONDecoder().decode([String: Value].self, from: Data(body))
         } catch {
@@ -75,6 +84,21 @@ package struct AdminArguments: Sendable {
                     }
                 throw AdminFailure(.badRequest, "\(command.name): \(name) takes \(wanted)")
             }
+        }
+    }
+
+    /// Counts the commas and opening brackets outside of strings.
+    private static func hasTooManyValues(_ body: [UInt8]) -> Bool {
+        let (quote, backslash) = (UInt8(ascii: "\""), UInt8(ascii: "\\"))
+        let separators = Array(",[{".utf8)
+        return body.withUnsafeBufferPointer { bytes in
+            var (index, count, isInString) = (0, 0, false)
+            while index < bytes.count, count <= valueCountMax {
+                let byte = bytes[index]
+                index += isInString && byte == backslash ? 2 : 1
+                if byte == quote { isInString.toggle() } else if !isInString, separators.contains(byte) { count += 1 }
+            }
+            return count > valueCountMax
         }
     }
 

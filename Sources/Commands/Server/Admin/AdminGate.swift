@@ -9,6 +9,9 @@ import Transport
 
 /// Checks the `Host`, the login and the permission of a request to the admin port, before its body is read.
 struct AdminGate: Sendable {
+    /// The largest body of a request that has only names and flags, in bytes.
+    static let ordinaryBodyLimit: Int = 4 << 20
+
     let service: AdminService
     let hosts: HostCheck
     let console: ConsoleGate
@@ -57,6 +60,12 @@ struct AdminGate: Sendable {
             return refuse(request, 403, error.message, user: principal.name)
         }
         return .accept { await service.answer($0, for: caller) }
+    }
+
+    /// Whether a request may hold rows, schemas or a statement, and so be as large as the largest write.
+    static func carriesData(path: String) -> Bool {
+        guard let name = AdminService.command(at: path)?.description.name else { return path == ConsoleGate.queryPath }
+        return BackupCommands.all.contains { $0.description.name == name }
     }
 
     /// The user and password of an `Authorization` header (RFC 7617).

@@ -18,6 +18,8 @@ struct ConsoleGate: Sendable {
         let token: String?
     }
 
+    static let queryPath: String = api + "query"
+
     private static let root: String = "/console/"
     private static let api: String = root + "api/"
     private static let headers: [String: String] = [
@@ -53,9 +55,10 @@ struct ConsoleGate: Sendable {
 
     private func route(_ request: HTTPRequest) async -> HTTPServer.Verdict {
         if let origin = request.origin, !Self.isOwn(origin, host: request.host) {
-            return .refuse(
-                refusal(request, 403, "requests from other web pages are refused (Origin: \(AdminService.quoted(origin)))")
-            )
+            let text: String =
+                "requests from other web pages are refused (Origin: \(AdminService.quoted(origin))); behind a proxy, pass on "
+                + "the header Host (in nginx: proxy_set_header Host $http_host), and add that name to admin_host_names"
+            return .refuse(refusal(request, 403, text))
         }
         guard request.path.hasPrefix(Self.api) else { return .refuse(Self.file(request)) }
         // No form can send this, and another origin's script only after a preflight, which is refused.
@@ -75,7 +78,7 @@ struct ConsoleGate: Sendable {
         }
         if let denial = denial(of: principal, request) { return .refuse(denial) }
         let caller: Caller = Caller(principal, client: request.client)
-        if name == "query" { return .accept { await queries.answer($0.body, for: caller) } }
+        if request.path == Self.queryPath { return .accept { await queries.answer($0.body, for: caller) } }
         if name == "keyspaces" { return .accept { _ in AdminService.response(await KeyspaceList(node)) } }
         let path: String = "/v1/" + name
         guard case .look? = AdminService.command(at: path)?.effect else {

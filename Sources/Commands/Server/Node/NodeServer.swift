@@ -287,7 +287,9 @@ package final class NodeServer: Sendable {
         // A kubelet or a load balancer has no client certificate.
         settings.plainPaths = MonitoringRoutes.probePaths
         // A block of a restore may hold the largest write, in base64 beside its schema.
-        settings.bodyLimit = context.node.options.writeSizeMax / 3 * 4 + (16 << 20)
+        let dataLimit = context.node.options.writeSizeMax / 3 * 4 + (16 << 20)
+        settings.bodyLimit = { AdminGate.carriesData(path: $0) ? dataLimit : AdminGate.ordinaryBodyLimit }
+        settings.bodySpace = max(dataLimit, configuration.nativeTransportRequestSpace ?? .max)
         settings.notice = notice
         return try await HTTPServer.start(settings, name: "tholos admin", gate: gate.screen)
     }

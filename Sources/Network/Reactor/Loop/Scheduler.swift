@@ -12,6 +12,7 @@ internal import Glibc
 /// 2. No chain of jobs keeps the loop from polling for longer than a slice, plus the jobs that are then queued.
 /// 3. Each turn runs at least one short job and one long one that wait, so neither kind starves.
 /// 4. Responses leave together, but before long work begins, and before the loop sleeps.
+/// 5. TLS handshakes run last in a turn, for a slice or for as long as the turn has taken. So neither they nor requests starve.
 final class Scheduler {
     /// How long jobs run between two polls, in nanoseconds.
     private static let slice: UInt64 = 2_000_000
@@ -38,6 +39,9 @@ final class Scheduler {
     private let steps: Backlog = Backlog()
     /// Tasks and steps take turns, since one job of either may fill a slice.
     private var stepsAreNext: Bool = false
+    /// Handshakes that have begun go first. Otherwise, in a storm, each would time out behind the first steps of all others.
+    private let begunHandshakes: Backlog = Backlog()
+    private let newHandshakes: Backlog = Backlog()
     private var unflushed: RingBuffer<Connection> = RingBuffer()
     private var lastFlush: UInt64 = 0
 
@@ -93,6 +97,10 @@ final class Scheduler {
 
     func addAfterPoll(_ job: @escaping () -> Void) { shortJobs.jobs.append(.ordered(job)) }
 
+    func addHandshake(hasBegun: Bool, _ job: @escaping () -> Void) {
+        (hasBegun ? begunHandshakes : newHandshakes).jobs.append(.ordered(job))
+    }
+
     func addTimer(after nanoseconds: UInt64, _ job: @escaping () -> Void) -> LoopTimer {
         let start = now
         return timers.add(deadline: start + min(nanoseconds, .max - start), job)
@@ -104,13 +112,29 @@ final class Scheduler {
 
     var now: UInt64 { clock.monotonicNanoseconds() }
 
-    var hasWork: Bool { hasReadyWork || hasLongWork || !shortJobs.jobs.isEmpty }
+    var hasWork: Bool { hasReadyWork || hasLongWork || !shortJobs.jobs.isEmpty || hasHandshakes }
     private var hasReadyWork: Bool { !ready.isEmpty || !inbox.isEmpty || !unflushed.isEmpty || !outbox.isEmpty }
     private var hasLongWork: Bool { !longTasks.jobs.isEmpty || !steps.jobs.isEmpty }
+    private var hasHandshakes: Bool { !begunHandshakes.jobs.isEmpty || !newHandshakes.jobs.isEmpty }
 
     func runTurn(maySleep: Bool) {
+        let start = hasHandshakes ? now : nil
         if !maySleep || hasWork || !sleepUntilEvent() { poller.poll(sleeping: false) }
         poller.handleEvents()
+        runSlice()
+        if hasHandshakes { runHandshakes(afterWorkSince: start ?? sliceStart) }
+    }
+
+    private func runHandshakes(afterWorkSince start: UInt64) {
+        let time = now
+        let end = time + max(Self.slice, time - start)
+        repeat {
+            guard let job = begunHandshakes.jobs.popFirst() ?? newHandshakes.jobs.popFirst() else { return }
+            job.run()
+        } while now < end
+    }
+
+    private func runSlice() {
         sliceStart = now
         lastFlush = sliceStart
         run(shortJobs)

@@ -44,6 +44,8 @@ package final class Connection: @unchecked Sendable {  // Owner: its loop.
     /// With more unsent bytes `isWritable` turns false, until half of them are left.
     package var highWatermark: Int = 64 << 10
     package private(set) var isWritable: Bool = true
+    /// The bytes that were read while the connection was open.
+    package private(set) var receivedByteCount: Int = 0
 
     /// Stops reading, so that the peer has to wait.
     ///
@@ -60,6 +62,8 @@ package final class Connection: @unchecked Sendable {  // Owner: its loop.
     private var writeError: NetworkError?
     /// It grows with use, so that thousands of clients that have to wait hold little memory.
     private var readSize: Int = Connection.readSizeMin
+    /// Bytes of the TLS handshake that wait for their turn. Nothing more is read meanwhile.
+    private var handshakeInput: [UInt8] = []
     private var isInputEnded: Bool = false
     private var isFlushDue: Bool = false
     private var lingerTimer: LoopTimer?
@@ -90,6 +94,19 @@ package final class Connection: @unchecked Sendable {  // Owner: its loop.
         var nothing = ByteWriter(capacity: 0)
         do { try tls.decrypt(.empty, into: &nothing) } catch { return fail(error) }
         updateInterest()
+    }
+
+    /// A handshake costs milliseconds of CPU time, so the scheduler decides when it goes on.
+    private func queueHandshake(_ bytes: ByteView) {
+        guard !bytes.isEmpty else { return }
+        if handshakeInput.isEmpty { loop.scheduler.addHandshake(hasBegun: output.sentCount > 0) { self.continueHandshake() } }
+        handshakeInput.append(contentsOf: bytes.buffer)
+    }
+
+    private func continueHandshake() {
+        let bytes = exchange(&handshakeInput, with: [])
+        updateInterest()
+        if isOpen, let tls = output.tls { bytes.withView { decrypt($0, with: tls) } }
     }
 
     private func decrypt(_ bytes: ByteView, with tls: TLSStream) {
@@ -124,13 +141,17 @@ package final class Connection: @unchecked Sendable {  // Owner: its loop.
     /// has started TLS or set another delegate.
     package func receive(_ bytes: ByteView) {
         guard isOpen else { return }
-        if let tls = output.tls { decrypt(bytes, with: tls) } else { delegate?.connection(self, didReceive: bytes) }
+        guard let tls = output.tls else {
+            delegate?.connection(self, didReceive: bytes)
+            return
+        }
+        if tls.isEstablished { decrypt(bytes, with: tls) } else { queueHandshake(bytes) }
     }
 
     /// The first stage of a poll, in which no delegate runs.
     func read(_ readiness: Readiness, into room: UnsafeMutableRawBufferPointer) -> Socket.Input {
         guard isWatched, state != .connecting, !isInputEnded, readiness != .writable else { return .nothing }
-        if isOpen, isReadingPaused, readiness.isDisjoint(with: [.inputEnded, .broken]) {
+        if !handshakeInput.isEmpty || (isOpen && isReadingPaused && readiness.isDisjoint(with: [.inputEnded, .broken])) {
             readSize = Self.readSizeMin
             updateInterest()
             return .nothing
@@ -138,6 +159,7 @@ package final class Connection: @unchecked Sendable {  // Owner: its loop.
         let input = socket.receive(into: UnsafeMutableRawBufferPointer(rebasing: room[..<readSize]))
         if case .bytes(let bytes) = input {
             readSize = min(max(4 * bytes.count, readSize / 2, Self.readSizeMin), Poller.readSizeMax)
+            if isOpen { receivedByteCount += bytes.count }
         }
         return input
     }
@@ -183,8 +205,13 @@ package final class Connection: @unchecked Sendable {  // Owner: its loop.
     /// The bytes that the system has not taken yet, encrypted ones included.
     package var unsentByteCount: Int { output.count }
 
-    /// The bytes that the system has taken. It stops growing when the peer stops reading.
-    package var sentByteCount: Int { output.sentCount }
+    /// The bytes that the peer has acknowledged. It stops growing when the peer stops reading. It costs a system call.
+    ///
+    /// The system buffers megabytes, so what it takes from us can stand still for minutes while a slow peer reads.
+    package var deliveredByteCount: Int { output.sentCount - socket.unacknowledgedCount }
+
+    /// Whether the peer has acknowledged all that was written.
+    package var isOutputDelivered: Bool { output.count == 0 && socket.unacknowledgedCount == 0 }
 
     /// Sends what the socket takes now, and keeps a copy of the rest. Does nothing unless the connection is open.
     package func write(_ bytes: ByteView) { write(bytes, of: nil) }
@@ -257,7 +284,9 @@ package final class Connection: @unchecked Sendable {  // Owner: its loop.
     private func updateInterest() {
         guard isWatched, state != .connecting else { return }
         var wanted: Readiness = output.waitsForSocket ? .writable : []
-        if !isInputEnded { wanted.formUnion(isOpen && isReadingPaused ? .inputEnded : [.readable, .inputEnded]) }
+        if !isInputEnded, handshakeInput.isEmpty {
+            wanted.formUnion(isOpen && isReadingPaused ? .inputEnded : [.readable, .inputEnded])
+        }
         guard wanted != interest else { return }
         interest = wanted
         loop.scheduler.poller.update(self, watching: wanted)

@@ -14,6 +14,8 @@ package class Socket: @unchecked Sendable {  // Owner: one thread at a time, exc
         case keepAlive
         /// After how long a silence keepalive probes begin, and how often they are sent.
         case probeInterval(seconds: Int32)
+        /// Shortens the silence before the first keepalive probe, and the time between probes. Shorter ones of the system stay.
+        case probeLimits(idleSeconds: Int32, intervalSeconds: Int32)
         /// A peer that acknowledges nothing for this long is taken as lost.
         case userTimeout(seconds: Int32)
         /// It lasts only until the connection is idle for a moment.
@@ -55,6 +57,11 @@ package class Socket: @unchecked Sendable {  // Owner: one thread at a time, exc
             var value = value
             setsockopt(descriptor, level, name, &value, socklen_t(MemoryLayout<Int32>.size))
         }
+        func lower(_ name: Int32, to limit: Int32) {
+            var (value, length) = (limit, socklen_t(MemoryLayout<Int32>.size))
+            getsockopt(descriptor, Int32(IPPROTO_TCP), name, &value, &length)
+            set(name, to: min(value, limit))
+        }
         switch option {
         case .reuseAddress: set(SO_REUSEADDR, to: 1, level: SOL_SOCKET)
         case .noDelay: set(TCP_NODELAY, to: 1)
@@ -62,6 +69,9 @@ package class Socket: @unchecked Sendable {  // Owner: one thread at a time, exc
         case .probeInterval(let seconds):
             set(TCP_KEEPIDLE, to: seconds)
             set(TCP_KEEPINTVL, to: seconds)
+        case .probeLimits(let idleSeconds, let intervalSeconds):
+            lower(TCP_KEEPIDLE, to: idleSeconds)
+            lower(TCP_KEEPINTVL, to: intervalSeconds)
         case .userTimeout(let seconds): set(TCP_USER_TIMEOUT, to: 1000 * seconds)
         case .delayedAcknowledgements: set(TCP_QUICKACK, to: 0)
         }
@@ -113,6 +123,12 @@ package class Socket: @unchecked Sendable {  // Owner: one thread at a time, exc
         let count = Glibc.send(descriptor, bytes.base, bytes.count, Int32(MSG_DONTWAIT | MSG_NOSIGNAL))
         guard count >= 0 || errno == EAGAIN || errno == EINTR else { throw .system(errno) }
         return max(count, 0)
+    }
+
+    /// The bytes that the system has taken, and the peer has not acknowledged.
+    var unacknowledgedCount: Int {
+        var count: Int32 = 0
+        return ioctl(descriptor, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : 0
     }
 
     final func shutDownOutput() { shutdown(descriptor, Int32(SHUT_WR)) }

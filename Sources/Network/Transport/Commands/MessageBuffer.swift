@@ -26,6 +26,9 @@ struct MessageBuffer {
         bytes.reserveCapacity(length + min(length / 4, 512 << 10))
     }
 
+    /// Frees the room for the part of a message that has not arrived, if that is worth a copy of the rest.
+    mutating func shrink() { if count < bytes.capacity / 2 { (bytes, start) = (withView { $0.array }, 0) } }
+
     func withView<Output, Failure: Error>(_ body: (ByteView) throws(Failure) -> Output) throws(Failure) -> Output {
         try bytes.withView { (view) throws(Failure) in try body(view.dropFirst(start)) }
     }

@@ -7,7 +7,16 @@ internal import Reactor
 /// Serves the requests of one HTTP connection, one at a time.
 ///
 /// Reading pauses while a request runs or responses pile up. So a client that pipelines and never reads holds bounded memory.
-final class HTTPConnectionHandler: ConnectionDelegate, @unchecked Sendable {  // Owner: the server's loop.
+final class HTTPConnectionHandler: ConnectionDelegate, WatchedConnection, @unchecked Sendable {  // Owner: the server's loop.
+    /// What a client loses if a full port closes its connection, from least to most.
+    enum Activity: Comparable {
+        case idle
+        /// A body is arriving, or a response is stalled or in the system's buffer.
+        case transferring
+        /// A command runs, or its response is leaving. Such a connection is never replaced.
+        case busy
+    }
+
     private enum Phase {
         case readingHead
         case awaitingGate
@@ -20,47 +29,63 @@ final class HTTPConnectionHandler: ConnectionDelegate, @unchecked Sendable {  //
     /// A body up to this size is copied, to share one packet with its head.
     private static let copiedBodyMax: Int = 16 << 10
 
+    /// Orders the server's connections by their last response, or else by their start.
+    private(set) var lastUse: UInt64
+
+    private let id: UInt64
     private let connection: Connection
     private let server: HTTPServerState
+    private let watch: StallWatch
     private let parser: HTTPParser = HTTPParser(.requests)
     private var phase: Phase = .readingHead
     private var body: [UInt8] = []
+    private var bodyLimit: Int = 0
+    /// The announced length of the body, or its limit if it comes in chunks.
+    private var expectedSize: Int = 0
+    /// What it has of the server's `largeBodies`, and whether it waits for that.
+    private var largeSize: Int = 0
+    private var isInLine: Bool = false
     private var keepsAlive: Bool = false
+    private var isHTTP10: Bool = false
     private var isHeadRequest: Bool = false
     private var isInputEnded: Bool = false
-    private var idleTimer: LoopTimer?
 
     init(_ connection: Connection, server: HTTPServerState) {
         self.connection = connection
         self.server = server
-        restartIdleTimer()
+        id = server.nextNumber()
+        lastUse = id
+        watch = StallWatch(connection, server.stalls)
+        watch.start(on: self)
     }
 
     // MARK: Connection events
 
     func connection(_ connection: Connection, didReceive bytes: ByteView) {
-        restartIdleTimer()
         parser.append(bytes)
         advance()
     }
 
     func connectionDidEndInput(_ connection: Connection) {
         isInputEnded = true
-        // A client that has left looks like one that has half-closed. Abandoned commands must not fill the port.
-        markIdle()
         advance()
     }
 
     func connectionBecameWritable(_ connection: Connection) { advance() }
 
-    func connection(_ connection: Connection, didCloseWith error: NetworkError?) { idleTimer?.cancel() }
+    func connection(_ connection: Connection, didCloseWith error: NetworkError?) {
+        watch.stop()
+        // A running command still has its body.
+        if case .awaitingResponse = phase { return }
+        dropBody()
+    }
 
     // MARK: Requests
 
     private var wantsInput: Bool {
         switch phase {
         case .readingHead: connection.isWritable
-        case .readingBody, .discardingBody: true
+        case .readingBody, .discardingBody: !isInLine
         case .awaitingGate, .awaitingResponse: false
         }
     }
@@ -88,7 +113,10 @@ final class HTTPConnectionHandler: ConnectionDelegate, @unchecked Sendable {  //
         let settings = server.settings
         isHeadRequest = request.method == "HEAD"
         keepsAlive = framing.keepsAlive
-        guard framing.announcedLength <= settings.bodyLimit else { return refuseLargeBody() }
+        isHTTP10 = framing.isHTTP10
+        bodyLimit = settings.bodyLimit(request.path)
+        guard framing.announcedLength <= bodyLimit else { return refuseLargeBody() }
+        expectedSize = framing.announcedLength > 0 ? Int(framing.announcedLength) : bodyLimit
         if let tls = settings.tls, tls.settings.isRequired, connection.tlsVersion == nil,
             !settings.plainPaths.contains(request.path)
         {
@@ -97,23 +125,22 @@ final class HTTPConnectionHandler: ConnectionDelegate, @unchecked Sendable {  //
         }
         // The connection still counts as idle, so that clients waiting for a throttled login cannot fill the port.
         phase = .awaitingGate
-        server.run({ await self.server.gate(request) }, then: { self.apply($0, to: request) })
+        let expectsContinue = !isHTTP10 && head.values(of: "expect").contains { $0.lowercased() == "100-continue" }
+        server.run({ await self.server.gate(request) }, then: { self.apply($0, to: request, expectsContinue: expectsContinue) })
     }
 
-    private func apply(_ verdict: HTTPServer.Verdict, to request: HTTPRequest) {
+    /// - Parameter expectsContinue: whether the client waits for a go-ahead before it sends the body (RFC 9110, 10.1.1).
+    private func apply(_ verdict: HTTPServer.Verdict, to request: HTTPRequest, expectsContinue: Bool) {
         switch verdict {
-        case .accept(let handler): phase = .readingBody(request, handler)
+        case .accept(let handler):
+            phase = .readingBody(request, handler)
+            if expectsContinue { connection.write(Array("HTTP/1.1 100 Continue\r\n\r\n".utf8)) }
         case .refuse(let response):
             phase = .discardingBody
-            send(response)
+            // The body may or may not follow, so the start of the next request is unknown.
+            if expectsContinue { sendLast(response) } else { send(response) }
         }
         advance()
-    }
-
-    private func addToBody(_ part: [UInt8]) {
-        guard case .readingBody = phase else { return }
-        guard body.count + part.count <= server.settings.bodyLimit else { return refuseLargeBody() }
-        body += part
     }
 
     private func endRequest() {
@@ -124,23 +151,53 @@ final class HTTPConnectionHandler: ConnectionDelegate, @unchecked Sendable {  //
         guard !server.isClosing else { return sendLast(.failure(503, "the node is stopping", kind: "unavailable")) }
         request.body = exchange(&body, with: [])
         phase = .awaitingResponse
-        if !isInputEnded { server.idleConnections.remove(connection) }
         server.run({ [request] in await handler(request) }, then: { self.respond(with: $0) })
+    }
+
+    // MARK: Bodies
+
+    private func addToBody(_ part: [UInt8]) {
+        guard case .readingBody = phase else { return }
+        guard body.count + part.count <= bodyLimit else { return refuseLargeBody() }
+        body += part
+        guard body.count > LargeMessageSpace.sizeMin, largeSize == 0 else { return }
+        let size = expectedSize
+        isInLine = !server.largeBodies.take(size, for: id) { self.server.loop.execute { self.goOn(withRoom: size) } }
+        if !isInLine { hold(room: size) }
+    }
+
+    private func hold(room size: Int) {
+        largeSize = size
+        watch.beginArrival(on: self)
+    }
+
+    private func goOn(withRoom size: Int) {
+        isInLine = false
+        hold(room: size)
+        if connection.isOpen { advance() } else { giveUpRoom() }
+    }
+
+    private func dropBody() {
+        body = []
+        watch.unpark()
+        giveUpRoom()
     }
 
     // MARK: Responses
 
     private func respond(with response: HTTPResponse) {
         phase = .readingHead
-        markIdle()
+        lastUse = server.nextNumber()
+        dropBody()
         send(response)
         advance()
     }
 
-    private func refuseLargeBody() { sendLast(.failure(413, "the body is above the limit of \(server.settings.bodyLimit) bytes")) }
+    private func refuseLargeBody() { sendLast(.failure(413, "the body is above the limit of \(bodyLimit) bytes")) }
 
     private func sendLast(_ response: HTTPResponse) {
         keepsAlive = false
+        dropBody()
         send(response)
     }
 
@@ -148,7 +205,7 @@ final class HTTPConnectionHandler: ConnectionDelegate, @unchecked Sendable {  //
         guard connection.isOpen else { return }
         let head: [UInt8]
         do {
-            head = try response.encodedHead(keepsAlive: keepsAlive)
+            head = try response.encodedHead(connection: !keepsAlive ? "close" : isHTTP10 ? "keep-alive" : nil)
         } catch {
             server.notices.tell("Cannot send an HTTP response to \(connection.clientHost): \(error)")
             return sendLast(.failure(500, "the response has an invalid header; see the node's log", kind: "failed"))
@@ -161,29 +218,33 @@ final class HTTPConnectionHandler: ConnectionDelegate, @unchecked Sendable {  //
             connection.write(head)
             connection.write(content)
         }
-        restartIdleTimer()
+        watch.start(on: self)
         // Many clients read a refusal only after uploading their whole body, which can take long.
-        if !keepsAlive { connection.finish(linger: idleNanoseconds) }
+        if !keepsAlive { connection.finish(linger: server.stalls.timeout) }
     }
 
     // MARK: Idleness
 
-    private var idleNanoseconds: UInt64 { UInt64(server.settings.idleSeconds) * 1_000_000_000 }
-
-    /// Lets a new connection replace this one when the port is full.
-    private func markIdle() {
-        server.idleConnections.remove(connection)
-        if connection.isOpen { server.idleConnections.insert(connection) }
-    }
-
-    /// The timer also ends the wait for a client that never reads its last response.
-    private func restartIdleTimer() {
-        idleTimer?.cancel()
-        let sentBefore = connection.sentByteCount
-        idleTimer = server.loop.timer(after: idleNanoseconds) { [self] in
-            // Neither a long command nor a slow download is idleness.
-            if case .awaitingResponse = phase { return }
-            if connection.sentByteCount > sentBefore { restartIdleTimer() } else { connection.close() }
+    var activity: Activity {
+        if connection.unsentByteCount > 0 { return watch.isStalled ? .transferring : .busy }
+        switch phase {
+        // A client that has left looks like one that has half-closed. Abandoned commands must not fill the port.
+        case .awaitingResponse: return isInputEnded ? .idle : .busy
+        case .readingBody: return watch.isStalled && !isInLine ? .idle : .transferring
+        case .readingHead, .awaitingGate, .discardingBody: return connection.isOutputDelivered ? .idle : .transferring
         }
     }
+
+    func close() { connection.close() }
+
+    var partialRequest: PartialRequest? {
+        guard case .readingBody = phase, largeSize > 0 else { return nil }
+        return PartialRequest(receivedCount: body.count, size: expectedSize)
+    }
+
+    var awaitsInput: Bool { if case .awaitingResponse = phase { false } else { !isInLine } }
+
+    var holdsUpRequests: Bool { server.largeBodies.isAwaited }
+
+    func giveUpRoom() { if largeSize > 0 || isInLine { server.largeBodies.leave(id, givingBack: exchange(&largeSize, with: 0)) } }
 }

@@ -23,13 +23,14 @@ extension HTTPResponse {
         HTTPResponse(status: status, body: Array(#"{"error":"\#(message)","kind":"\#(kind)"}"#.utf8))
     }
 
-    func encodedHead(keepsAlive: Bool) throws(HTTPError) -> [UInt8] {
+    /// - Parameter connection: the value of the header `Connection`, if it needs one.
+    func encodedHead(connection: String?) throws(HTTPError) -> [UInt8] {
         var head = HTTPHead(.response(status: status))
         head.add("content-type", contentType)
         head.add("content-length", String(body.count))
         head.add("x-content-type-options", "nosniff")
         for (name, value) in headers { head.add(name, value) }
-        if !keepsAlive { head.add("connection", "close") }
+        if let connection { head.add("connection", connection) }
         return try head.encoded()
     }
 }

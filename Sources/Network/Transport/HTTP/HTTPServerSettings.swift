@@ -4,9 +4,11 @@
 package struct HTTPServerSettings: Sendable {
     package var host: String = "127.0.0.1"
     package var port: Int = 7780
-    /// The largest body of a request, in bytes.
-    package var bodyLimit: Int = 64 << 10
-    /// At the limit, a new connection replaces the one that has been idle longest.
+    /// The largest body of a request for a path, in bytes.
+    package var bodyLimit: @Sendable (_ path: String) -> Int = { _ in 64 << 10 }
+    /// The bytes that the large bodies of all requests may take together. Further ones wait.
+    package var bodySpace: Int = .max
+    /// At the limit, a new connection replaces the one that loses least by it.
     package var connectionLimit: Int = 64
     /// Seconds after which a connection without traffic or a running command is closed.
     package var idleSeconds: Int64 = 60

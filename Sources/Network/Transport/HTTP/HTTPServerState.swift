@@ -8,11 +8,13 @@ final class HTTPServerState: @unchecked Sendable {  // Owner: `loop`.
     let gate: HTTPServer.Gate
     let loop: EventLoop
     let notices: RareNotices
-    let idleConnections: IdleConnections = IdleConnections()
+    let stalls: StallPolicy
+    let largeBodies: LargeMessageSpace
     var isClosing: Bool = false
 
     private let name: String
-    private var connectionCount: Int = 0
+    private var handlers: [HTTPConnectionHandler] = []
+    private var lastNumber: UInt64 = 0
     private var taskCount: Int = 0
     private var hasWaitEnded: Bool = false
     private var waiters: [CheckedContinuation<Void, Never>] = []
@@ -23,26 +25,43 @@ final class HTTPServerState: @unchecked Sendable {  // Owner: `loop`.
         self.gate = gate
         self.loop = loop
         notices = RareNotices(settings.notice)
+        stalls = StallPolicy(
+            timeout: UInt64(settings.idleSeconds) * 1_000_000_000,
+            parkedSizeMax: settings.bodySpace,
+            notices: notices
+        )
+        largeBodies = LargeMessageSpace(sizeMax: settings.bodySpace)
     }
 
-    /// Serves a new connection. At the limit it replaces an idle one, or is closed if there is none.
+    /// A number above all earlier ones.
+    func nextNumber() -> UInt64 {
+        lastNumber += 1
+        return lastNumber
+    }
+
+    /// Serves a new connection. At the limit it replaces another, or is closed if all are busy.
     func admit(_ connection: Connection) {
         let limit = settings.connectionLimit
-        if connectionCount >= limit {
-            guard idleConnections.closeOldest() else {
+        if handlers.count >= limit {
+            guard closeLeastBusy() else {
                 notices.tell("Refusing connections for \(name): \(limit) running commands is the limit")
                 return connection.close()
             }
             notices.tell("Closing idle connections for \(name): \(limit) connections is the limit")
         }
-        connectionCount += 1
-        idleConnections.insert(connection)
-        connection.onClose = { [self] in
-            connectionCount -= 1
-            idleConnections.remove(connection)
-        }
-        connection.delegate = HTTPConnectionHandler(connection, server: self)
+        let handler = HTTPConnectionHandler(connection, server: self)
+        handlers.append(handler)
+        connection.onClose = { self.handlers.removeAll { $0 === handler } }
+        connection.delegate = handler
         settings.tls?.protect(connection, speaking: .http)
+    }
+
+    /// Closes the connection that loses least, and of those the one whose last response is oldest; false if all are busy.
+    private func closeLeastBusy() -> Bool {
+        let ranked = handlers.map { (handler: $0, rank: ($0.activity, $0.lastUse)) }
+        guard let least = ranked.min(by: { $0.rank < $1.rank }), least.rank.0 != .busy else { return false }
+        least.handler.close()
+        return true
     }
 
     /// Runs `work` in a task, and `then` with its result on the loop.

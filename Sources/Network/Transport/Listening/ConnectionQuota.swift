@@ -7,6 +7,8 @@ package final class ConnectionQuota: Sendable {
     package let limit: Int
     /// Tells an operator where the limit comes from.
     package let origin: String
+    /// Those of its connections that a new one may replace.
+    let silent: IdleConnections = IdleConnections()
     private let used: Atomic<Int> = Atomic(0)
     private let refused: Atomic<Int> = Atomic(0)
 
@@ -17,11 +19,16 @@ package final class ConnectionQuota: Sendable {
 
     var count: Int { min(used.load(ordering: .relaxed), limit) }
 
-    /// Counts a connection until `release`; false at the limit.
-    func acquire() -> Bool {
-        if used.wrappingAdd(1, ordering: .relaxed).newValue <= limit { return true }
-        release()
-        return false
+    /// Counts a connection until `release`. At the limit it closes a silent one, or returns false if there is none.
+    ///
+    /// Call it on a listener's thread, since it may wait for a loop.
+    func acquire(notices: RareNotices) -> Bool {
+        while used.wrappingAdd(1, ordering: .relaxed).newValue > limit {
+            release()
+            guard silent.closeOldest() else { return false }
+            notices.tell("Closing connections that have never sent a request: \(limit) clients is the limit (\(origin))")
+        }
+        return true
     }
 
     /// The connections that its ports have refused, at this limit or at their own.

@@ -12,6 +12,8 @@ internal import Synchronization
 final class PortListener: Sendable {
     private static let backlog: Int32 = 1024
     private static let retryNanoseconds: ClosedRange<UInt64> = 1_000_000...100_000_000
+    /// Linux would first probe a silent peer after two hours. MongoDB waits for five minutes too.
+    private static let probing: Socket.Option = .probeLimits(idleSeconds: 300, intervalSeconds: 30)
 
     let port: Int
     private let socket: Socket
@@ -35,7 +37,7 @@ final class PortListener: Sendable {
     ) throws(NetworkError) {
         socket = try Socket(for: address, isBlocking: true)
         // Accepted sockets inherit the options. Without keepalive, a peer that vanishes would keep its descriptor for ever.
-        for option: Socket.Option in [.reuseAddress, .noDelay, .keepAlive] { socket.set(option) }
+        for option: Socket.Option in [.reuseAddress, .noDelay, .keepAlive, Self.probing] { socket.set(option) }
         try socket.bind(to: address)
         try socket.listen(backlog: Self.backlog)
         self.name = name

@@ -28,6 +28,8 @@ typedef struct {
     // A request has a method and a target, and a response has a status.
     TholosHTTPText method, target;
     int status;
+    // 10 for HTTP/1.0, and 11 for HTTP/1.1.
+    int version;
     size_t field_count;
     bool keeps_alive;
     // Zero without a Content-Length header.

@@ -6,7 +6,11 @@ import os
 import pathlib
 import resource
 import select
+import signal
+import socket
+import ssl
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from certificates import Authority
@@ -130,6 +134,96 @@ def test_a_client_that_never_reads_has_to_wait(node, authority, large_reads, hol
 
     assert resident_growth(node, send_until_blocked) < MEMORY_MIB // 4
     check_others_are_served(node, authority)
+
+
+@pytest.mark.parametrize("port", ["cql", "documents"])
+def test_a_request_passes_a_storm_of_handshakes(new_node, authority, port):
+    certificate, key = authority.issue("slow", key="rsa:2048")
+    node = new_node(num_shards=1, client_encryption="required", client_certificate=certificate, client_key=key).start()
+    context, hello = authority.context(), ssl.MemoryBIO()
+    with pytest.raises(ssl.SSLWantReadError):
+        context.wrap_bio(ssl.MemoryBIO(), hello, server_hostname="127.0.0.1").do_handshake()
+    hello = hello.read()
+    with contextlib.ExitStack() as stack:
+        newcomers = [stack.enter_context(connect(node, port)) for _ in range(200)]
+        # It is accepted last, so the others are on their loop once it has an answer.
+        client = stack.enter_context(connect(node, port, context))
+        assert answers(client, port)
+        node.started.send_signal(signal.SIGSTOP)
+        for connection in newcomers:
+            connection.sendall(hello)
+        client.sendall(EXCHANGES[port][0])
+        # epoll lists sockets in the order in which they became readable, however late this process looks.
+        arrivals = stack.enter_context(select.epoll())
+        for connection in [*newcomers, client]:
+            arrivals.register(connection, select.EPOLLIN)
+        node.started.send_signal(signal.SIGCONT)
+        assert all(connection.recv(1, socket.MSG_PEEK) for connection in newcomers)
+        assert [descriptor for descriptor, _ in arrivals.poll()].index(client.fileno()) < 100
+
+
+def test_silent_connections_give_way_on_a_full_port(new_node):
+    node = new_node(native_transport_max_concurrent_connections=4).start()
+    ports = ["cql", "documents"]
+    with contextlib.ExitStack() as stack:
+        pooled, late, *silent = ({port: stack.enter_context(connect(node, port)) for port in ports} for _ in range(4))
+        assert all(answers(pooled[port], port) for port in ports)
+
+        def is_served(port):
+            with contextlib.suppress(ConnectionError):
+                return answers(stack.enter_context(connect(node, port)), port)
+
+        assert not any(map(is_served, ports))
+        assert all(answers(late[port], port) for port in ports)
+        for port in ports:
+            wait_for(lambda port=port: is_served(port), "a silent connection to give way")
+            closed = select.select([each[port] for each in silent], [], [], 60)[0]
+            assert len(closed) == 1
+            kept = [each[port] for each in [pooled, late, *silent] if each[port] not in closed]
+            assert all(answers(connection, port) for connection in kept)
+            # The last one was silent for as long, but has spoken since.
+            assert not is_served(port)
+
+
+@pytest.mark.parametrize("port", CLIENT_PORTS)
+def test_an_idle_client_is_probed_within_five_minutes(node, hold, port):
+    connection = hold(port)
+    assert answers(connection, port)
+    ends = [f"0100007F:{number:04X}" for number in (node.settings[PORTS[port]], connection.getsockname()[1])]
+
+    def keepalive_timer():
+        rows = map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines())
+        return next((row[5] for row in rows if row[1:3] == ends and row[5].startswith("02:")), None)
+
+    assert int(wait_for(keepalive_timer)[3:], 16) <= 300 * os.sysconf("SC_CLK_TCK")
+
+
+def test_a_vanished_loader_holds_up_no_large_write(node, hold):
+    batch = document_request({"insert": "load", "documents": [{"text": "x" * 100_000}] * 60})
+    lost = [hold("documents") for _ in range(4)]
+    for connection in lost:
+        connection.sendall(batch[:50_000])
+    node.wait_for_output("Throttling clients")
+    with node.connect() as client:
+        client.test.photos.insert_one({"data": bytes(3_000_000)})
+        # They were not waited out: one that only paused can still finish.
+        lost[0].sendall(batch[50_000:])
+        assert lost[0].recv(65536)
+        assert client.test.load.count_documents({}) == 60
+
+
+@pytest.mark.parametrize(("command", "status"), [("version", b" 413 "), ("restorerows", b" 400 ")])
+def test_large_admin_bodies_stay_within_memory(node, hold, command, status):
+    body = b'{"samples": [' + b"0,1," * 9_000_000 + b"0]}"
+    head = f"POST /v1/{command} HTTP/1.1\r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n"
+
+    def post(connection):
+        connection.sendall(head.encode())
+        connection.sendall(body)
+        assert status in connection.recv(65536)
+
+    with ThreadPoolExecutor(6) as pool:
+        assert resident_growth(node, lambda: list(pool.map(post, [hold("admin") for _ in range(6)]))) < MEMORY_MIB // 2
 
 
 def test_without_descriptors_open_connections_go_on_and_new_ones_wait(node, authority, hold):
