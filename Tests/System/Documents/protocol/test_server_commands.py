@@ -64,6 +64,10 @@ def test_server_status_counts_operations(node, db):
         ({"getParameter": 1, "nothing": 1}, 72, "parameter"),
         ({"getLog": "nothing"}, 96, "nothing"),
         ({"mapReduce": "c"}, 115, "JavaScript"),
+        ({"dbHash": 1}, 115, "dbHash is not supported"),
+        ({"fsync": 1, "lock": True}, 115, "lock is not supported"),
+        ({"fsyncUnlock": 1}, 20, "not locked"),
+        ({"setFeatureCompatibilityVersion": "7.0", "confirm": True}, 115, 'only "8.0"'),
         ({"commitTransaction": 1}, 125, "needs a transaction"),
         ({"grantRolesToRole": "r"}, 115, "updateRole"),
         ({"createRole": "r", "roles": [], "privileges": [{"resource": {"cluster": True}, "actions": ["fly"]}]}, 2, "fly"),
@@ -80,6 +84,11 @@ def test_refusals(client, command, code, words):
     with pytest.raises(OperationFailure, match=words) as failure:
         client.admin.command(command)
     assert failure.value.code == code
+
+
+def test_the_present_compatibility_version_can_be_set(client):
+    present = client.admin.command("getParameter", featureCompatibilityVersion=1)["featureCompatibilityVersion"]["version"]
+    assert client.admin.command("setFeatureCompatibilityVersion", present, confirm=True, writeConcern={"w": "majority"})["ok"] == 1
 
 
 def test_what_a_router_answers(node, client, db):

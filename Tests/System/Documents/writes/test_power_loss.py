@@ -61,6 +61,15 @@ def lose_power(node):
     node.start()
 
 
+def test_fsync_makes_earlier_writes_durable(periodic):
+    with periodic.connect() as client:
+        client.shop.synced.insert_many({"_id": key} for key in range(20))
+        assert client.admin.command("fsync")["numFiles"] == 1
+    lose_power(periodic)
+    with periodic.connect() as client:
+        assert len(list(client.shop.synced.find())) == 20
+
+
 def test_a_document_does_not_return_without_its_unique_value(periodic):
     with periodic.connect() as client:
         users = client.shop.users

@@ -11,6 +11,7 @@ enum ServerCommands {
     /// The version of MongoDB whose behaviour a node presents.
     static let version = [8, 0, 0]
     static let versionText = version.map(String.init).joined(separator: ".")
+    private static let compatibilityVersion: String = "\(version[0]).\(version[1])"
     private static let wireVersion = 25
     private static let compressors: [Value] = ["snappy", "zstd", "zlib"]
 
@@ -31,6 +32,15 @@ enum ServerCommands {
         Command("whatsmyuri", needs: .nothing) { ["you": .string($0.connection.client)] },
         Command("getParameter", needs: .monitorNode, isAdminOnly: true, run: getParameter),
         Command("setParameter", needs: .manageNode, isAdminOnly: true, run: setParameter),
+        Command(
+            "setFeatureCompatibilityVersion",
+            needs: .manageNode,
+            fields: ["confirm"],
+            isAdminOnly: true,
+            isWrite: true,
+            run: setCompatibilityVersion
+        ),
+        Command("fsync", needs: .manageNode, fields: ["lock"], isAdminOnly: true, run: fsync),
         Command("getDefaultRWConcern", needs: .monitorNode, fields: ["inMemory"], isAdminOnly: true) { _ in defaultConcerns },
         Command("listCommands", needs: .nothing) { listCommands($0) },
         FailPoints.command,
@@ -98,7 +108,7 @@ enum ServerCommands {
             "authSchemaVersion": 5,
             "cursorTimeoutMillis": .int64(Int64(invocation.service.settings.cursorTimeout / 1_000_000)),
             "enableTestCommands": .bool(invocation.service.failPoints != nil),
-            "featureCompatibilityVersion": ["version": "\(version[0]).\(version[1])"],
+            "featureCompatibilityVersion": ["version": .string(compatibilityVersion)],
             "localLogicalSessionTimeoutMinutes": SessionCommands.timeoutMinutes,
             "logLevel": 0,
             "maxBSONDepth": .integer(Validator.depthMax),
@@ -140,6 +150,28 @@ enum ServerCommands {
         let maintenance = invocation.service.indexMaintenance
         defer { maintenance.intervalSeconds = seconds }
         return ["was": .integer(maintenance.intervalSeconds)]
+    }
+
+    /// Scripts set the server's own version after an upgrade, which changes nothing here.
+    private static func setCompatibilityVersion(_ invocation: Invocation) throws(DocumentError) -> Document {
+        _ = try invocation.arguments.bool("confirm")
+        guard invocation.subject == .string(compatibilityVersion) else {
+            throw DocumentError(
+                .commandNotSupported,
+                "setFeatureCompatibilityVersion: only \"\(compatibilityVersion)\" is supported, got "
+                    + "\(ExtendedJSON.excerpt(invocation.subject)); the setting feature_level holds back new formats"
+            )
+        }
+        return Document()
+    }
+
+    /// Makes the writes durable that this node has acknowledged.
+    private static func fsync(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        guard try invocation.arguments.flag("lock") != true else {
+            throw DocumentError(.commandNotSupported, "fsync: lock is not supported; use 'tholos admin snapshot' or 'backup'")
+        }
+        try await invocation.service.catalog.syncWrites()
+        return ["numFiles": 1]
     }
 
     private static func listCommands(_ invocation: Invocation) -> Document {

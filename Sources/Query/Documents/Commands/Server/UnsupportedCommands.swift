@@ -19,6 +19,14 @@ enum UnsupportedCommands {
             DocumentError(.commandNotSupported, "this command is not supported; use updateRole or dropRole")
         ),
         (
+            ["dbHash", "dbhash"],
+            DocumentError(.commandNotSupported, "dbHash is not supported; 'tholos import --from --verify' compares two servers")
+        ),
+        (
+            ["fsyncUnlock"],
+            DocumentError(.illegalOperation, "fsyncUnlock called when not locked; the option lock of fsync is not supported")
+        ),
+        (
             ["reshardCollection"],
             DocumentError(.commandNotSupported, "shard keys are not supported; every collection is spread over the nodes by _id")
         ),
