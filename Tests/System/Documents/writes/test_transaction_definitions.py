@@ -70,6 +70,8 @@ def test_an_aborted_insert_leaves_the_name_free_unless_others_have_used_it(pair)
             other[name].delete_many({})
         assert set(other.list_collection_names()) == {"draft", *used}
         assert failure(other.created.rename, "elsewhere") == (26, [])
+        for command in {"collMod": "created", "validator": {}}, {"validate": "created"}, {"dropIndexes": "created", "index": "*"}:
+            assert failure(other.command, command) == (26, [])
         other.create_collection("created", validator={"n": 1})
         with session.start_transaction():
             db.indexed.create_index("n", session=session)

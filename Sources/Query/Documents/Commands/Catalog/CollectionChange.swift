@@ -26,6 +26,7 @@ struct CollectionChange: Sendable {
         guard !isDryRun || indexChange?.makesUnique == true else {
             throw DocumentError(.invalidOptions, "dryRun needs index: {unique: true}")
         }
+        try await catalog.refuseLeftover(namespace, invocation.operation)
         let checked: UUID? = try await checkUniqueness()
         if isDryRun { return Document() }
         try await finishPendingIndex()
@@ -88,7 +89,8 @@ struct CollectionChange: Sendable {
         let defaults: Document = changes["validator"] == nil ? [:] : ["validationLevel": "strict", "validationAction": "error"]
         // `create` puts the expiry first, and compares the options in their order.
         let all: [Field] = changes.filter { $0.name == "expireAfterSeconds" } + Array(old) + Array(changes) + Array(defaults)
-        var seen: Set<String> = []
+        // A time series has no validator, and `create` would refuse a level or an action for it.
+        var seen: Set<String> = old["timeseries"] == nil ? [] : ["validationLevel", "validationAction"]
         let merged: [(String, Value)] = all.filter { seen.insert($0.name).inserted }.map { ($0.name, changes[$0.name] ?? $0.value) }
         return Document(merged.filter { option in !StoredOptions.removals.contains { $0 == option } })
     }

@@ -42,6 +42,7 @@ struct ValidateCommand {
             let code: ErrorCode = isSet("checkBSONConformance") || isSet("background") ? .invalidOptions : .notImplemented
             throw DocumentError(code, "validate: repair is not supported; run 'tholos admin scrub' and 'tholos admin repair'")
         }
+        try await invocation.service.catalog.refuseLeftover(namespace, invocation.operation)
         guard let collection = try invocation.service.catalog.collection(namespace) else {
             throw DocumentError(.namespaceNotFound, "\(namespace) does not exist")
         }

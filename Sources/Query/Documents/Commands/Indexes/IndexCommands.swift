@@ -170,6 +170,9 @@ enum IndexCommands {
     private static func drop(_ invocation: Invocation) async throws(DocumentError) -> Document {
         let namespace = try invocation.namespace()
         let selectors = try selectors(invocation.arguments)
+        guard try await invocation.service.catalog.emptyLeftover(namespace, invocation.operation) == nil else {
+            throw missing(namespace)
+        }
         let before = Collected(0)
         try await invocation.changeSchema { (schema) throws(DocumentError) in
             guard let table = Catalog.table(namespace, in: schema) else { throw missing(namespace) }
