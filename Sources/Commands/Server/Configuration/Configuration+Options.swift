@@ -3,6 +3,7 @@
 internal import Admission
 internal import Assembly
 import CQL
+internal import Cluster
 internal import Documents
 internal import Environment
 import Model
@@ -93,14 +94,26 @@ extension Database.Settings {
         documents.spillLimit = configuration.documentSpillLimit
         documents.historyRetention = configuration.documentHistoryRetention.nanoseconds
         documents.keepsAllHistories = configuration.documentHistory == .always
-        let replacesMongoDB = configuration.replacesReplicaSet != nil
-        documents.keepsInsertionOrder =
-            configuration.documentOrder == .auto ? replacesMongoDB : configuration.documentOrder == .insertion
-        documents.addsSHA1Credentials = replacesMongoDB
+        documents.keepsInsertionOrder = configuration.keepsInsertionOrder
+        documents.addsSHA1Credentials = configuration.replacesReplicaSet != nil
         documents.diskSize = MachineLimits.diskSize(at: configuration.dataDirectory)
         documents.historySpace = configuration.documentHistorySpace
         documents.transactionLifetime = configuration.documentTransactionLifetime.nanoseconds
         documents.intentWait = configuration.documentTransactionWait.nanoseconds
         documents.slowQueryThreshold = configuration.documentSlowQueryThreshold.nanoseconds
+    }
+}
+
+extension Configuration {
+    /// Whether new collections keep insertion order by default.
+    var keepsInsertionOrder: Bool { documentOrder == .auto ? replacesReplicaSet != nil : documentOrder == .insertion }
+
+    /// Set if the held feature level is too low for such collections, so that the node refuses to create them.
+    func orderWarning(at level: FeatureLevel) -> String? {
+        let needed: FeatureLevel = ClusterFeature.insertionOrder.level
+        guard keepsInsertionOrder, level < needed, let held = featureLevel, held < needed.rawValue else { return nil }
+        let cause: String = documentOrder == .auto ? "--replSet (replaces_replica_set)" : "document_order: insertion"
+        return "New collections will be refused: \(cause) gives them insertion order, which needs feature level "
+            + "\(needed.rawValue), but feature_level is \(held); remove feature_level, or set document_order: id"
     }
 }

@@ -168,6 +168,7 @@ package struct ServeCommand: AsyncParsableCommand {
                 + " \(shards) shard\(shards == 1 ? "" : "s"), data in \(settings.dataDirectory))"
         )
         if let advice = settings.advice { log.warning(advice) }
+        if let warning = settings.orderWarning(at: server.node.featureLevel) { log.warning(warning) }
         if server.node.startedReadOnly { log.error("The disk is full: the node serves reads only until there is free space") }
         if let port = server.shardAwarePort {
             line("CQL, shard-aware, on \(settings.rpcAddress):\(port)")
