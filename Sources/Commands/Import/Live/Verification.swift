@@ -1,10 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 internal import ToolSupport
 
 /// `--verify`: compares definitions and users, and every document byte for byte. It writes nothing.
 final class Verification {
+    /// A digest of measurements that ignores their `_id`, their order and that of their top-level fields.
+    private struct Contents: Equatable {
+        private(set) var count: Int = 0
+        private var sum: UInt64 = 0
+
+        mutating func add(_ measurement: Document) {
+            let fields: [[UInt8]] = measurement.filter { $0.name != "_id" }.map(\.bytes.array)
+            count += 1
+            sum &+= Array(fields.sorted { $0.lexicographicallyPrecedes($1) }.joined()).withView { Checksum.xxh3($0) }
+        }
+    }
+
     private let source: LiveSource
     private let migration: Migration
     private let report: DifferenceReport
@@ -93,8 +106,13 @@ final class Verification {
     /// - Parameter inAnyFieldOrder: for measurements, whose fields MongoDB returns in the order of their bucket.
     private func compareDocuments(of name: CollectionName, inAnyFieldOrder: Bool) async throws {
         var sharedCount: Int = 0
-        try await source.client.scan(name.command("find"), in: name.database) { documents in
+        // MongoDB stores measurements without an `_id` too. Their copies have got one, and are compared as a whole.
+        var (unnamed, hasIDs): (Contents, Bool) = (Contents(), false)
+        try await source.client.scan(name.command("find"), in: name.database) { batch in
             try checkSignal()
+            let documents: [Document] = batch.filter { $0.field("_id") != nil }
+            for measurement in batch where measurement.field("_id") == nil { unnamed.add(measurement) }
+            hasIDs = hasIDs || !documents.isEmpty
             let originals: [[UInt8]: [Document]] = Dictionary(grouping: documents, by: \.id.key)
             let missing: [Value] = try await target.lookUp(
                 documents.map(\.id),
@@ -114,9 +132,10 @@ final class Verification {
                 }
             }
             for id in missing { note(name, "_id \(ExtendedJSON.excerpt(id)) is missing in the target") }
-            documentCount += documents.count
+            documentCount += batch.count
             migration.show("compared \(Migration.count(documentCount, "document")), now \(name)")
         }
+        guard unnamed.count == 0 else { return try await compare(unnamed, besideIDs: hasIDs, in: name) }
         guard try await target.count(name) != sharedCount else { return }
         try await target.scan(name.command("find", ["projection": ["_id": 1]]), in: name.database) { copies in
             try checkSignal()
@@ -125,6 +144,21 @@ final class Verification {
             }
             for id in extra { note(name, "_id \(ExtendedJSON.excerpt(id)) is only in the target") }
         }
+    }
+
+    /// Compares the source's measurements without an `_id` with those of the target whose `_id` the source lacks.
+    private func compare(_ unnamed: Contents, besideIDs hasIDs: Bool, in name: CollectionName) async throws {
+        var copied: Contents = Contents()
+        try await target.scan(name.command("find"), in: name.database) { copies in
+            try checkSignal()
+            let ids: [Value] = copies.map(\.id)
+            let extra: [Value] =
+                hasIDs ? try await source.client.lookUp(ids, in: name, options: ["projection": ["_id": 1]]) { _ in } : ids
+            let keys: Set<[UInt8]> = Set(extra.map(\.key))
+            for copy in copies where keys.contains(copy.id.key) { copied.add(copy) }
+        }
+        guard copied != unnamed else { return }
+        note(name, "the measurements without _id differ: the source has \(unnamed.count), and the target \(copied.count)")
     }
 
     private static func privileges(of role: Document) -> Set<String> {

@@ -23,6 +23,28 @@ struct BatchWriter: Sendable {
         try await write(documents, as: "documents", of: name.command("insert", Self.verbatim), isOrdered: isOrdered)
     }
 
+    /// An insert sorts the metadata of a measurement, and an update does not. So unsorted ones are inserted, and then replaced.
+    ///
+    /// - Parameter newID: gives an `_id` to such a measurement if it has none.
+    func insert(measurements: [Document], metaField: String, isOrdered: Bool, newID: () -> ObjectID) async throws -> [Refusal] {
+        var unsorted: [Document] = []
+        let documents: [Document] = measurements.map { measurement in
+            guard measurement.sortingMetadata(in: metaField) != measurement else { return measurement }
+            let id: Document = measurement["_id"] == nil ? ["_id": .objectID(newID())] : [:]
+            unsorted.append(id.adding(measurement))
+            return unsorted[unsorted.count - 1]
+        }
+        let refusals: [Refusal] = try await insert(documents, isOrdered: isOrdered)
+        // The `_id` of a refused measurement may be that of another one.
+        for refusal in refusals {
+            if let place = unsorted.lastIndex(of: refusal.document) { unsorted.remove(at: place) }
+        }
+        if let refused = try await replace(unsorted, isOrdered: false).first {
+            throw ImportError.failure("\(name): cannot keep the metadata of the measurement \(ExtendedJSON.excerpt(refused.id))")
+        }
+        return refusals
+    }
+
     /// Replaces or inserts the documents, and returns those that were refused.
     func replace(_ documents: [Document], isOrdered: Bool) async throws -> [Document] {
         let statements: [Document] = documents.map {

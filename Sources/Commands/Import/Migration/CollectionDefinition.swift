@@ -53,8 +53,6 @@ struct CollectionDefinition: Equatable, Sendable {
 
     init(_ name: CollectionName, options: Document, indexes: [Document], uuid: Value = .null) {
         (self.name, self.options, self.uuid) = (name, Self.normalized(options), uuid)
-        // In a time series collection of MongoDB, an index on `_id` is an ordinary one with any name.
-        let indexes = options["timeseries"] == nil ? indexes : indexes.filter { $0["key"]?.compare(["_id": 1]) != 0 }
         // Tholos keeps the storage options of a collection, but not those of an index.
         self.indexes = indexes.filter { $0["name"] != "_id_" }.map { Self.normalized($0.removing(["storageEngine"])) }
     }
@@ -62,6 +60,7 @@ struct CollectionDefinition: Equatable, Sendable {
     var isView: Bool { options["viewOn"] != nil }
     var isCapped: Bool { options["capped"] != nil }
     var isTimeSeries: Bool { options["timeseries"] != nil }
+    var metaField: String? { options["timeseries"]?.asDocument?["metaField"]?.asString }
 
     /// The indexes that `other` lacks, or defines differently.
     func indexes(notIn other: CollectionDefinition) -> [Document] {

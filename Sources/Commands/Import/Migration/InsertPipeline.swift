@@ -47,8 +47,16 @@ final class InsertPipeline {
             try await settle(leaving: isOrdered ? 0 : migration.connections.count - 1)
             let writer: BatchWriter = migration.writer(for: definition.name, connection: sentCount % migration.connections.count)
             sentCount += 1
-            let task: Task<Outcome, any Error> = Task {
-                let refusals: [BatchWriter.Refusal] = try await writer.insert(batch, isOrdered: isOrdered)
+            let task: Task<Outcome, any Error> = Task { [metaField = definition.metaField, environment = migration.environment] in
+                let refusals: [BatchWriter.Refusal] =
+                    if let metaField {
+                        try await writer.insert(measurements: batch, metaField: metaField, isOrdered: isOrdered) {
+                            let seconds = UInt32(truncatingIfNeeded: environment.clock.secondsSinceEpoch())
+                            return ObjectID(seconds: seconds, rest: environment.random.next())
+                        }
+                    } else {
+                        try await writer.insert(batch, isOrdered: isOrdered)
+                    }
                 return Outcome(name: writer.name, count: batch.count, lastID: batch.last?.id ?? .null, refusals: refusals)
             }
             inFlight.append(task)
