@@ -89,7 +89,8 @@ def any_node(request):
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory):
     """Three nodes that all tests share. A test that stops one starts it again."""
-    nodes = [Node(tmp_path_factory.mktemp("cluster"), num_tokens=4, auto_repair="disabled", **PATIENT) for _ in range(3)]
+    settings = {"num_tokens": 4, "auto_repair": "disabled", "document_test_commands": "true"} | PATIENT
+    nodes = [Node(tmp_path_factory.mktemp("cluster"), **settings) for _ in range(3)]
     try:
         for each in nodes:
             each.settings["seeds"] = f"127.0.0.1:{nodes[0].storage_port}"

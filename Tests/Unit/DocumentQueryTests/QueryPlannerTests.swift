@@ -126,12 +126,12 @@ private struct ModelCollection {
     func index(of scan: IndexScan) -> ModelIndex { indexes.first { $0.definition.name == scan.index.name } ?? indexes[0] }
 
     /// The plans that are made before and after the multikey fields are known, without those that a scan would refuse.
-    func plans(_ filter: Filter, _ sort: SortOrder) throws -> [QueryPlan] {
+    func plans(_ filter: Filter, _ sort: SortOrder, hasLimit: Bool = false) throws -> [QueryPlan] {
         try [false, true].flatMap { knowsArrays in
             let known = indexes.dropFirst().map {
                 PlannerIndex(definition: $0.definition, multikeyFields: knowsArrays ? $0.multikeyFields : 0)
             }
-            let planner = QueryPlanner(filter: filter, sort: sort, indexes: known)
+            let planner = QueryPlanner(filter: filter, sort: sort, hasLimit: hasLimit, indexes: known)
             return try (planner.plans() + planner.plans().filter { $0.scans.count > 1 }.map(Self.reversed)).filter { plan in
                 let isServed = plan.scans.compactMap(\.indexScan).allSatisfy {
                     $0.singleValuedFields & index(of: $0).multikeyFields == 0
@@ -205,6 +205,50 @@ private struct ModelCollection {
             }
         }
         #expect(counts.matches > 2000 && min(counts.unions, counts.merges, counts.keyFilters, counts.proofs) > 10, "\(counts)")
+    }
+
+    @Test func allPlansOfAQueryGiveOneOrder() throws {
+        var counts = (given: 0, sorted: 0, tieBreaks: 0)
+        for seed in 0..<Effort.seeds(120) {
+            var queries = RandomQueries(random: SplitMix64(seed: UInt64(seed)), hasArrays: seed % 3 > 0)
+            let definitions = ["i", "j", "k"].compactMap { queries.index(name: $0) }
+            let model = ModelCollection(definitions, &queries)
+            let paths = definitions.flatMap(\.keyPattern).flatMap { $0.name.hasSuffix("$**") ? ["a", "a.x"] : [$0.name] } + ["b"]
+            for _ in 0..<20 {
+                let source = queries.filter(paths)
+                var context = QueryContext()
+                context.collator = queries.below(2) == 0 ? definitions.first?.collation : nil
+                let sort = try SortOrder(queries.pattern(Array([queries.pick(paths)].prefix(queries.below(2)))), context: context)
+                guard let filter = try? Filter(source, context: context),
+                    (try? model.documents.map(sort.key)) != nil,
+                    let order = try QueryPlanner(filter: filter, sort: sort, indexes: definitions.map { .init(definition: $0) })
+                        .order()
+                else { continue }
+                let matches = try model.documents.indices.filter { try filter.matches(model.documents[$0]) }
+                func sorted(by order: ResultOrder?) throws -> [Int] {
+                    try matches.map { (key: try order?.key(of: model.documents[$0]) ?? [], number: $0) }
+                        .sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.number)
+                }
+                let expected = try sorted(by: order)
+                for plan in try model.plans(filter, sort, hasLimit: queries.below(2) == 0) {
+                    let story: Value = [
+                        .array(definitions.map { .document($0.specification) }), .document(source), .document(sort.source),
+                        .document(plan.winningPlan),
+                    ]
+                    try #require(try sorted(by: plan.order) == expected, "seed \(seed): \(ExtendedJSON.text(story))")
+                    if !plan.isSorted { counts.sorted += 1 } else if plan.breaksTies { counts.tieBreaks += 1 }
+                    guard plan.givesOrder else { continue }
+                    for (branch, read) in plan.scans.map({ model.read($0) ?? matches }).enumerated() {
+                        let own = try expected.filter { number in
+                            try plan.isMerge ? read.contains(number) : order.branchNumber(of: model.documents[number]) == branch
+                        }
+                        try #require(read.filter(own.contains) == own, "seed \(seed): \(ExtendedJSON.text(story))")
+                        if own.count > 1 { counts.given += 1 }
+                    }
+                }
+            }
+        }
+        #expect(counts.given > 500 && counts.sorted > 100 && counts.tieBreaks > 0, "\(counts)")
     }
 
     /// A hint takes the same query through the general planner.

@@ -87,6 +87,8 @@ package enum ClusterFeature: String, Sendable {
     case upsertEqualities = "locks for upserts by the equalities of their filters"
     case missedWriteReports = "reporting the writes that a first change stream has missed"
     case timeSeries = "time series collections"
+    case measurementIDIndexes = "indexes on the _id of a time series"
+    case cappedRecordIDs = "capped collections whose indexes keep insertion order"
     case insertionOrder = "collections that keep insertion order"
     case scanWindows = "windows of ids in the scans of replicas"
     case rowAddresses = "addresses of rows in postings"
@@ -114,6 +116,7 @@ package enum ClusterFeature: String, Sendable {
         case .colocation: .exactAnswers
         case .collectionSnapshots, .storageReports: .fitness
         case .timeSeries, .insertionOrder: .fitness
+        case .measurementIDIndexes, .cappedRecordIDs: .fileTransfers
         case .scanWindows, .rowAddresses: .fitness
         case .collections, .roles, .columnMasks, .readdedColumns, .partitionRateLimits, .vectorIndexes: .documents
         case .forwardedWrites: .safeguards
@@ -127,6 +130,18 @@ package enum ClusterFeature: String, Sendable {
 extension TableSchema {
     /// Whether it is a history that gets records of version 2. Such a history has a second index.
     package var keepsDeltas: Bool { indexes.count > 1 && collection != nil && name == "$history" }
+
+    /// Whether it is a capped collection whose documents have their positions as record ids.
+    package var hasPositionsAsRecordIDs: Bool {
+        collection != nil && indexes.contains { $0.options[IndexSchema.recordIDsOption] != nil }
+    }
+}
+
+extension IndexSchema {
+    /// Marks the index of positions in such a collection.
+    package static let recordIDsOption: String = "record_ids"
+    /// Marks a secondary index on `_id` alone, which earlier releases would take for `_id_`.
+    package static let ordinaryIDOption: String = "ordinary_id"
 }
 
 extension ClusterMetadata {
@@ -148,7 +163,11 @@ extension ClusterMetadata {
         case .dropRole: return .roles
         case .setting: return .clusterSettings
         case .putTable(let table):
-            if table.isTimeSeries { return .timeSeries }
+            if table.hasPositionsAsRecordIDs { return .cappedRecordIDs }
+            if table.isTimeSeries {
+                return table.indexes.contains { $0.options[IndexSchema.ordinaryIDOption] != nil }
+                    ? .measurementIDIndexes : .timeSeries
+            }
             if table.keepsInsertionOrder { return .insertionOrder }
             if table.keepsDeltas { return .historyDeltas }
             if table.collection != nil, table.name == LockRecord.tableName { return .transactions }

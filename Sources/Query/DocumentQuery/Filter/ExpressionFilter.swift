@@ -34,7 +34,9 @@ enum ExpressionFilter {
         let expression: Expression = try Expression(operand.value, context: parser.context)
         if let constant = expression.constant { return constant.isTruthy ? .and([]) : .or([]) }
         let (comparison, collator) = (call.flatMap { self.comparison($0, parser.context) }, parser.context.collator)
-        if let test = try comparison.flatMap({ try membership($0, collator) }) { return exactly(test, source: operand) }
+        if let test = try comparison.flatMap({ try membership($0, collator) }) {
+            return exactly(test, source: operand, isList: comparison?.name == "$in")
+        }
         var test = DocumentTest(source: operand) { document throws(DocumentError) in
             try expression.evaluate(document)?.isTruthy ?? false
         }
@@ -62,7 +64,8 @@ enum ExpressionFilter {
         guard nodes.count > 1, implied.count == nodes.count, case .field(let test) = try InCondition.anyOf(implied, parser) else {
             return .any(nodes)
         }
-        return exactly(test, source: source)
+        let hasList: Bool = nodes.contains { if case .document(let test) = $0 { test.isList } else { false } }
+        return exactly(test, source: source, isList: hasList)
     }
 
     /// The arguments of `{name: ["$field", other]}`, if the first names a top-level field.
@@ -134,9 +137,10 @@ enum ExpressionFilter {
     /// Holds if the value at the path itself meets the condition, not an element of an array or a missing field.
     ///
     /// Then so does the filter, which an index can serve.
-    private static func exactly(_ test: FieldTest, source: Field) -> FilterNode {
+    private static func exactly(_ test: FieldTest, source: Field, isList: Bool = false) -> FilterNode {
         .document(
-            DocumentTest(source: source, implied: [.field(test)], isImpliedExactly: true) { document throws(DocumentError) in
+            DocumentTest(source: source, implied: [.field(test)], isImpliedExactly: true, isList: isList) {
+                document throws(DocumentError) in
                 try charge(4 + document.size / 16)
                 var field: Field? = test.path.field(0, of: document)
                 for step in 1..<test.path.depth {

@@ -174,6 +174,8 @@ struct DocumentTest: Sendable {
     var isImpliedExactly: Bool = false
     /// The same for conditions that no filter can express.
     var ranges: [FieldConstraint] = []
+    /// Whether `implied` comes from an `$in` within `$expr`.
+    var isList: Bool = false
     /// Set for `$text` and `$near`.
     var search: IndexSearch?
     let matches: @Sendable (Document) throws(DocumentError) -> Bool

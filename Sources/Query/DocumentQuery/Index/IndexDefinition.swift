@@ -29,6 +29,8 @@ package final class IndexDefinition: Sendable {
     private let keyVersion: [UInt8]
     /// Whether its terms have a `RecordKey` before the `_id`, so that equal keys come in insertion order.
     package let hasRecordKeys: Bool
+    /// Set for the part of a wildcard index.
+    private let whole: IndexDefinition?
 
     /// The index that every collection has.
     ///
@@ -40,11 +42,15 @@ package final class IndexDefinition: Sendable {
 
     /// Validates an element of `createIndexes.indexes`.
     ///
-    /// The key `{_id: 1}` gives `id`, whatever its name.
-    ///
-    /// - Parameter defaultCollation: the collection's, for a specification that names none.
-    package convenience init(specification: Document, defaultCollation: Collation? = nil) throws(DocumentError) {
-        let parsed = try IndexSpecification(specification, defaultCollation: defaultCollation)
+    /// - Parameters:
+    ///   - defaultCollation: the collection's, for a specification that names none.
+    ///   - allowsOrdinaryID: false if the key `{_id: 1}` gives `id`, whatever its name.
+    package convenience init(
+        specification: Document,
+        defaultCollation: Collation? = nil,
+        allowsOrdinaryID: Bool = false
+    ) throws(DocumentError) {
+        let parsed = try IndexSpecification(specification, defaultCollation: defaultCollation, allowsOrdinaryID: allowsOrdinaryID)
         if parsed.isID {
             self.init(.id)
         } else {
@@ -59,10 +65,9 @@ package final class IndexDefinition: Sendable {
 
     /// Nil for bytes that `stored` of this version did not give.
     package convenience init?(stored: [UInt8]) {
-        guard let document = Self.specification(stored: stored), let definition = try? IndexDefinition(specification: document)
-        else {
-            return nil
-        }
+        guard let document = Self.specification(stored: stored),
+            let definition = try? IndexDefinition(specification: document, allowsOrdinaryID: true)
+        else { return nil }
         self.init(definition, keyVersion: Array(stored[(1 + document.size)...]), hasRecordKeys: stored[0] == Self.recordKeysVersion)
     }
 
@@ -77,6 +82,7 @@ package final class IndexDefinition: Sendable {
     private init(_ other: IndexDefinition, parts: [KeyPattern.Part]? = nil, keyVersion: [UInt8]? = nil, hasRecordKeys: Bool? = nil)
     {
         self.hasRecordKeys = hasRecordKeys ?? other.hasRecordKeys
+        whole = parts == nil ? nil : other
         (specification, name, keyPattern) = (other.specification, other.name, other.keyPattern)
         (isUnique, isSparse, isHidden) = (other.isUnique, other.isSparse || parts != nil, other.isHidden)
         (expireAfterSeconds, partialFilter, collation) = (other.expireAfterSeconds, other.partialFilter, other.collation)
@@ -87,6 +93,7 @@ package final class IndexDefinition: Sendable {
     private init(normalized: Document, parts: [KeyPattern.Part], partialFilter: Filter? = nil, collation: Collation? = nil) {
         specification = normalized
         hasRecordKeys = false
+        whole = nil
         name = normalized["name"]?.asString ?? ""
         keyPattern = normalized["key"]?.asDocument ?? Document()
         isUnique = normalized["unique"]?.asBool ?? false
@@ -106,6 +113,15 @@ package final class IndexDefinition: Sendable {
             $0.wildcard == nil ? $0 : KeyPattern.Part(path: path, isDescending: false, isWildcardPath: true)
         }
         return IndexDefinition(self, parts: parts)
+    }
+
+    /// The index that has the terms. The part of a wildcard index would make them without their path.
+    var unrestricted: IndexDefinition { whole ?? self }
+
+    /// The parts of a wildcard index count as different ones.
+    func isSameIndex(as other: IndexDefinition) -> Bool {
+        self === other
+            || unrestricted === other.unrestricted && pattern.parts.elementsEqual(other.pattern.parts) { $0.path == $1.path }
     }
 
     /// `specification` in a form that takes no default collation from the collection that it is given to.
@@ -146,6 +162,12 @@ package final class IndexDefinition: Sendable {
     ///
     /// It is unique without `isUnique`, since `_id` is the partition key.
     package var isID: Bool { name == "_id_" }
+
+    /// Whether it is another index with the key of `_id_` or its reverse, as a time series can have.
+    package var isOrdinaryID: Bool {
+        !isID && pattern.parts.count == 1 && pattern.parts[0].path.isID
+            && (pattern.parts[0].isDescending || keyPattern.first?.value.asExactInt64 == 1)
+    }
 
     /// Whether `terms(of:)` can refuse a document of this size.
     ///
@@ -189,7 +211,7 @@ package final class IndexDefinition: Sendable {
     /// The definition with one option set, as `collMod` does.
     package func changing(_ option: String, to value: Value) throws(DocumentError) -> IndexDefinition {
         let others = specification.filter { $0.name != option }.map { ($0.name, $0.value) }
-        let changed = try IndexDefinition(specification: Document(others + [(option, value)]))
+        let changed = try IndexDefinition(specification: Document(others + [(option, value)]), allowsOrdinaryID: true)
         return IndexDefinition(changed, keyVersion: keyVersion, hasRecordKeys: hasRecordKeys)
     }
 }

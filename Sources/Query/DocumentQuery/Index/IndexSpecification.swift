@@ -19,7 +19,7 @@ struct IndexSpecification {
     let collation: Collation?
     let isID: Bool
 
-    init(_ specification: Document, defaultCollation: Collation?) throws(DocumentError) {
+    init(_ specification: Document, defaultCollation: Collation?, allowsOrdinaryID: Bool) throws(DocumentError) {
         var options: [String: Value] = [:]
         for field in specification { options[field.name] = try Self.option(field) }
         guard let key = options["key"]?.asDocument, let name = options["name"]?.asString else {
@@ -27,7 +27,7 @@ struct IndexSpecification {
         }
         let parsedKey = try IndexKey(key, options: options)
         parts = parsedKey.parts
-        let isOnID = parts.count == 1 && parts[0].path.isID
+        let isOnID = parts.count == 1 && parts[0].path.isID && (!allowsOrdinaryID || name == "_id_")
         if isOnID, parts[0].isDescending {
             throw DocumentError(.badValue, "the index on _id must be {_id: 1}; it serves both directions")
         }

@@ -51,6 +51,7 @@ package struct Pipeline: Sendable {
         stages = try SortPushdown.apply(to: MatchPushdown.apply(to: parsed), context)
         dropProjectionsBeforeCounts()
         limitSorts()
+        orderFirstGroups()
         try planUnwinds()
         if source == nil { try takeLeadingStages() }
     }
@@ -134,6 +135,15 @@ package struct Pipeline: Sendable {
         for index in stages.indices.dropLast().reversed() where (stages[index] as? TransformStage)?.onlySelects == true {
             if stages[index + 1].fold?.onlyCounts == true { stages.remove(at: index) }
         }
+    }
+
+    /// If the pipeline takes its input in any order, that must not show in the order of its groups.
+    private mutating func orderFirstGroups() {
+        guard source == nil, !needsOrder, let index = stages.firstIndex(where: { $0.ordering != .passes }),
+            var group = stages[index] as? GroupStage
+        else { return }
+        group.isKeyOrdered = true
+        stages[index] = group
     }
 
     /// Tells each sort how many documents a later limit lets through.

@@ -53,7 +53,7 @@ struct AnalyzedFilter {
     }
 
     /// A quick test that spares the planning of indexes whose first field the query does not name.
-    private func mayUse(_ pattern: KeyPattern, sort: SortOrder?) -> Bool {
+    func mayUse(_ pattern: KeyPattern, sort: SortOrder?) -> Bool {
         guard !pattern.hasDerivedParts, let first = pattern.parts.first else { return true }
         if let sort, sort.pattern.parts.first.map({ $0.path == first.path }) ?? true { return true }
         return constraints.contains { $0.path == first.path }
@@ -79,12 +79,12 @@ struct AnalyzedFilter {
     }
 
     /// The indexes that narrow the scan or give its order, the best by the rules first.
-    func candidates(of indexes: [PlannerIndex], sort: SortOrder?, hasLimit: Bool) -> [IndexCandidate] {
+    func candidates(of indexes: [PlannerIndex], sort: SortOrder?) -> [IndexCandidate] {
         var found: [(candidate: IndexCandidate, score: Int)] = []
         for index in indexes.filter({ mayUse($0.definition.pattern, sort: sort) }).flatMap(parts) {
             for filter in variants(for: index) {
                 let candidate = IndexCandidate(index, filter: filter, sort: sort)
-                let score = candidate.isComplete ? candidate.score(hasLimit: hasLimit) : 0
+                let score = candidate.isComplete ? candidate.score(hasLimit: false) : 0
                 if score > 0 { found.insert((candidate, score), at: found.firstIndex { $0.score < score } ?? found.count) }
             }
         }

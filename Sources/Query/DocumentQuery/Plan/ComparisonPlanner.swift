@@ -86,7 +86,7 @@ struct ComparisonPlanner {
     /// Nil unless an index fits, and all that could serve the query are ordinary ones without arrays.
     func plan(with indexes: [PlannerIndex]) -> QueryPlan? {
         guard let first = conditions.first?.path ?? sort?.pattern.parts.first?.path else { return nil }
-        var best: (index: PlannerIndex, fit: Fit, order: (isReversed: Bool, singleValuedFields: UInt32), score: Int)?
+        var best: (index: PlannerIndex, fit: Fit, order: SortedScan, score: Int)?
         for index in first.isID ? [PlannerIndex(definition: .id)] : indexes {
             let definition = index.definition
             let parts = definition.pattern.parts
@@ -99,7 +99,7 @@ struct ComparisonPlanner {
             let isUniqueLookup = definition.isUnique && fit.pointFields == parts.count
             guard fit.boundedFields == conditions.count,
                 let order = sort.map({ index.order(for: $0, constantFields: fit.constantFields, boundedFields: fit.boundedFields) })
-                    ?? (false, 0)
+                    ?? SortedScan()
             else {
                 if isUniqueLookup { return nil }
                 continue
@@ -110,7 +110,13 @@ struct ComparisonPlanner {
         }
         guard let best, let access = access(to: best.index.definition, best.fit, order: best.order) else { return nil }
         let plan = QueryPlan(access: access, isSorted: true, filter: filter, sort: sort)
-        plan.origin = (best.index, [], best.order.isReversed)
+        plan.origin = ScanOrigin(
+            index: best.index,
+            bounds: [],
+            isReversed: best.order.isReversed,
+            leadingFields: max(best.fit.constantFields, best.order.sortedFields),
+            boundedFields: best.fit.boundedFields
+        )
         plan.isOneKey = best.fit.constantFields == best.index.definition.pattern.parts.count
         if case .ids = access { plan.givesOnlyMatches = true }
         return plan
@@ -131,7 +137,7 @@ struct ComparisonPlanner {
     private func access(
         to index: IndexDefinition,
         _ fit: Fit,
-        order: (isReversed: Bool, singleValuedFields: UInt32)
+        order: SortedScan
     ) -> QueryPlan.Access? {
         // There is one key until a list turns it into several.
         var key: [UInt8] = []

@@ -27,8 +27,13 @@ struct IndexBounds {
     private(set) var suitsWildcard = false
     /// Whether the terms below the path of a wildcard index are needed too, since any document there may match.
     private(set) var needsSubpaths = false
+    /// What they were made of.
+    private let constraints: [FieldConstraint]
+    private let hasSameCollation: Bool
 
     init(_ index: PlannerIndex, constraints: [FieldConstraint], hasSameCollation: Bool) {
+        self.constraints = constraints
+        self.hasSameCollation = hasSameCollation
         let parts = index.definition.pattern.parts
         var chosen: [FieldConstraint] = []
         var (combinations, longest) = (1, 1)
@@ -92,6 +97,22 @@ struct IndexBounds {
         var bounds: IndexBounds = self
         bounds.fields[field] = ValueBounds([point])
         return bounds
+    }
+
+    /// Bounds for the same constraints that hold whatever arrays a document has.
+    func widened(in index: IndexDefinition) -> IndexBounds {
+        guard singleValuedFields != 0 else { return self }
+        let multikey = PlannerIndex(definition: index, multikeyFields: .max)
+        return IndexBounds(multikey, constraints: constraints, hasSameCollation: hasSameCollation)
+    }
+
+    /// A bit for each field that has other bounds there.
+    func differingFields(from other: IndexBounds) -> UInt32 {
+        (0..<max(fields.count, other.fields.count)).reduce(0) { differing, field in
+            let isSame: Bool =
+                field < min(fields.count, other.fields.count) && fields[field].intervals == other.fields[field].intervals
+            return isSame ? differing : differing | 1 << field
+        }
     }
 
     /// A wildcard index has no terms for documents, except empty ones.

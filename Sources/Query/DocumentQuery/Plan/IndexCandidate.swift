@@ -16,7 +16,7 @@ struct IndexCandidate {
     /// Whether the index holds every matching document, though it may be sparse or partial.
     private(set) var isComplete = true
     /// How the scan gives the sort order; nil if it does not.
-    private(set) var order: (isReversed: Bool, singleValuedFields: UInt32)?
+    private(set) var order: SortedScan?
     /// The range of `min` and `max`, which replaces the bounds.
     private var keyRange: TermRange?
 
@@ -96,11 +96,6 @@ struct IndexCandidate {
         var copy: IndexCandidate = self
         copy.order = nil
         return copy
-    }
-
-    /// The parts of a wildcard index count as different ones.
-    func hasSameIndex(as other: IndexCandidate) -> Bool {
-        index.definition.name == other.index.definition.name && pattern.parts.map(\.path) == other.pattern.parts.map(\.path)
     }
 
     /// Also scans the keys of another candidate on the same index.
@@ -208,13 +203,31 @@ struct IndexCandidate {
         return key
     }
 
-    private func order(for sort: SortOrder) -> (isReversed: Bool, singleValuedFields: UInt32)? {
-        index.order(
-            for: sort,
-            constantFields: alternatives.count == 1 ? alternatives[0].fields.prefix(while: \.isPoint).count : 0,
-            boundedFields: alternatives.reduce(0) { max($0, $1.fields.count) }
+    private var constantFields: Int { alternatives.count == 1 ? alternatives[0].fields.prefix(while: \.isPoint).count : 0 }
+    private var boundedFields: Int { alternatives.reduce(0) { max($0, $1.fields.count) } }
+
+    var origin: ScanOrigin {
+        ScanOrigin(
+            index: index,
+            bounds: alternatives,
+            isReversed: order?.isReversed ?? false,
+            leadingFields: max(constantFields, order?.sortedFields ?? 0),
+            boundedFields: boundedFields
         )
     }
+
+    private func order(for sort: SortOrder) -> SortedScan? {
+        index.order(for: sort, constantFields: constantFields, boundedFields: boundedFields)
+    }
+}
+
+/// How a scan of an index gives a sort.
+struct SortedScan {
+    var isReversed: Bool = false
+    /// The fields that must hold no arrays for that.
+    var singleValuedFields: UInt32 = 0
+    /// How many leading fields of the index it takes.
+    var sortedFields: Int = 0
 }
 
 extension PlannerIndex {
@@ -223,7 +236,7 @@ extension PlannerIndex {
     /// - Parameters:
     ///   - constantFields: how many leading fields have one value in the scan.
     ///   - boundedFields: how many have any bounds.
-    func order(for sort: SortOrder, constantFields: Int, boundedFields: Int) -> (isReversed: Bool, singleValuedFields: UInt32)? {
+    func order(for sort: SortOrder, constantFields: Int, boundedFields: Int) -> SortedScan? {
         let pattern = definition.pattern
         guard sort.random == nil, !sort.isComputed, Collation.areSame(sort.pattern.collator, pattern.collator) else { return nil }
         // Every term ends with the `_id`, which no collation applies to.
@@ -241,12 +254,13 @@ extension PlannerIndex {
                 guard isReversed ?? isOpposite == isOpposite else { return nil }
                 isReversed = isOpposite
             }
-            if wanted.path.isID { break }
+            if wanted.path.isID, pattern.collator == nil { break }
             // A document sorts by its first key of all. Bounds or sparseness may hide that one from the scan.
             let sharesArray = pattern.parts.count { $0.path.components[0] == wanted.path.components[0] } > 1
             if number < boundedFields || sharesArray || definition.isSparse { singleValued |= 1 << number }
             number += 1
         }
-        return singleValued & multikeyFields == 0 ? (isReversed ?? false, singleValued) : nil
+        guard singleValued & multikeyFields == 0 else { return nil }
+        return SortedScan(isReversed: isReversed ?? false, singleValuedFields: singleValued, sortedFields: number)
     }
 }

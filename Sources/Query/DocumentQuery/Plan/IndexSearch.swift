@@ -84,7 +84,7 @@ struct SearchPlanner {
         if node.isSearch { return true }
         guard (try? IndexSearch.find(in: node)) != nil else {
             let branch = AnalyzedFilter(Filter(node, source: Document(), collator: filter.collator))
-            return !branch.candidates(of: usable, sort: nil, hasLimit: false).isEmpty
+            return !branch.candidates(of: usable, sort: nil).isEmpty
         }
         if case .or(let branches) = node { return branches.allSatisfy(isIndexed) }
         return node.conjuncts.contains { (try? IndexSearch.find(in: $0)) != nil && isIndexed($0) }

@@ -62,7 +62,15 @@ package struct KeyGroups: Sendable {
     }
 
     /// A plan that jumps; nil unless the bounds of an index decide the filter, and fix the fields before the path.
-    static func plan(_ grouped: GroupedPath, on index: PlannerIndex, _ analyzed: AnalyzedFilter, sort: SortOrder?) -> QueryPlan? {
+    ///
+    /// - Parameter jumps: false for the same scan without jumps, which has the same first documents.
+    static func plan(
+        _ grouped: GroupedPath,
+        on index: PlannerIndex,
+        _ analyzed: AnalyzedFilter,
+        sort: SortOrder?,
+        jumps: Bool
+    ) -> QueryPlan? {
         let (definition, parts): (IndexDefinition, [KeyPattern.Part]) = (index.definition, index.definition.pattern.parts)
         guard let field = parts.firstIndex(where: { $0.path == grouped.path && !$0.isHashed }), !grouped.path.hasPosition,
             Collation.areSame(analyzed.filter.collator, definition.collation)
@@ -90,7 +98,7 @@ package struct KeyGroups: Sendable {
         guard singleValued & index.multikeyFields == 0 else { return nil }
         scan.singleValuedFields |= proving | singleValued
         let names: [[UInt8]] = grouped.isDistinct ? grouped.path.components : []
-        scan.groups = KeyGroups(KeyLayout(definition.pattern), field: field, distinctNames: names)
+        if jumps { scan.groups = KeyGroups(KeyLayout(definition.pattern), field: field, distinctNames: names) }
         plan.access = .index(scan)
         return plan
     }

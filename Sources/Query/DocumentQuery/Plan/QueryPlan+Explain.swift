@@ -25,8 +25,9 @@ extension QueryPlan {
             stage = Document([("stage", "COLLSCAN")] + filterField + [("direction", isBackward ? "backward" : direction)])
         }
         if let searchStage { stage = searchStage.settingField("inputStage", to: .document(stage)) }
-        guard let sort, !isSorted else { return stage }
-        return ["stage": "SORT", "sortPattern": .document(sort.source), "type": "simple", "inputStage": .document(stage)]
+        if breaksTies { return ["stage": "TIE_BREAK", "inputStage": .document(stage)] }
+        guard let order = remainingOrder else { return stage }
+        return ["stage": "SORT", "sortPattern": .document(order.source), "type": "simple", "inputStage": .document(stage)]
     }
 
     /// The stage that reads keys; nil if the plan reads none.
@@ -37,14 +38,12 @@ extension QueryPlan {
                 !isOutline || indexes.insert(scan.origin.map { ObjectIdentifier($0.index.definition) }).inserted || number < 16
             }
             let inputs: Value = .array(shown.compactMap { $0.element.scanStage(isOutline: isOutline).map(Value.document) })
-            guard let sort, isSorted else { return ["stage": "OR", "inputStages": inputs] }
-            return ["stage": "SORT_MERGE", "sortPattern": .document(sort.source), "inputStages": inputs]
+            guard isMerge, let order else { return ["stage": "OR", "inputStages": inputs] }
+            return ["stage": "SORT_MERGE", "sortPattern": .document(order.source), "inputStages": inputs]
         }
-        guard var origin else { return nil }
-        if origin.bounds.isEmpty, !isOutline {
-            origin.bounds = IndexCandidate(origin.index, filter: AnalyzedFilter(filter), sort: nil).alternatives
-        }
-        let stage: Document = Self.indexStage(origin.index, isOutline ? [] : origin.bounds, isReversed: origin.isReversed)
+        guard let origin else { return nil }
+        let bounds: [IndexBounds] = isOutline ? [] : origin.bounds(for: filter)
+        let stage: Document = Self.indexStage(origin.index, bounds, isReversed: origin.isReversed)
         guard case .index(let scan) = access else { return stage }
         if scan.groups != nil { return stage.settingField("stage", to: "DISTINCT_SCAN") }
         return scan.keyFilter == nil ? stage : stage.settingField("filtersKeys", to: true)

@@ -48,13 +48,21 @@ package struct TermRange: Equatable, Sendable {
     }
 }
 
+extension [TermRange] {
+    /// Whether a term lies in one of these ranges, which are ascending and disjoint.
+    func covers(_ term: [UInt8]) -> Bool {
+        let place: Int = prefixCount { !term.lexicographicallyPrecedes($0.upper) }
+        return place < count && !term.lexicographicallyPrecedes(self[place].lower)
+    }
+}
+
 /// A scan of an index that gives each document once, at its first term in the ranges.
 package struct IndexScan: Sendable {
     package let index: IndexDefinition
     /// Ascending and disjoint, also if the scan is reversed.
     ///
     /// There is at least one.
-    package let ranges: [TermRange]
+    package internal(set) var ranges: [TermRange]
     package let isReversed: Bool
     /// A bit for each field that the plan assumes to hold no arrays.
     ///
@@ -68,12 +76,6 @@ package struct IndexScan: Sendable {
 
     /// Whether every document with an admitted term in the ranges matches the filter.
     package var provesFilter: Bool { provingFields == 0 }
-
-    /// Whether a term lies in one of the ranges.
-    func covers(_ term: [UInt8]) -> Bool {
-        let place: Int = ranges.prefixCount { !term.lexicographicallyPrecedes($0.upper) }
-        return place < ranges.count && !term.lexicographicallyPrecedes(ranges[place].lower)
-    }
 }
 
 /// How to find the documents of a query.
@@ -88,13 +90,24 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
         case collection
         /// Reads several branches, each in one of its ways, and gives each document once.
         ///
-        /// If the plan is sorted, each way gives the order. Only then may a way be a union itself.
+        /// In a merge, each way gives the order. Only then may a way be a union itself.
         case union([[QueryPlan]])
     }
 
     package var access: Access
-    /// Whether no sort is left to do: none was asked for, or `access` gives the order.
-    package let isSorted: Bool
+    /// Whether no sort of all matches is left to do: their order does not matter, or `access` gives it.
+    package internal(set) var isSorted: Bool
+    /// Whether `access` gives the sort, but another order of its ties. Each run of those must be sorted then.
+    package internal(set) var breaksTies: Bool = false
+    /// Whether the scans of a union are merged in `order`, and not read one after the other.
+    package internal(set) var isMerge: Bool = false
+    /// The order of the answer, which is the same for all plans of a query; nil if no key of a document tells its place.
+    ///
+    /// Most queries have one plan and never ask for it.
+    package internal(set) lazy var order: ResultOrder? = makeOwnOrder()
+    var naturalOrder: NaturalOrder = .id
+    /// For a union that is no merge, what each of its scans finds.
+    var branches: [ResultOrder.Branch] = []
     let filter: Filter
     let sort: SortOrder?
     /// Whether the ids, or the scans of a union, prove the whole filter.
@@ -105,8 +118,7 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
     var isForced: Bool = false
     /// Whether `min` and `max` prescribe its range.
     var hasKeyLimits: Bool = false
-    /// The index and the alternatives of bounds behind `access`, for `explain`. `ComparisonPlanner` makes no bounds.
-    var origin: (index: PlannerIndex, bounds: [IndexBounds], isReversed: Bool)?
+    var origin: ScanOrigin?
     /// For a plan without bounds: whether it gives each field of its index one value.
     var isOneKey: Bool = false
     /// Set if the documents must come by distance.
@@ -116,41 +128,34 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
     /// What `explain` shows of a text or near search.
     var searchStage: Document?
     /// Whether it scans the collection in reverse insertion order.
-    package private(set) var isBackward: Bool = false
+    package internal(set) var isBackward: Bool = false
 
     init(access: Access, isSorted: Bool, filter: Filter, sort: SortOrder?) {
         (self.access, self.isSorted, self.filter, self.sort) = (access, isSorted, filter, sort)
     }
 
-    /// Whether it scans the collection, and no sort follows.
-    package var isNatural: Bool { if case .collection = access { sort == nil } else { false } }
+    /// Whether `access` gives the documents in their final order.
+    package var givesOrder: Bool { isSorted && !breaksTies }
 
-    /// Takes the place of a plan for `$natural` where the index `_id_` does not give that order.
-    package func naturalScan(isBackward: Bool) -> QueryPlan {
-        let plan = QueryPlan(access: .collection, isSorted: true, filter: filter, sort: nil)
-        plan.isBackward = isBackward
+    /// What all matches must still be sorted by.
+    package var remainingOrder: ResultOrder? { isSorted ? nil : order }
+
+    /// The same plan with other scans.
+    func union(of ways: [[QueryPlan]]) -> QueryPlan {
+        let plan = QueryPlan(access: .union(ways), isSorted: isSorted, filter: filter, sort: sort)
+        plan.order = order
+        plan.breaksTies = breaksTies
+        plan.isMerge = isMerge
+        plan.givesOnlyMatches = givesOnlyMatches
+        plan.prefixLengths = prefixLengths
+        plan.isForced = isForced
         return plan
     }
 
-    /// What the documents must still be sorted by.
-    package var remainingSort: SortOrder? { isSorted ? nil : sort }
-
-    /// The order in which a sorted plan gives its documents; nil if no `SortOrder` describes it.
-    package var order: SortOrder? {
-        if let order = sort ?? orderOfKeys { return order }
-        switch access {
-        case .collection: return SortOrder(by: .id)
-        case .index(let scan) where scan.index.isID:
-            return try? SortOrder(["_id": scan.isReversed ? -1 : 1], context: QueryContext())
-        case .index(let scan) where !scan.index.hasDerivedTerms && !scan.isReversed: return SortOrder(by: scan.index)
-        default: return nil
-        }
-    }
-
-    /// Nil unless it scans an index whose equal keys must come in insertion order.
-    private var orderOfKeys: SortOrder? {
-        guard let scan = indexScan, scan.index.hasRecordKeys, !scan.isReversed, !scan.index.hasDerivedTerms else { return nil }
-        return SortOrder(byFirstKeyIn: scan)
+    /// For tests: the plan, or for a union one with the first way of each branch, one with the second, and so on.
+    package var variants: [QueryPlan] {
+        guard case .union(let ways) = access else { return [self] }
+        return (0..<(ways.map(\.count).max() ?? 1)).map { way in union(of: ways.map { [$0[min(way, $0.count - 1)]] }) }
     }
 
     /// Whether its scans of an index would come to a match, if that were stored. A plan of another kind comes to every match.
@@ -161,9 +166,9 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
         }
         guard let scan = indexScan, nearest == nil else { return true }
         var (isIndexed, isInRange): (Bool, Bool) = (false, false)
-        let multikeyFields: UInt32 = scan.index.extractTerms(from: document) { term in
+        let multikeyFields: UInt32 = scan.index.unrestricted.extractTerms(from: document) { term in
             isIndexed = true
-            isInRange = isInRange || scan.covers(term.array)
+            isInRange = isInRange || scan.ranges.covers(term.array)
         }
         try charge(0)
         // An array that the plan has ruled out would make it give way to one with wider bounds.
@@ -190,11 +195,14 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
 
     /// A scan of the collection that could take the place of this scan of an index; nil if none may.
     ///
-    /// - Parameter keepsOrder: whether documents must come in the order of the index if the query has no sort.
+    /// - Parameter keepsOrder: whether the order of the documents can show.
     package func collectionScan(keepsOrder: Bool) -> QueryPlan? {
         guard !isForced, let index = origin?.index.definition, !index.pattern.hasDerivedParts else { return nil }
-        let order: SortOrder? = sort ?? (keepsOrder ? orderOfKeys ?? SortOrder(by: index) : nil)
-        return QueryPlan(access: .collection, isSorted: order == nil, filter: filter, sort: order)
+        guard keepsOrder else { return QueryPlan(access: .collection, isSorted: true, filter: filter, sort: nil) }
+        // It beats an index that has the order only by reading the files in their own order, and so has to sort.
+        let plan = QueryPlan(access: .collection, isSorted: !isSorted && order?.isNatural == true, filter: filter, sort: sort)
+        plan.order = order
+        return plan
     }
 
     /// Whether it scans one index for a few branches of an `$or`, with one term for each document.
@@ -234,7 +242,7 @@ package final class QueryPlan: @unchecked Sendable {  // Owner: its query; nothi
         }
         if case .ids = access { return Document(document["_id"].map { [("_id", $0)] } ?? []) }
         guard case .index(let scan) = access, origin != nil else { return Document() }
-        let terms = try scan.index.terms(of: document).map(\.bytes).filter(scan.covers)
+        let terms = try scan.index.terms(of: document).map(\.bytes).filter(scan.ranges.covers)
         return (scan.isReversed ? terms.last : terms.first).map { scan.index.keyValue(of: document, term: $0) } ?? Document()
     }
 }
@@ -243,7 +251,7 @@ extension QueryPlan {
     /// - Parameter keys: what the keys of the candidate say about the filter.
     convenience init(_ candidate: IndexCandidate, filter: Filter, sort: SortOrder?, keys: @autoclosure () -> KeyAnalysis? = nil) {
         self.init(access: candidate.access, isSorted: sort == nil || candidate.order != nil, filter: filter, sort: sort)
-        origin = (candidate.index, candidate.alternatives, candidate.order?.isReversed ?? false)
+        origin = candidate.origin
         guard case .index(var scan) = access, let keys = keys() else { return }
         (scan.keyFilter, scan.provingFields) = (keys.keyFilter, keys.provingFields)
         if keys.keyFilter != nil { scan.singleValuedFields |= keys.testedFields }

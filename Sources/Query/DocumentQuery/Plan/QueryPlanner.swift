@@ -7,6 +7,8 @@ package struct PlannerIndex: Sendable {
     package let definition: IndexDefinition
     /// A bit for each field that is known to hold an array in some document.
     package var multikeyFields: UInt32
+    /// False if this node cannot read it now, although the collection has it.
+    package var isAvailable: Bool = true
 
     package init(definition: IndexDefinition, multikeyFields: UInt32 = 0) {
         self.definition = definition
@@ -14,7 +16,7 @@ package struct PlannerIndex: Sendable {
     }
 
     /// Whether it is a secondary index that plans may use.
-    var isUsable: Bool { !definition.isID && !definition.isHidden && !definition.isOutdated }
+    var isUsable: Bool { !definition.isID && !definition.isHidden && isAvailable }
 
     func isMultikey(_ field: Int) -> Bool { multikeyFields >> field & 1 == 1 }
 }
@@ -23,20 +25,36 @@ package struct PlannerIndex: Sendable {
 ///
 /// It gives one plan if that is obvious: a lookup by `_id` or by a unique key, or a scan that reads nothing but the matches in
 /// their order. Otherwise rules rank the plans, which decides only between those of about the same cost.
+///
+/// All plans of a query give the same `ResultOrder`: that of the plan which the rules rank first if they see only definitions.
 package struct QueryPlanner {
+    /// The plans of a query, each in its own order.
+    private struct Choice {
+        var plans: [QueryPlan]
+        /// The first by the rules that needs no sort, if there is one. No limit affects which it is.
+        var model: QueryPlan
+        /// False if they are the same whichever fields hold arrays.
+        var dependsOnArrays: Bool = true
+    }
+
     /// The most indexes that compete.
     private static let candidatesMax: Int = 16
     /// To start so few scans costs about as much as to look for a better plan.
     private static let obviousMergeMax: Int = 16
 
-    private let filter: Filter
+    private var filter: Filter
     private let sort: SortOrder?
     private let hint: Value?
     private let min: Document?
     private let max: Document?
     private let hasLimit: Bool
     private let grouped: GroupedPath?
-    private let indexes: [PlannerIndex]
+    private var indexes: [PlannerIndex]
+    package var naturalOrder: NaturalOrder = .id
+    /// False if the order of the documents cannot show, unless there is a sort.
+    package var needsOrder: Bool = true
+    /// False if the query needs all matches, although only the first of each group counts.
+    package var allowsJumps: Bool = true
 
     /// `indexes` need not list `_id_`; hidden ones are ignored.
     ///
@@ -63,32 +81,89 @@ package struct QueryPlanner {
 
     /// At least one plan, the best by the rules first.
     package func plans() throws(DocumentError) -> [QueryPlan] {
-        guard hint == nil, min == nil, max == nil else { return try prescribedPlans() }
+        let own: Choice = try choice()
+        guard needsOrder || sort != nil else { return own.plans }
+        let model: QueryPlan = try differsFromDefinitions(own) ? byDefinitions.choice().model : own.model
+        model.naturalOrder = naturalOrder
+        if own.plans.count == 1, own.plans[0] === model, model.givesOwnOrder { return own.plans }
+        // Only a scan of the collection gives the positions of a capped one.
+        guard let order = model.makeOwnOrder() else { return [model] }
+        return own.plans.flatMap { $0.following(order) }
+    }
+
+    /// The order of the answer, without the plans.
+    package func order() throws(DocumentError) -> ResultOrder? {
+        let model: QueryPlan = try byDefinitions.choice().model
+        model.naturalOrder = naturalOrder
+        return model.makeOwnOrder()
+    }
+
+    /// The planner that decides the order. It knows nothing that depends on the documents, the node or the time.
+    private var byDefinitions: QueryPlanner {
+        var planner: QueryPlanner = self
+        planner.indexes = indexes.map { PlannerIndex(definition: $0.definition) }
+        if scansForLists {
+            planner.filter = Filter(filter.root.withoutListBounds, source: filter.source, collator: filter.collator)
+        }
+        return planner
+    }
+
+    private func differsFromDefinitions(_ choice: Choice) -> Bool {
+        // A search prescribes its index, and no array changes its order.
+        guard filter.search == nil else { return false }
+        return indexes.contains { !$0.isAvailable || choice.dependsOnArrays && $0.multikeyFields != 0 }
+            || scansForLists
+    }
+
+    /// Whether the filter has an `$in` within `$expr`, for which MongoDB scans the collection and so keeps insertion order.
+    private var scansForLists: Bool {
+        naturalOrder != .id && sort == nil && hint == nil && filter.search == nil && filter.root.hasExpressionList
+    }
+
+    private func choice() throws(DocumentError) -> Choice {
+        func only(_ plan: QueryPlan) -> Choice { Choice(plans: [plan], model: plan, dependsOnArrays: false) }
+        guard hint == nil, min == nil, max == nil else { return try prescribedChoice() }
         if let key = filter.idKey {
             let plan = QueryPlan(access: .ids([key]), isSorted: true, filter: filter, sort: sort)
             if case .field = filter.root { plan.givesOnlyMatches = true }
-            return [plan]
+            return only(plan)
         }
-        if !mayJump, let plan = ComparisonPlanner(filter: filter, sort: sort)?.plan(with: indexes) { return [plan] }
-        guard sort?.natural == nil, filter.search == nil else { return try prescribedPlans() }
+        if !mayJump, let plan = ComparisonPlanner(filter: filter, sort: sort)?.plan(with: indexes) { return only(plan) }
+        guard sort?.natural == nil, filter.search == nil else { return try prescribedChoice() }
         let (analyzed, usable): (AnalyzedFilter, [PlannerIndex]) = (AnalyzedFilter(filter), usable)
-        if let plan = groupedPlan(on: usable, analyzed) { return [plan] }
-        let candidates: [IndexCandidate] = analyzed.candidates(of: usable, sort: sort, hasLimit: hasLimit)
+        if let plan = groupedPlan(on: usable, analyzed) { return Choice(plans: [plan], model: plan) }
+        var choice: Choice = rankedChoice(among: usable, analyzed)
+        choice.dependsOnArrays =
+            grouped != nil || !analyzed.choices.isEmpty
+            || usable.contains { $0.multikeyFields != 0 && analyzed.mayUse($0.definition.pattern, sort: sort) }
+        return choice
+    }
+
+    private func rankedChoice(among usable: [PlannerIndex], _ analyzed: AnalyzedFilter) -> Choice {
+        let candidates: [IndexCandidate] = analyzed.candidates(of: usable, sort: sort)
         let unions: UnionPlanner = UnionPlanner(analyzed: analyzed, indexes: usable, sort: sort)
-        var plans: [QueryPlan] = []
+        var ranked: [(plan: QueryPlan, score: Int)] = []
+        var obviousMerge: QueryPlan?
         for (rank, candidate) in candidates.prefix(Self.candidatesMax).enumerated()
         where !candidates[..<rank].contains(where: candidate.isCovered) {
             let plan: QueryPlan = QueryPlan(candidate, analyzed, sort: sort)
-            if plan.isExact || candidate.isUniqueLookup { return [plan] }
-            plans.append(plan)
+            if plan.isExact || candidate.isUniqueLookup { return Choice(plans: [plan], model: obviousMerge ?? plan) }
+            let score: Int = candidate.score(hasLimit: hasLimit)
+            ranked.append((plan, score))
             guard let merge = unions.merge(of: candidate, analyzed) else { continue }
             let parts: [QueryPlan] = merge.scans
             merge.givesOnlyMatches = parts.allSatisfy { $0.indexScan?.provesFilter == true }
-            if hasLimit, parts.count <= Self.obviousMergeMax, parts.allSatisfy(\.isExact) { return [merge] }
-            plans.append(merge)
+            if obviousMerge == nil, parts.count <= Self.obviousMergeMax, parts.allSatisfy(\.isExact) {
+                if hasLimit { return Choice(plans: [merge], model: merge) }
+                obviousMerge = merge
+            }
+            ranked.append((merge, score))
         }
-        plans += unions.unions
-        return candidates.isEmpty ? plans + [naturalPlan(isReversed: false)] : plans
+        let others: [QueryPlan] = unions.unions + (candidates.isEmpty ? [naturalPlan(isReversed: false)] : [])
+        let all: [QueryPlan] = ranked.map(\.plan) + others
+        let model: QueryPlan = obviousMerge ?? all.first(where: \.isSorted) ?? all[0]
+        guard hasLimit, sort != nil else { return Choice(plans: all, model: model) }
+        return Choice(plans: ranked.sorted { $0.score > $1.score }.map(\.plan) + others, model: model)
     }
 
     private var usable: [PlannerIndex] { [PlannerIndex(definition: .id)] + indexes.filter { $0.isUsable } }
@@ -101,8 +176,16 @@ package struct QueryPlanner {
 
     private func groupedPlan(on usable: [PlannerIndex], _ analyzed: AnalyzedFilter) -> QueryPlan? {
         guard let grouped else { return nil }
-        for index in usable { if let plan = KeyGroups.plan(grouped, on: index, analyzed, sort: sort) { return plan } }
+        guard allowsJumps || needsOrder else { return nil }
+        for index in usable {
+            if let plan = KeyGroups.plan(grouped, on: index, analyzed, sort: sort, jumps: allowsJumps) { return plan }
+        }
         return nil
+    }
+
+    private func prescribedChoice() throws(DocumentError) -> Choice {
+        let plans: [QueryPlan] = try prescribedPlans()
+        return Choice(plans: plans, model: plans.first(where: \.isSorted) ?? plans[0])
     }
 
     /// The plans of a query that names its index or its order, or has a search.
@@ -120,7 +203,7 @@ package struct QueryPlanner {
         let plans: [QueryPlan]
         if let search = filter.search {
             guard !hasKeyLimits else { throw DocumentError(.badValue, "\(search.name) allows no min or max") }
-            let planner = SearchPlanner(filter: filter, sort: sort, indexes: indexes, usable: usable)
+            let planner = SearchPlanner(filter: filter, sort: sort, indexes: indexes.filter(\.isAvailable), usable: usable)
             switch search {
             case .text(let text): plans = [try planner.plan(text, hasHint: hint != nil)]
             case .near(let near): plans = [try planner.plan(near)]
@@ -143,7 +226,7 @@ package struct QueryPlanner {
         let candidate: IndexCandidate? =
             index.definition.wildcard == nil
             ? IndexCandidate(index, filter: analyzed, sort: sort)
-            : analyzed.candidates(of: [index], sort: sort, hasLimit: hasLimit).first
+            : analyzed.candidates(of: [index], sort: sort).first
         guard let candidate else {
             throw DocumentError(.noQueryExecutionPlans, "the hinted wildcard index cannot serve this query; remove the hint")
         }
@@ -151,10 +234,14 @@ package struct QueryPlanner {
         return [QueryPlan(candidate, analyzed, sort: sort)] + (merge.map { [$0] } ?? [])
     }
 
-    /// The natural order is that of `_id`.
     private func naturalPlan(isReversed: Bool) -> QueryPlan {
         guard sort?.natural != nil || (sort == nil && isReversed) else {
             return QueryPlan(access: .collection, isSorted: sort == nil, filter: filter, sort: sort)
+        }
+        guard naturalOrder == .id else {
+            let plan = QueryPlan(access: .collection, isSorted: true, filter: filter, sort: nil)
+            plan.isBackward = isReversed
+            return plan
         }
         let everything = TermRange(lower: ValueInterval.all.lower.position, upper: ValueInterval.all.upper.position)
         let scan = IndexScan(index: .id, ranges: [everything], isReversed: isReversed, singleValuedFields: 0)
@@ -174,7 +261,9 @@ package struct QueryPlanner {
     }
 
     private static func index(for hint: Value, among indexes: [PlannerIndex]) throws(DocumentError) -> PlannerIndex {
-        let found = indexes.filter { hint.asDocument.map($0.definition.hasKeyPattern) ?? (hint == .string($0.definition.name)) }
+        var found = indexes.filter { hint.asDocument.map($0.definition.hasKeyPattern) ?? (hint == .string($0.definition.name)) }
+        // A time series can have an ordinary index on `_id`, and shows only that one.
+        if found.count > 1 { found.removeAll(where: \.definition.isID) }
         guard found.count < 2 else {
             throw DocumentError(.indexNotFound, "several indexes have the key of the hint; give the name of one")
         }
@@ -196,5 +285,25 @@ extension Filter {
         }
         guard case .and(let children) = root else { return key(root) }
         return needsIndex ? nil : children.lazy.compactMap(key).first
+    }
+}
+
+extension FilterNode {
+    fileprivate var hasExpressionList: Bool {
+        switch self {
+        case .and(let children), .or(let children): children.contains(where: \.hasExpressionList)
+        case .document(let test): test.isList
+        case .field, .not: false
+        }
+    }
+
+    /// The same condition, in which no `$in` within `$expr` can bound a scan.
+    fileprivate var withoutListBounds: FilterNode {
+        switch self {
+        case .and(let children): .and(children.map(\.withoutListBounds))
+        case .or(let children): .or(children.map(\.withoutListBounds))
+        case .document(let test) where test.isList: .document(DocumentTest(source: test.source, matches: test.matches))
+        case .document, .field, .not: self
+        }
     }
 }

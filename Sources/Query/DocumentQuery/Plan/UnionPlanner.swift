@@ -17,10 +17,7 @@ struct UnionPlanner {
     func merge(of candidate: IndexCandidate, _ filter: AnalyzedFilter, countMax: Int = scanCountMax) -> QueryPlan? {
         guard let sort, candidate.order == nil, let parts = candidate.sortedParts(for: sort, countMax: countMax) else { return nil }
         let keys: KeyAnalysis? = KeyAnalysis(candidate, conjuncts: filter.conjuncts, collator: analyzed.filter.collator)
-        let plan: QueryPlan = union(
-            of: parts.map { [QueryPlan($0, filter: analyzed.filter, sort: sort, keys: keys)] },
-            isSorted: true
-        )
+        let plan: QueryPlan = merge(of: parts.map { [QueryPlan($0, filter: analyzed.filter, sort: sort, keys: keys)] })
         let lengths: [Int] = parts.compactMap { $0.prefixLength(before: sort) }
         if lengths.count == parts.count { plan.prefixLengths = lengths }
         return plan
@@ -30,7 +27,7 @@ struct UnionPlanner {
     var unions: [QueryPlan] {
         analyzed.choices.indices.prefix(Self.choicesMax).flatMap { choice -> [QueryPlan] in
             guard let branches = branches(of: choice), branches.count > 1 else { return [] }
-            guard branches.count <= Self.estimatedBranchesMax else { return shared(branches.map { $0.candidates[0] }) }
+            guard branches.count <= Self.estimatedBranchesMax else { return shared(branches.map { $0.candidates[0] }, of: choice) }
             let plain: [[QueryPlan]] = branches.map { branch in
                 branch.candidates.map { QueryPlan($0.unordered, branch.filter, sort: nil) }
             }
@@ -42,7 +39,7 @@ struct UnionPlanner {
                 }
             }
             let hasMerge: Bool = sort != nil && !sorted.contains(where: \.isEmpty)
-            return (hasMerge ? [union(of: sorted, isSorted: true)] : []) + [union(of: plain, isSorted: sort == nil)]
+            return (hasMerge ? [merge(of: sorted)] : []) + [union(of: plain, finding: plain.indices.map { [$0] }, of: choice)]
         }
     }
 
@@ -53,7 +50,7 @@ struct UnionPlanner {
         var branches: [(filter: AnalyzedFilter, candidates: [IndexCandidate])] = []
         for number in 0..<count {
             let (filter, paths): (AnalyzedFilter, [QueryPath]) = analyzed.branch(number, of: choice)
-            let candidates: [IndexCandidate] = filter.candidates(of: indexes, sort: sort, hasLimit: false)
+            let candidates: [IndexCandidate] = filter.candidates(of: indexes, sort: sort)
                 .filter { $0.isBounded(byOneOf: paths) }
             guard !candidates.isEmpty, spend(256, bytes: 2048) else { return nil }
             branches.append((filter, Array(candidates.prefix(4))))
@@ -62,21 +59,35 @@ struct UnionPlanner {
     }
 
     /// A union with one scan for each index; none if all branches have the same, whose own plan does that.
-    private func shared(_ branches: [IndexCandidate]) -> [QueryPlan] {
+    private func shared(_ branches: [IndexCandidate], of choice: Int) -> [QueryPlan] {
         var scans: [IndexCandidate] = []
-        for branch in branches {
-            if let place = scans.firstIndex(where: branch.hasSameIndex) {
+        var numbers: [[Int]] = []
+        for (number, branch) in branches.enumerated() {
+            if let place = scans.firstIndex(where: { $0.index.definition.isSameIndex(as: branch.index.definition) }) {
                 scans[place].add(branch)
+                numbers[place].append(number)
             } else {
                 scans.append(branch.unordered)
+                numbers.append([number])
             }
             guard scans.count <= Self.estimatedBranchesMax else { return [] }
         }
         guard scans.count > 1 else { return [] }
-        return [union(of: scans.map { [QueryPlan($0, filter: analyzed.filter, sort: nil)] }, isSorted: sort == nil)]
+        return [union(of: scans.map { [QueryPlan($0, filter: analyzed.filter, sort: nil)] }, finding: numbers, of: choice)]
     }
 
-    private func union(of branches: [[QueryPlan]], isSorted: Bool) -> QueryPlan {
-        QueryPlan(access: .union(branches), isSorted: isSorted, filter: analyzed.filter, sort: sort)
+    /// - Parameter numbers: for each scan, the branches of the `$or` that it finds.
+    private func union(of ways: [[QueryPlan]], finding numbers: [[Int]], of choice: Int) -> QueryPlan {
+        let plan = QueryPlan(access: .union(ways), isSorted: sort == nil, filter: analyzed.filter, sort: sort)
+        plan.branches = numbers.map { own in
+            ResultOrder.Branch(choice: choice, numbers: own, condition: .any(own.map { analyzed.choices[choice][$0].node }))
+        }
+        return plan
+    }
+
+    private func merge(of ways: [[QueryPlan]]) -> QueryPlan {
+        let plan = QueryPlan(access: .union(ways), isSorted: true, filter: analyzed.filter, sort: sort)
+        plan.isMerge = true
+        return plan
     }
 }

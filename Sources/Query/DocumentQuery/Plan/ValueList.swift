@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 internal import Model
 
 /// Some values of a long `$in` list, which stand for their points without an interval or a key for each.
@@ -21,7 +22,10 @@ final class ValueList: Sendable, Equatable {
         (self.fields, self.range, self.collator, self.keySize) = (fields, range, collator, keySize)
     }
 
-    static func == (a: ValueList, b: ValueList) -> Bool { a === b }
+    /// Lists count as equal only if they come from the same condition.
+    static func == (a: ValueList, b: ValueList) -> Bool {
+        a.range == b.range && a.fields.first?.bytes.base == b.fields.first?.bytes.base && a.fields.count == b.fields.count
+    }
 
     /// For each type among some ascending values, an interval from the first to the last that holds only them.
     static func intervals(of fields: [Field], collator: (any Collator)?) -> [ValueInterval] {

@@ -50,35 +50,6 @@ package final class SortOrder: Sendable {
         pattern = KeyPattern(parts: [Self.part(computedBy: value, isDescending: false)], collator: nil)
     }
 
-    /// The insertion order of stored documents, or its reverse.
-    package init(byRecordIDDescending isDescending: Bool) {
-        (source, natural, random) = (["$natural": isDescending ? -1 : 1], nil, nil)
-        // Unlike a large number, a date has a short key.
-        pattern = KeyPattern(parts: [Self.part(computedBy: { .date($0.recordID ?? 0) }, isDescending: isDescending)], collator: nil)
-    }
-
-    /// The exact order of a forward scan, also for arrays and hashes: each document counts by its first key in the ranges.
-    init(byFirstKeyIn scan: IndexScan) {
-        (source, natural, random) = (scan.index.keyPattern, nil, nil)
-        let firstKey: Metadata.Source = { (document) throws(DocumentError) in
-            var first: [UInt8]?
-            _ = scan.index.extractTerms(from: document) { term in
-                let key = term.array
-                if first.map(key.lexicographicallyPrecedes) ?? true, scan.covers(key) { first = key }
-            }
-            try charge(0)
-            // Strings sort by their bytes, while binary data sorts by its length first.
-            return first?.withView { Value(string: $0) }
-        }
-        pattern = KeyPattern(parts: [Self.part(computedBy: firstKey, isDescending: false)], collator: nil)
-    }
-
-    /// The order of an index, or that of `_id` if it is hashed.
-    init(by index: IndexDefinition) {
-        let ordered: IndexDefinition = index.pattern.parts.contains { $0.isHashed || $0.isWildcardPath } ? .id : index
-        (source, natural, random, pattern) = (ordered.keyPattern, nil, nil, ordered.pattern)
-    }
-
     private static func part(computedBy source: @escaping Metadata.Source, isDescending: Bool) -> KeyPattern.Part {
         KeyPattern.Part(path: QueryPath(components: [[]]), isDescending: isDescending, derivation: .computed(source))
     }

@@ -324,7 +324,8 @@ final class Catalog: Sendable {
         } else {
             edits.append(.putTable(CollectionTables.receipts(of: database, id: newID())))
         }
-        var table = CollectionTables.collection(namespace, id: newID(), options: options)
+        let numbersCapped: Bool = node.proxy.isEnabled(.cappedRecordIDs)
+        var table = CollectionTables.collection(namespace, id: newID(), options: options, numbersCapped: numbersCapped)
         if isOrdered ?? keepsInsertionOrder, !table.isCapped, !table.isDocumentView {
             table = InsertionOrder.addingIndex(to: table)
         }

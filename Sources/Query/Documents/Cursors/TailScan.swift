@@ -60,7 +60,7 @@ final class TailScan: DocumentStream {
         // The planner refuses what needs an index.
         var inOrder: Query = query
         inOrder.hint = natural
-        _ = try inOrder.plans(with: [])
+        _ = try inOrder.planner(with: [], naturalOrder: collection.naturalOrder).plans()
         (self.collection, self.capped, awaitsData) = (collection, capped, try arguments.bool("awaitData") == true)
         scan = ScanContext(collection.table, filter: query.filter, context: query.context, operation)
         queue = invocation.service.cappedQueues.queue(of: capped, on: invocation.service.node)

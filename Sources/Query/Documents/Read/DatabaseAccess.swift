@@ -37,6 +37,13 @@ struct DatabaseAccess: CollectionAccess {
         return try stream(of: query, in: collection)
     }
 
+    func order(in name: String, filter: Filter, sort: SortOrder?) throws(DocumentError) -> ResultOrder? {
+        guard case .collection(let collection)? = try source(name) else { return nil }
+        var query: Query = Query(filter, context: context)
+        query.sort = sort
+        return try query.planner(with: collection.indexes.map(\.forPlanner), naturalOrder: collection.naturalOrder).order()
+    }
+
     func indexDefinitions(of name: String) throws(DocumentError) -> [IndexDefinition] {
         if case .collection(let collection)? = try source(name) { collection.indexes.map(\.definition) } else { [] }
     }

@@ -24,7 +24,7 @@ extension Operation {
 
     /// Notes if MongoDB would give a client's query another order.
     func noteOrder(of query: Query, on collection: Collection) {
-        guard connection != nil, query.needsOrder, !collection.keepsInsertionOrder else { return }
+        guard connection != nil, query.needsOrder, !collection.hasRecordIDs else { return }
         if collection.capped != nil {
             if query.sort == nil, snapshot != nil || collection.indexes.count > 1 { service.note(.cappedOrder) }
         } else if query.naturalDirection != nil {

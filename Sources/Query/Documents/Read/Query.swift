@@ -25,6 +25,8 @@ struct Query: Sendable {
     var isOnlySent: Bool = false
     /// Set if only the first document for each value of a path matters.
     var grouped: GroupedPath?
+    /// False if the query must give the other documents of those groups too.
+    var allowsJumps: Bool = true
     /// The projection that the caller applies first. Documents may come without the fields that it drops.
     var projected: Document?
     /// If set, the query may yield a random subset of at least this many documents.
@@ -50,6 +52,9 @@ struct Query: Sendable {
     /// How many documents must be found, those that are skipped included.
     var end: Int? { limit.map { Swift.min($0, .max - skip) + skip } }
 
+    /// Whether the order of its documents matters.
+    var isOrdered: Bool { needsOrder || sort != nil }
+
     /// 1 or -1 if its sort or hint asks for the natural order. The planner checks the hint.
     var naturalDirection: Int? { sort?.natural ?? hint?.asDocument?["$natural"]?.asExactInt64.map(Int.init) }
 
@@ -61,9 +66,8 @@ struct Query: Sendable {
         return try Projection(find: specification, filter: filter, context: context)
     }
 
-    func plans(with indexes: [Collection.Index]) throws(DocumentError) -> [QueryPlan] {
-        let usable: [PlannerIndex] = indexes.map(\.forPlanner)
-        return try QueryPlanner(
+    func planner(with indexes: [PlannerIndex], naturalOrder: NaturalOrder) -> QueryPlanner {
+        var planner = QueryPlanner(
             filter: filter,
             sort: sort,
             hint: hint,
@@ -71,11 +75,19 @@ struct Query: Sendable {
             max: max,
             hasLimit: limit != nil,
             grouped: grouped,
-            indexes: usable
-        ).plans()
+            indexes: indexes
+        )
+        planner.naturalOrder = naturalOrder
+        planner.needsOrder = isOrdered
+        planner.allowsJumps = allowsJumps
+        return planner
     }
 }
 
 extension Collection.Index {
-    var forPlanner: PlannerIndex { PlannerIndex(definition: definition, multikeyFields: multikeyFields.load(ordering: .relaxed)) }
+    var forPlanner: PlannerIndex {
+        var index = PlannerIndex(definition: definition, multikeyFields: multikeyFields.load(ordering: .relaxed))
+        index.isAvailable = !isOutdated
+        return index
+    }
 }

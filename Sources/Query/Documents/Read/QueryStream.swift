@@ -22,6 +22,10 @@ final class QueryStream: FoldableStream {
     private var fold: GroupFold?
     /// Whether an index that the plan wanted was not built, so that the collection is scanned and sorted.
     private var isFallback = false
+    /// Whether the plan sorts although the query has no sort, and another plan would not have to.
+    private var hasAvoidableSort: Bool = false
+    /// Set once such a sort has run out of memory or disk.
+    private var avoidsSort: Bool = false
     /// By `Operation.activeTime`; nil before the first read and after the report.
     private var time: (start: UInt64, last: UInt64)?
     /// Gets the totals when the query ends.
@@ -46,7 +50,7 @@ final class QueryStream: FoldableStream {
     /// - Parameter source: nil for a collection that does not exist, which is empty.
     init(_ query: consuming Query, on source: Catalog.Source?, named namespace: Namespace? = nil, _ operation: Operation) {
         // A snapshot may drop any stored match, so it needs them all.
-        if operation.snapshot != nil { (query.grouped, query.sampleSize) = (nil, nil) }
+        if operation.snapshot != nil { (query.allowsJumps, query.sampleSize) = (false, nil) }
         operation.noteRead(of: source, omitting: query.omittedColumns)
         self.query = query
         self.source = source
@@ -85,7 +89,10 @@ final class QueryStream: FoldableStream {
         if let plan, !isFallback { return plan.stages(isOutline: isOutline) }
         let name: Value = scan == nil ? "EOF" : isTableLookup ? "CLUSTERED_IXSCAN" : "COLLSCAN"
         guard input is SortStream else { return ["stage": name] }
-        return ["stage": "SORT", "sortPattern": .document(query.sort?.source ?? ["_id": 1]), "inputStage": ["stage": name]]
+        return [
+            "stage": "SORT", "sortPattern": .document(plan?.order?.source ?? query.sort?.source ?? ["_id": 1]),
+            "inputStage": ["stage": name],
+        ]
     }
 
     func start(folding fold: GroupFold) async throws(DocumentError) -> Bool {
@@ -142,13 +149,26 @@ final class QueryStream: FoldableStream {
         }
         lastPage? = []
         if unsent?.isEmpty == true { unsent = nil }
-        let page: [Document]? =
-            if let unsent { try await unsent.next(wanted: wanted) } else { try await (ownWrites ?? input)?.next(wanted: wanted) }
-        guard let batch = page else { return nil }
+        guard let batch = try await nextPage(wanted: wanted) else { return nil }
         lastPage? = batch
         position += batch.count
         hasEnded = batch.count >= left
         return skip == 0 && batch.count <= left ? batch : Array(batch.prefix(left).dropFirst(skip))
+    }
+
+    @inline(__always)
+    private func nextPage(wanted: Int) async throws(DocumentError) -> [Document]? {
+        if let unsent { return try await unsent.next(wanted: wanted) }
+        do throws(DocumentError) {
+            return try await (ownWrites ?? input)?.next(wanted: wanted)
+        } catch {
+            // The client has not asked for the sort, so it must not fail the query. It has given nothing before its end.
+            let shortages: [ErrorCode] = [.queryExceededMemoryLimitNoDiskUseAllowed, .exceededMemoryLimit, .outOfDiskSpace]
+            guard hasAvoidableSort, position == 0, shortages.contains(error.code) else { throw error }
+            scan?.endSnapshot()
+            (input, ownWrites, avoidsSort) = (nil, nil, true)
+            return []
+        }
     }
 
     func enableRewind() { if operation.snapshot?.isOfTransaction != false { lastPage = [] } }
@@ -240,7 +260,7 @@ final class QueryStream: FoldableStream {
             return groups
         }
         if lastPage != nil, rows.order == nil { rows.enableRewind() }
-        return sorted(rows, by: rows.order)
+        return sorted(rows, by: rows.order.map(ResultOrder.init(sort:)))
     }
 
     /// Plans again when an index turns out to be multikey, or not built.
@@ -254,18 +274,16 @@ final class QueryStream: FoldableStream {
         var indexes = query.hint == nil && query.filter.idKey != nil ? [] : collection.indexes
         // A client may have its own index with the key of the internal one.
         if query.hint != nil, collection.timeSeries != nil { indexes.removeAll(where: \.schema.isTimeIndex) }
+        var unbuilt: [Collection.Index] = []
         while true {
             var plans = try await operation.run { () throws(DocumentError) in
                 try charge(query.filter.source.size / 8 * (indexes.count + 1))
-                return try query.plans(with: indexes)
-            }
-            if let capped = collection.capped, query.filter.idKey == nil || query.hint != nil, query.naturalDirection != nil {
-                let scan: ScanContext = opener.newScan()
-                (self.plan, self.scan) = (plans[0], scan)
-                return try await scanInOrder(capped, scan, sort: plans[0].remainingSort, wanted: wanted)
-            }
-            if collection.keepsInsertionOrder, plans[0].indexScan != nil, let direction = query.naturalDirection {
-                plans = [plans[0].naturalScan(isBackward: direction < 0)]
+                let offered: [PlannerIndex] = indexes.map { index in
+                    var offered: PlannerIndex = index.forPlanner
+                    if unbuilt.contains(where: { $0 === index }) { offered.isAvailable = false }
+                    return offered
+                }
+                return try query.planner(with: offered, naturalOrder: collection.naturalOrder).plans()
             }
             if let lookup = ClaimLookup(among: plans, of: query, in: collection, operation), case let scan = opener.newScan(),
                 let matches = try await lookup.matches(scan)
@@ -276,6 +294,8 @@ final class QueryStream: FoldableStream {
                 return use(ArrayStream(matches), of: lookup.plan, in: collection, scan)
             }
             if let rival = opener.collectionScan(insteadOf: plans[0]) { plans.append(rival) }
+            let mayAvoidSort: Bool = plans.count > 1 && query.sort == nil && !avoidsSort && plans.contains(where: \.isSorted)
+            narrow(&plans, opener)
             var (winner, refusal): (PlanTrial?, IndexRefusal?)
             if plans.count > 1 {
                 var race: PlanRace = PlanRace(plans, opener)
@@ -286,6 +306,7 @@ final class QueryStream: FoldableStream {
             }
             let (plan, scan): (QueryPlan, ScanContext) = (winner?.plan ?? plans[0], winner?.scan ?? opener.newScan())
             (self.plan, self.scan) = (plan, scan)
+            hasAvoidableSort = mayAvoidSort && !plan.isSorted
             if let winner, winner.stream != nil || winner.isFolded { return use(winner, of: plan, in: collection, scan) }
             if refusal == nil {
                 if case .collection = plan.access { return try await scanAll(collection, by: plan, scan, wanted: wanted) }
@@ -295,13 +316,26 @@ final class QueryStream: FoldableStream {
             }
             rejected = []
             let index: Collection.Index? = collection.indexes.first { $0.schema.id == refusal?.index }
-            guard let index, !index.definition.isID else { return try sortedByID(scan) }
+            guard let index, !index.definition.isID else { return sortedScan(for: plan, scan) }
             guard let fields = refusal?.multikeyFields else {
-                indexes.removeAll { $0 === index }
+                // An index that is being rebuilt still decides the order. For a new one, no query should have to sort yet.
+                if index.isPending { indexes.removeAll { $0 === index } } else { unbuilt.append(index) }
                 continue
             }
             index.multikeyFields.bitwiseOr(fields, ordering: .relaxed)
         }
+    }
+
+    /// Leaves out the plans whose sorts could fail the query, if there are others. A test may force one of the rest.
+    private func narrow(_ plans: inout [QueryPlan], _ opener: PlanOpener) {
+        if plans.count > 1, avoidsSort || query.limit == nil && !opener.maySpill, plans.contains(where: \.givesOrder) {
+            // A run of ties may come after the first results, when it is too late for another plan.
+            plans.removeAll { $0.breaksTies || avoidsSort && !$0.isSorted }
+        }
+        guard let number = operation.service.failPoints?.forcedPlan else { return }
+        var all: [QueryPlan] = plans.flatMap(\.variants)
+        plans = [all.remove(at: number % all.count)]
+        rejected = all.map { RejectedPlan(PlanTrial($0, opener.newScan(), isCount: false), costs: nil) }
     }
 
     /// Lets a plan that reads all of `_id_`, as a dump does, turn to the files' order.
@@ -332,14 +366,14 @@ final class QueryStream: FoldableStream {
         guard case .union = plan.access else {
             let index: Collection.Index = plan.indexScan.flatMap { collection.index(named: $0.index.name) } ?? collection.indexes[0]
             index.uses.wrappingAdd(1, ordering: .relaxed)
-            return plan.nearest?.stream(first: stream, of: index, query, scan, wrap: snapshotWrapper(order: nil))
-                ?? sorted(stream, by: plan.remainingSort)
+            return plan.nearest?.stream(first: stream, of: index, query, scan, wrap: snapshotWrapper(isOrdered: false))
+                ?? sorted(stream, for: plan, scan)
         }
         let names: Set<String> = Set(plan.scans.map { $0.indexScan?.index.name ?? IndexDefinition.id.name })
         for index in collection.indexes where names.contains(index.definition.name) {
             index.uses.wrappingAdd(1, ordering: .relaxed)
         }
-        return sorted(stream, by: plan.remainingSort)
+        return sorted(stream, for: plan, scan)
     }
 
     private func scanAll(
@@ -349,13 +383,16 @@ final class QueryStream: FoldableStream {
         wanted: Int
     ) async throws(DocumentError) -> any DocumentStream {
         // A scan by token would also pass the tombstones of all evicted documents.
-        if let capped = collection.capped { return try await scanInOrder(capped, scan, sort: plan.remainingSort, wanted: wanted) }
-        if let fold, !plan.isBackward || !query.needsOrder { return TokenScan(scan, fold: fold) }
+        if let capped = collection.capped {
+            let wanted: Int = plan.isSorted ? wanted : .max
+            let stream: NaturalScan = try await NaturalScan(capped, isReversed: plan.isBackward, scan, wanted: wanted)
+            return sorted(inSnapshot(stream, isSorted: plan.isSorted && collection.hasRecordIDs), by: plan.remainingOrder)
+        }
+        // Shards give the documents of a group their natural order.
+        if let fold, !query.needsOrder || plan.order?.isNatural == true { return TokenScan(scan, fold: fold) }
         guard plan.isSorted, query.needsOrder else {
-            let stream = sorted(inSnapshot(TokenScan(scan), isSorted: false), by: plan.remainingSort)
-            // Under a limit, the sort keeps no documents that could replace deleted ones.
-            guard !plan.isSorted, query.sort == nil, query.limit == nil, view == nil, !operation.isWrite else { return stream }
-            return await RefreshedSort(stream, scan)
+            let mark: WriteMark? = refreshesSort(of: plan) ? await operation.proxy.writeMark(of: scan.table) : nil
+            return sorted(inSnapshot(TokenScan(scan), isSorted: false), for: plan, scan, mark: mark)
         }
         let shardCount = operation.service.node.shards.count
         let request =
@@ -366,31 +403,14 @@ final class QueryStream: FoldableStream {
         // Without a filter, every term stands for a match.
         let skips: Bool = query.filter.isEmpty && query.skip >= PlanOpener.unreadSkipMin && view == nil
         if skips { stream.skipCount = query.skip }
-        guard try await stream.start(wanted: wanted) == nil else {
-            guard collection.keepsInsertionOrder else { return try sortedByID(scan) }
-            isFallback = true
-            return sorted(inSnapshot(TokenScan(scan), isSorted: false), by: SortOrder(byRecordIDDescending: plan.isBackward))
-        }
+        guard try await stream.start(wanted: wanted) == nil else { return sortedScan(for: plan, scan) }
         return inSnapshot(skips || plan.isBackward ? stream : IDOrderScan(stream, scan, of: query, on: collection), isSorted: true)
     }
 
-    /// Reads a capped collection in the order of its inserts, or in the reverse if `$natural` says so.
-    private func scanInOrder(
-        _ capped: CappedCollection,
-        _ scan: ScanContext,
-        sort: SortOrder?,
-        wanted: Int
-    ) async throws(DocumentError) -> any DocumentStream {
-        let isReversed: Bool = query.naturalDirection == -1
-        let stream: NaturalScan = try await NaturalScan(capped, isReversed: isReversed, scan, wanted: sort == nil ? wanted : .max)
-        return sorted(inSnapshot(stream, isSorted: false), by: sort)
-    }
-
-    /// Stands in for the index `_id_` while it is being rebuilt.
-    private func sortedByID(_ scan: ScanContext) throws(DocumentError) -> any DocumentStream {
+    /// Stands in for the index `_id_`, or that of the record ids, while it is being rebuilt.
+    private func sortedScan(for plan: QueryPlan, _ scan: ScanContext) -> any DocumentStream {
         isFallback = true
-        let byID = try SortOrder(["_id": .integer(query.sort?.natural ?? 1)], context: query.context)
-        return sorted(inSnapshot(TokenScan(scan), isSorted: false), by: query.sort?.natural == nil ? query.sort ?? byID : byID)
+        return sorted(inSnapshot(TokenScan(scan), isSorted: false), by: plan.order)
     }
 
     /// The matches of the plan in the operation's snapshot, given the stored ones.
@@ -399,16 +419,33 @@ final class QueryStream: FoldableStream {
     private func inSnapshot(_ stored: any DocumentStream, isSorted: Bool) -> any DocumentStream {
         guard let view, let plan, let scan else { return stored }
         if case .ids(let ids) = plan.access { return SnapshotLookup(ids, view, scan) }
-        return snapshotWrapper(order: isSorted && (query.needsOrder || query.sort != nil) ? plan.order : nil)?(stored) ?? stored
+        return snapshotWrapper(isOrdered: isSorted && query.isOrdered)?(stored) ?? stored
     }
 
     /// It does not refer to the query's stream, which keeps it.
-    private func snapshotWrapper(order: SortOrder?) -> ((any DocumentStream) -> any DocumentStream)? {
+    private func snapshotWrapper(isOrdered: Bool) -> ((any DocumentStream) -> any DocumentStream)? {
         guard let view, let plan, let scan, case .collection(let collection) = source else { return nil }
-        return { [query] in SnapshotStream($0, of: plan, order: order, query, in: collection, view, scan) }
+        return { [query] in SnapshotStream($0, of: plan, isOrdered: isOrdered, query, in: collection, view, scan) }
     }
 
-    private func sorted(_ input: any DocumentStream, by order: SortOrder?) -> any DocumentStream {
+    /// Whether a plan sorts in the place of an index, whose cursor would see later writes.
+    private func refreshesSort(of plan: QueryPlan) -> Bool {
+        // Under a limit, the sort keeps no documents that could replace deleted ones.
+        !plan.isSorted && query.sort == nil && query.limit == nil && operation.snapshot == nil && !operation.isWrite
+    }
+
+    /// - Parameter mark: from before the first read.
+    private func sorted(
+        _ input: any DocumentStream,
+        for plan: QueryPlan,
+        _ scan: ScanContext,
+        mark: WriteMark? = nil
+    ) -> any DocumentStream {
+        let stream: any DocumentStream = sorted(input, by: plan.remainingOrder)
+        return refreshesSort(of: plan) ? RefreshedSort(stream, scan, mark: mark) : stream
+    }
+
+    private func sorted(_ input: any DocumentStream, by order: ResultOrder?) -> any DocumentStream {
         guard let order else { return input }
         let sort = SortStream(input, order: order, limit: query.end, context: query.context)
         if query.end != nil { (input as? TokenScan)?.sort = sort }

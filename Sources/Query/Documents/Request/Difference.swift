@@ -19,7 +19,8 @@ enum Difference: UInt64 {
         case .unsortedOrder:
             "a query without a sort gives the order of _id or of an index, not of insertion; add a sort if it matters"
         case .cappedOrder:
-            "a capped collection orders equal index keys by _id, and a transaction gets its changed documents last; add a sort"
+            "a capped collection from below feature level 8 orders equal index keys by _id, and a transaction gets its changed "
+                + "documents last; add a sort"
         case .cappedCopy: "a capped copy of a collection keeps the documents with the greatest _id, not the newest"
         case .idCollation: "_id is unique without regard to the collection's collation; use another field with a unique index"
         case .indexedDistinct: "distinct gives no value for a missing field or an empty array, also with an index"

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Cluster
 internal import Model
 internal import Node
 internal import Storage
@@ -52,11 +53,19 @@ struct CappedCollection: Sendable {
     }
 
     /// Adds the column and the index of positions to the table of a new collection.
-    static func addingPositions(to table: TableSchema) -> TableSchema {
+    ///
+    /// - Parameter areRecordIDs: whether the documents get their positions as record ids too, which orders equal index keys.
+    static func addingPositions(to table: TableSchema, areRecordIDs: Bool) -> TableSchema {
         let id: UInt32 = CollectionTables.positionColumn
         let column: ColumnSchema = ColumnSchema(id: id, name: TableSchema.positionColumnName, type: .blob, kind: .regular)
-        let index: IndexSchema =
-            IndexSchema(id: indexID, name: "$\(indexID)", column: id, part: .whole, definition: PositionExtractor.definition)
+        let index: IndexSchema = IndexSchema(
+            id: indexID,
+            name: "$\(indexID)",
+            column: id,
+            part: .whole,
+            options: areRecordIDs ? [IndexSchema.recordIDsOption: "true"] : [:],
+            definition: PositionExtractor.definition
+        )
         return table.changing(
             columns: table.columns + [column],
             nextColumnID: id + 1,

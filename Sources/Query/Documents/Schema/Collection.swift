@@ -75,6 +75,10 @@ final class Collection: Sendable {
     let epoch: UInt64
     let timeSeries: TimeSeries?
     let keepsInsertionOrder: Bool
+    /// Whether it keeps insertion order, or is capped and has the positions of its documents as their record ids.
+    let hasRecordIDs: Bool
+    /// What a node adds to the record ids of new documents, so that they follow restored ones.
+    let recordIDOffset: Int64
 
     init(_ table: TableSchema, in schema: Schema, loadTime: Int64 = 0) throws(DocumentError) {
         self.loadTime = loadTime
@@ -99,6 +103,8 @@ final class Collection: Sendable {
         capped = try CappedCollection(table, options: options, in: schema)
         timeSeries = try TimeSeries(options: options)
         keepsInsertionOrder = table.keepsInsertionOrder
+        hasRecordIDs = table.hasRecordIDs
+        recordIDOffset = table.recordIDOffset
         isWritable = movingTo == nil && (history == nil ? capped == nil : !CatalogEvents.precede(table, in: schema))
         searchIndexes = try SearchIndex.all(of: table).map { ($0, $0.parts(in: table)) }
         indexes = try table.listedIndexes.map { (index) throws(DocumentError) in

@@ -2,6 +2,7 @@
 
 package import BSON
 internal import Bytes
+internal import Cluster
 internal import DocumentQuery
 internal import Environment
 package import Model
@@ -175,14 +176,15 @@ package enum CollectionTables {
 
     static func claimsName(of collection: TableSchema, index: UInt32) -> String { "$claims.\(collection.id.digits).\(index)" }
 
-    static func collection(_ namespace: Namespace, id: UUID, options: Document) -> TableSchema {
+    /// - Parameter numbersCapped: whether a capped collection gets record ids.
+    static func collection(_ namespace: Namespace, id: UUID, options: Document, numbersCapped: Bool = false) -> TableSchema {
         guard options["viewOn"] == nil else {
             return table(namespace.database, namespace.collection, id: id, definition(viewOptions: options))
         }
         let origin = ColumnSchema(id: originColumn, name: "origin", type: .blob, kind: .regular)
         let plain = table(namespace.database, namespace.collection, id: id, definition(options: options), extra: [origin])
             .changing(indexes: [index(IndexDefinition.id, id: 1)], nextIndexID: 2)
-        return options["capped"] == true ? CappedCollection.addingPositions(to: plain) : plain
+        return options["capped"] == true ? CappedCollection.addingPositions(to: plain, areRecordIDs: numbersCapped) : plain
     }
 
     static func receipts(of database: String, id: UUID) -> TableSchema {
@@ -233,7 +235,8 @@ package enum CollectionTables {
 
     /// CQL's index names are unique in a keyspace, so MongoDB's name is in the definition only.
     static func index(_ definition: IndexDefinition, id: UInt32, options: [String: String] = [:]) -> IndexSchema {
-        let options = definition.hasRecordKeys ? options.merging(InsertionOrder.indexOptions) { $1 } : options
+        var options = definition.hasRecordKeys ? options.merging(InsertionOrder.indexOptions) { $1 } : options
+        if definition.isOrdinaryID { options[IndexSchema.ordinaryIDOption] = "true" }
         return IndexSchema(
             id: id,
             name: "$\(id)",

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Cluster
 internal import DocumentQuery
 internal import Model
 
@@ -51,10 +52,27 @@ struct RecordExtractor: TermExtractor {
 
 extension IndexDefinition {
     /// The form that a new index has in a collection's table.
-    func adapted(to table: TableSchema) -> IndexDefinition { table.keepsInsertionOrder ? withRecordKeys : self }
+    func adapted(to table: TableSchema) -> IndexDefinition { table.hasRecordIDs ? withRecordKeys : self }
+}
+
+extension TableSchema {
+    private static let recordIDOffsetKey: String = "record_id_offset"
+
+    var hasRecordIDs: Bool { keepsInsertionOrder || hasPositionsAsRecordIDs }
+
+    var recordIDOffset: Int64 { options.extensions[Self.recordIDOffsetKey].flatMap { Int64($0, radix: 16) } ?? 0 }
+
+    func changing(recordIDOffset offset: Int64) -> TableSchema {
+        var changed: TableOptions = options
+        let digits: String = String(offset, radix: 16)
+        changed.extensions[Self.recordIDOffsetKey] = String(repeating: "0", count: 16 - digits.count) + digits
+        return changing(options: changed)
+    }
 }
 
 extension Collection {
+    var naturalOrder: NaturalOrder { hasRecordIDs ? .recordID : capped == nil ? .id : .position }
+
     /// The index whose terms begin with `DocumentRow.naturalKey`.
     var naturalIndexID: UInt32 { keepsInsertionOrder ? InsertionOrder.indexID : indexes[0].schema.id }
 }

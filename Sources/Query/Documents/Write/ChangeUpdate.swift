@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Bytes
+internal import Cluster
 internal import DocumentQuery
 internal import Environment
 internal import Model
@@ -302,15 +303,22 @@ struct ChangeUpdate: Sendable {
         }
         var mutation: RowMutation = RowMutation(timestamp: timestamp, capacity: size)
         let evictionIndex: Int? = placement?.evictionIndex
-        if case .put(let document) = plan.effect, evictionIndex == nil {
+        var (new, revision): (Document?, Revision?) = (nil, plan.revision)
+        if case .put(let document) = plan.effect { new = document }
+        if let placement, collection.hasRecordIDs, let numbered = new?.with(recordID: placement.position) {
+            new = numbered
+            // Only the older form of a record has the inserted document.
+            if revision != nil, collection.history?.keepsDeltas != true { revision = Revision(inserting: numbered, in: collection) }
+        }
+        if let document = new, evictionIndex == nil {
             mutation.put(document, origin: isInsert ? attempt : nil, position: placement?.position, at: key, in: collection.table)
         } else {
             mutation.delete(row, at: key, in: collection)
         }
-        if let revision = plan.revision {
+        if let revision {
             let now: Int64 = target.operation.service.node.recordedWallTime
             mutation.record(revision, position: placement?.position, group: group, wallTime: now, besides: key, in: collection)
-            if let evictionIndex, let group, case .put(let document) = plan.effect {
+            if let evictionIndex, let group, let document = new {
                 let eviction = Revision(deleting: document, in: collection)
                 mutation.record(eviction, group: (group.id, evictionIndex), wallTime: now, besides: key, in: collection)
             }

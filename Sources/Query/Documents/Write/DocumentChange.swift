@@ -96,7 +96,7 @@ final class PlannedChange: Sendable {
             }
             try collection.timeSeries?.check(document)
             try TermCheck.check(document, idSize: change.id.count, in: collection)
-            let stored = document.with(recordID: collection.keepsInsertionOrder ? row.document?.recordID ?? change.recordID : nil)
+            let stored = document.with(recordID: collection.hasRecordIDs ? row.document?.recordID ?? change.recordID : nil)
             effect = .put(stored)
             new = stored
         }

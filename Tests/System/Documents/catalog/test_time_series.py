@@ -111,6 +111,36 @@ def test_it_passes_through_a_backup_an_export_and_a_live_import(node, db, power,
         assert state(client[db.name].power) == expected
 
 
+def test_a_live_import_keeps_metadata_that_an_update_has_left_unsorted(node, db, power, new_node, remote_tools):
+    power.update_many({}, {"$set": {"meter": {"probe": 7}}})
+    power.update_many({"at": {"$gt": START}}, {"$set": {"meter.field": "north"}})
+    power.create_index("_id")
+    target = new_node().start()
+    copy = [BINARY, "import", "--host", "127.0.0.1", "--document-port", str(target.port), "--from", f"{node.uri}/{db.name}"]
+    remote_tools.run(copy)
+    assert "no differences" in remote_tools.run([*copy, "--verify"]).stdout
+    with target.connect() as client:
+        assert state(client[db.name].power) == state(power)
+        assert client[db.name].power.count_documents({"meter": {"probe": 7, "field": "north"}}) == 119
+
+
+def test_clearing_its_validator_leaves_options_that_create_takes(db, power):
+    before = power.options()
+    db.command("collMod", "power", validator={})
+    assert db.create_collection("twin", **power.options()).options() == before
+
+
+def test_an_index_on_the_id_is_like_any_other(db, power):
+    name = power.create_index("_id")
+    assert (name, power.create_index("_id"), list(power.index_information())) == ("_id_1", name, ["meter_1_at_1", name])
+    for hint in name, [("_id", 1)]:
+        assert len(list(power.find(hint=hint))) == 120
+    db.command("collMod", "power", index={"name": name, "hidden": True})
+    power.drop_index(name)
+    assert list(power.index_information()) == ["meter_1_at_1"]
+    assert power.find_one({"_id": power.find_one()["_id"]})
+
+
 def test_mongodump_fails_instead_of_saving_nothing(node, db, power, tmp_path):
     assert code(db, {"find": f"system.buckets.{power.name}"}) == 115
     if not shutil.which("mongodump"):

@@ -16,6 +16,7 @@ import pytest
 from command_line import Tools
 from nodes import BINARY, Node, wait_for
 from pymongo.errors import OperationFailure
+from shifted_clock import ShiftedClock
 
 
 @pytest.fixture(scope="module")
@@ -144,6 +145,24 @@ def test_a_restore_to_a_time_puts_deleted_documents_back_in_their_places(member,
         member.admin("restore", tmp_path / "backup", "--merge")
 
 
+def test_new_documents_follow_those_that_a_fast_clock_has_numbered(member, ordered, new_node, tmp_path):
+    fast = new_node(num_shards=1, document_order="insertion")
+    fast.prefix = ShiftedClock(tmp_path, 3600).prefix
+    with fast.start().connect() as client:
+        client[ordered.name].c.insert_many([{"_id": 99}, {"_id": 98}])
+        fast.admin("backup", tmp_path / "fast", ordered.name)
+    member.admin("restore", tmp_path / "fast")
+    ordered.c.insert_one({"_id": 97})
+    ordered.c.insert_many({"_id": key} for key in range(96, 70, -1))
+    ordered.c.update_one({"_id": 70}, {"$set": {"n": 1}}, upsert=True)
+    with ordered.client.start_session() as session, session.start_transaction():
+        ordered.c.insert_one({"_id": 69}, session=session)
+    member.admin("backup", tmp_path / "again", ordered.name)
+    member.admin("restore", tmp_path / "again", "--replace")
+    ordered.c.insert_one({"_id": 68})
+    assert [each["_id"] for each in ordered.c.find()] == list(range(99, 67, -1))
+
+
 def test_a_dump_is_restored_in_its_order(member, ordered, tmp_path):
     (folder := tmp_path / ordered.name).mkdir()
     (folder / "c.bson").write_bytes(b"".join(map(bson.encode, documents := shuffled(2010))))
@@ -185,6 +204,21 @@ def test_only_the_flag_gives_new_users_sha_1(db, ordered):
         assert database.command("usersInfo", "ann")["users"][0]["mechanisms"] == expected
 
 
+def test_the_formats_of_level_8_stay_readable_and_writable(tmp_path):
+    """Never regenerate the fixture. Its chat was restored from a clock in the year 2090."""
+    with tarfile.open(pathlib.Path(__file__).with_name("order-2.tar.gz")) as archive:
+        archive.extractall(tmp_path)
+    node = Node(tmp_path).start()
+    try:
+        with node.connect() as client:
+            for collection in client.shop.log, client.shop.chat:
+                collection.insert_one({"_id": 0, "room": "a"})
+                assert [each["_id"] for each in collection.find({"room": "a"})] == [3, 1, 2, 0]
+            assert [each["_id"] for each in client.shop.readings.find(hint="_id_1")] == [1, 2]
+    finally:
+        node.kill()
+
+
 def test_the_first_format_stays_readable_and_writable(tmp_path):
     """Never regenerate the fixture."""
     with tarfile.open(pathlib.Path(__file__).with_name("order-1.tar.gz")) as archive:
@@ -202,7 +236,10 @@ def test_the_first_format_stays_readable_and_writable(tmp_path):
 
 
 def test_both_kinds_wait_for_their_feature_level(new_node):
-    with new_node(feature_level=6).start().connect() as client:
+    node = new_node(feature_level=6).start("", "--replSet", "rs0")
+    (warning,) = [line for line in node.read_log().splitlines() if "New collections will be refused" in line]
+    assert all(words in warning for words in ("WARN", "--replSet", "feature_level is 6", "document_order: id"))
+    with node.connect() as client:
         for options in {"insertionOrder": True}, {"timeseries": {"timeField": "at"}}:
             with pytest.raises(OperationFailure, match="feature level 7"):
                 client.shop.create_collection("c", **options)

@@ -55,7 +55,6 @@ def test_a_difference_is_logged_once_when_it_is_met(new_node):
             "$natural": lambda: [db.c.find_one(sort=[("$natural", direction)]) for direction in (1, -1)],
             "without a sort": db.c.find_one,
             "distinct gives": lambda: db.c.distinct("a", hint=db.c.create_index("a")),
-            "equal index keys": lambda: (db.log.create_index("a"), db.log.find_one({"a": 1})),
             "'s collation": lambda: db.create_collection("names", collation={"locale": "en", "strength": 2}),
             "later batches": lambda: list(db.d.aggregate([{"$set": {"a": [1, 2]}}, {"$unwind": "$a"}], batchSize=1)),
             "sliding window": lambda: db.d.aggregate([{"$setWindowFields": window}]),

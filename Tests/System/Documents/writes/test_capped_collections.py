@@ -61,6 +61,36 @@ def test_the_newest_documents_stay_in_insertion_order(db):
     assert (ids(c.find()), c.count_documents({})) == ([14, 13, 12, 11], 4)
 
 
+def test_equal_keys_of_an_index_come_in_insertion_order(node, db, tmp_path):
+    log = capped(db, max=8)
+    log.create_index("job")
+    log.insert_many({"_id": key, "job": 1} for key in (0, 1, 9, 2, 8, 3, 7, 4))
+    log.update_one({"_id": 9}, {"$set": {"seen": True}})
+    log.replace_one({"_id": 5}, {"job": 1}, upsert=True)
+    with db.client.start_session() as session, session.start_transaction():
+        log.find_one(session=session)
+        log.update_one({"_id": 8}, {"$set": {"job": 2}})
+        log.insert_one({"_id": 6, "job": 1})
+        for query in {}, {"job": 1}:
+            assert ids(log.find(query, session=session)) == [1, 9, 2, 8, 3, 7, 4, 5]
+    node.admin("backup", tmp_path / "backup", db.name)
+    log.drop()
+    node.admin("restore", tmp_path / "backup")
+    assert ids(log.find({"job": 1})) == ids(log.find({"job": 1}).hint([("$natural", 1)])) == [9, 2, 3, 7, 4, 5, 6]
+    assert ids(log.find().sort("job", -1)) == [8, 6, 5, 4, 7, 3, 2, 9]
+
+
+def test_one_from_an_earlier_level_keeps_the_order_of_ids_in_its_indexes(new_node):
+    node = new_node(feature_level=7).start()
+    with node.connect() as client:
+        log = capped(client.app)
+        log.create_index("job")
+        log.insert_many({"_id": key, "job": key % 2} for key in (3, 2, 1))
+        assert ids(log.find({"job": 1})) == [1, 3]
+        assert ids(log.find({"$expr": {"$in": ["$job", [0, 1]]}})) == [3, 2, 1]
+    wait_for(lambda: "equal index keys" in node.read_log(), "the notice")
+
+
 def test_size_evicts_and_limits_change(db):
     c = capped(db, size=1024)
     c.insert_many([{"_id": -n, "s": "x" * 234} for n in range(6)])  # 256 bytes each

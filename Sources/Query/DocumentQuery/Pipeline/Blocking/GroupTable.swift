@@ -65,6 +65,8 @@ final class GroupTable {
     /// Open addressing: the high half of a hash, and the number of a group plus one.
     private var slots: [UInt64] = Array(repeating: 0, count: 16)
     private var valueBytes: Int = 0
+    /// How many groups `removeAll` has removed.
+    private var removedCount: Int = 0
 
     private var key: ByteWriter = ByteWriter(capacity: 64)
     private var position: ByteWriter = ByteWriter(capacity: 32)
@@ -91,6 +93,7 @@ final class GroupTable {
     var size: Int { records.size + slots.count * 8 + valueBytes }
 
     func removeAll() {
+        removedCount += count
         records = RecordBuffer()
         (keys, positions, accumulators, sums, valueBytes) = ([], [], [], [], 0)
         slots = Array(repeating: 0, count: 16)
@@ -213,9 +216,22 @@ final class GroupTable {
     private func partial(_ group: Int, states: [[Value]]) -> Document {
         var builder: DocumentBuilder = DocumentBuilder()
         builder.append("", keys[group])
-        builder.append("", .binary(subtype: 0, isPositioned ? positions[group] : []))
+        builder.append("", .binary(subtype: 0, firstPosition(of: group)))
         for state in states { builder.append("", .array(state)) }
         return builder.finish()
+    }
+
+    /// Bytes that sort as the first documents of the groups do, also of those that were removed.
+    private func firstPosition(of group: Int) -> [UInt8] {
+        isPositioned ? positions[group] : withUnsafeBytes(of: (removedCount + group).bigEndian) { Array($0) }
+    }
+
+    /// The position in a `partial`.
+    static func position(in partial: Document) throws -> [UInt8] {
+        guard case .binary(_, let position)? = partial.dropFirst().first(where: { _ in true })?.value else {
+            throw DocumentError.malformedPartial
+        }
+        return position
     }
 
     private func accumulators(of group: Int) -> ArraySlice<any Accumulator> {

@@ -32,6 +32,9 @@ package protocol CollectionAccess: Sendable {
         sort: SortOrder?
     ) async throws(DocumentError) -> any DocumentStream
 
+    /// The order in which `findFirst` gives the matches; nil if no key of a document tells its place.
+    func order(in collection: String, filter: Filter, sort: SortOrder?) throws(DocumentError) -> ResultOrder?
+
     /// The indexes that `findFirst` can use.
     func indexDefinitions(of collection: String) throws(DocumentError) -> [IndexDefinition]
 
@@ -68,6 +71,8 @@ extension CollectionAccess {
         filter: Filter,
         sort _: SortOrder?
     ) async throws(DocumentError) -> any DocumentStream { try await find(in: collection, filter: filter) }
+
+    package func order(in _: String, filter _: Filter, sort _: SortOrder?) throws(DocumentError) -> ResultOrder? { nil }
 
     package func warn(_: String) {}
 

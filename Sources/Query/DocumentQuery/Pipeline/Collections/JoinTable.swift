@@ -13,6 +13,8 @@ struct JoinTable {
     private var matches: [[Int]]
     private var size: Int
     private let lease: MemoryLease
+    /// Whether the matches of some keys surely have the order that a query for only those would give them.
+    private(set) var keepsOrder: Bool = false
 
     static func isPlain(_ value: Value) -> Bool { value.type != .regex && value.asDocument?.first?.name.startsWithDollar != true }
 
@@ -59,26 +61,16 @@ struct JoinTable {
             }
             if documents.count > countMax ?? .max || !lease.allows(size) { return nil }
         }
-        // An index gives a document only at the first of its keys, which is too early for the others.
-        if documents.first?.recordID != nil, matches.reduce(0, { $0 + $1.count }) > documents.count,
-            try access.indexDefinitions(of: collection).contains(where: { $0.pattern.parts.map(\.path) == [QueryPath(path)] })
-        {
-            try await sortMatchesByRecordID(context)
-        }
-    }
-
-    private mutating func sortMatchesByRecordID(_ context: QueryContext) async throws {
-        let ids = documents.map { $0.recordID ?? 0 }
-        var rest = matches.indices
-        try await context.compute {
-            while let key = rest.first {
-                var sorted = matches[key]
-                try charge(8 + sorted.count)
-                try sorted.interruptibleSort { ids[$0] < ids[$1] }
-                matches[key] = sorted
-                rest.removeFirst()
+        // An index gives a document only at the first of its keys. Other keys may also rule an index out.
+        let field: QueryPath = QueryPath(path)
+        keepsOrder =
+            try matches.reduce(0) { $0 + $1.count } == documents.count
+            && keys.values.allSatisfy { Self.isPlain($0) && $0.type != .array }
+            && !access.indexDefinitions(of: collection).contains { index in
+                index.isWildcard
+                    || index.pattern.parts[0].path == field
+                        && (index.isSparse || index.partialFilter != nil || !Collation.areSame(index.collation, context.collator))
             }
-        }
     }
 
     private mutating func add(

@@ -120,7 +120,8 @@ final class Lookup {
             try await context.compute { try Filter(JoinTable.condition(join.foreign, in: keys, access), context: context) }
         }
         var isDirect: Bool = try pipeline.ownInput(of: stage.collection, access: access) != nil
-        if !isDirect, found == nil, try hasIndex(forFirstOf: pipeline.leading, join) {
+        let takesFirst: Bool = try !isDirect && hasIndex(forFirstOf: pipeline.leading, join)
+        if takesFirst, found == nil {
             found = try await fewMatches(of: keys, upcoming: upcoming, join)
             isDirect = found == nil
         }
@@ -131,9 +132,28 @@ final class Lookup {
             table = try await JoinTable(wanted, at: join.foreign, in: stage.collection ?? "", access, context)
             if table == nil { keyCount /= 16 } else { found = try await context.compute { try table?.documents(for: keys) } }
         }
+        if let documents = found, documents.count > 1, takesFirst || table?.keepsOrder != true {
+            found = try await sorted(documents, asFoundBy: filter(), takesFirst ? pipeline.leading : Pipeline.Leading())
+        }
         let input: any DocumentStream =
             if let found { ArrayStream(found) } else { try await access.find(in: stage.collection ?? "", filter: filter()) }
         return pipeline.stream(from: 0, over: input, access: access)
+    }
+
+    /// Gives matches from a query for many documents the order of ties that a query of their own has. Memory decides which runs.
+    private func sorted(_ matches: [Document], asFoundBy own: Filter, _ leading: Pipeline.Leading) async throws -> [Document] {
+        try await context.compute {
+            let filter: Filter = try leading.filter.map { try Filter(all: [own, $0]) } ?? own
+            guard let order = try access.order(in: stage.collection ?? "", filter: filter, sort: leading.sort) else {
+                return matches
+            }
+            var keyed: [(key: [UInt8], document: Document)] = try matches.map { document in
+                try charge(32)
+                return (try order.tieKey(of: document), document)
+            }
+            try keyed.interruptibleSort { $0.key.lexicographicallyPrecedes($1.key) }
+            return keyed.map(\.document)
+        }
     }
 
     /// All matches of some keys, by one query for ever more documents; nil if keys have too many matches for that.

@@ -54,7 +54,10 @@ struct FirstOfEach {
     /// That holds only without arrays in the sort's fields, which the scan must verify before it leaves documents out.
     func order(in index: PlannerIndex, filter: Filter?, sort: SortOrder?) throws -> SortOrder? {
         let definition: IndexDefinition = index.definition
-        guard index.isUsable, index.multikeyFields == 0, !definition.isSparse, definition.partialFilter == nil,
+        // The sort decides between ties, so where those can show it may depend on nothing but definitions.
+        let isServed: Bool = stage.fields.needsOrder || index.isAvailable && index.multikeyFields == 0
+        guard isServed, !definition.isID, !definition.isHidden, !definition.isSparse,
+            definition.partialFilter == nil,
             definition.keyPattern.allSatisfy({ $0.type.isNumber }), definition.wildcard == nil,
             Collation.areSame(stage.context.collator, definition.collation)
         else { return nil }

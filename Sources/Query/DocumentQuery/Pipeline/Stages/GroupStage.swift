@@ -17,6 +17,8 @@ struct GroupStage: Stage {
     var keyNames: [(own: String, source: String)] = []
     /// The operand of the stage that it was derived from.
     var origin: Value?
+    /// Whether the groups come in the order of their keys, since their documents may come in any.
+    var isKeyOrdered: Bool = false
     var ordering: StageOrdering { fields.needsOrder ? .shows : .hides }
 
     func addFieldsRead(to use: inout FieldUse) {

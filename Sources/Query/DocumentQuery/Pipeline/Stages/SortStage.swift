@@ -28,28 +28,32 @@ struct SortStage: Stage {
 
 /// Sorts the result of a scan.
 ///
-/// Ties come in natural order, whatever the order of the scan.
+/// The order of the scan does not affect that of the ties.
 package final class SortStream: DocumentStream {
-    private let order: SortOrder
+    private let sort: SortOrder?
     /// `sorted` decides when and where it is freed.
     private weak var sorter: Sorter?
     private let sorted: BlockingStream
     package var spills: SpillCounts? { sorted.spills }
 
     /// - Parameter limit: how many documents to keep, those that will be skipped included.
-    package init(_ input: any DocumentStream, order: SortOrder, limit: Int?, context: QueryContext) {
-        self.order = order
-        let sorter = Sorter(limit: limit, context: context) { document in
-            var key = try order.key(of: document)
-            Self.appendTieBreak(of: document, to: &key)
-            return key
-        }
+    package init(_ input: any DocumentStream, order: ResultOrder, limit: Int?, context: QueryContext) {
+        sort = order.sort
+        let sorter = Sorter(limit: limit, context: context, key: order.key)
         self.sorter = sorter
         sorted = BlockingStream(input, context, sorter)
     }
 
+    /// Ties come in natural order.
+    package convenience init(_ input: any DocumentStream, order: SortOrder, limit: Int?, context: QueryContext) {
+        self.init(input, order: ResultOrder(sort: order), limit: limit, context: context)
+    }
+
     /// The source of a `SortCutoff`, once the sort has more documents than its limit. Ask while it waits for its input.
-    package var cutoff: Document? { sorter?.bound.flatMap { SortCutoff(order, bound: $0)?.source } }
+    package var cutoff: Document? {
+        guard let sort, let bound = sorter?.bound else { return nil }
+        return SortCutoff(sort, bound: bound)?.source
+    }
 
     static func appendTieBreak(of document: Document, to key: inout [UInt8]) {
         key += document.recordKey.buffer

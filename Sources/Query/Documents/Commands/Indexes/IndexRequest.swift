@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Cluster
 internal import DocumentQuery
 internal import Model
+internal import Node
 
 /// The indexes that `createIndexes` asks for, and how they relate to those that a collection has.
 struct IndexRequest: Sendable {
@@ -27,11 +29,14 @@ struct IndexRequest: Sendable {
             }
         }
         let isLenient = try arguments.flag("ignoreUnknownIndexOptions") ?? false
-        let collation = try invocation.service.catalog.collection(invocation.namespace())?.collation
+        let collection: Collection? = try invocation.service.catalog.collection(invocation.namespace())
+        // As in MongoDB, a time series shows no `_id_`, and an index on `_id` is like any other there.
+        let allowsOrdinaryID: Bool = collection?.timeSeries != nil && invocation.operation.proxy.isEnabled(.measurementIDIndexes)
         definitions = try specifications.map { (specification) throws(DocumentError) in
             try IndexDefinition(
                 specification: isLenient ? Self.withoutUnknownOptions(specification) : specification,
-                defaultCollation: collation
+                defaultCollation: collection?.collation,
+                allowsOrdinaryID: allowsOrdinaryID
             )
         }
     }
@@ -107,7 +112,7 @@ extension IndexDefinition {
     ///
     /// A collection can have only one of them.
     fileprivate func isEquivalent(to other: IndexDefinition) -> Bool {
-        hasKeyPattern(other.keyPattern) && isUnique == other.isUnique && isSparse == other.isSparse
+        hasKeyPattern(other.keyPattern) && isID == other.isID && isUnique == other.isUnique && isSparse == other.isSparse
             && Collation.areSame(collation, other.collation) && hasSamePartialFilter(as: other) && hasSameWildcard(as: other)
     }
 }

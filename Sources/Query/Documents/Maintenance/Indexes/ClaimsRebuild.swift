@@ -12,7 +12,7 @@ extension DocumentService {
     ///
     /// - Parameters:
     ///   - id: the collection's table id.
-    ///   - all: also checks the indexes that were checked before, as is needed after a snapshot was restored.
+    ///   - all: also checks the indexes that were checked before, and puts new documents last, as is needed after a restore.
     package func rebuildClaims(of id: UUID, all: Bool) async throws(DocumentError) {
         let schema = try await catalog.change { [catalog] schema in
             var tables = CollectionTables.missingTables(in: schema, newID: catalog.newID)
@@ -34,6 +34,11 @@ extension DocumentService {
         }
         guard let table = schema.liveTable(id: id), !table.isDocumentView else { return }
         let build = IndexBuild(collection: try Collection(table, in: schema), operation: Operation(self))
+        do throws(DocumentError) {
+            if all { try await recordIDs.follow(restored: build.collection, build.operation) }
+        } catch {
+            warn("If a clock was ahead before the backup, new documents of \(table.qualifiedName) may come first: \(error.message)")
+        }
         var violations: [String] = []
         indexMaintenance.catalog.wake(self)
         for index in build.collection.uniqueIndexes where !index.isOutdated && (all || index.rebuilder == nil) {

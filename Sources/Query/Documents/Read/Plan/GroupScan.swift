@@ -23,7 +23,7 @@ final class GroupScan: PlanStream {
     private var hasGivenUp: Bool = false
     private var documentsMax: Int?
 
-    /// - Parameter whole: the same query without groups, not yet opened.
+    /// - Parameter whole: the same query without jumps, not yet opened.
     init(_ request: OrderedScan, _ groups: KeyGroups, _ scan: ScanContext, whole: QueryStream) {
         (self.request, self.scan, self.whole) = (request, scan, whole)
         self.request?.rowsMax = 256
@@ -82,10 +82,10 @@ final class GroupScan: PlanStream {
         return nil
     }
 
-    /// Whether it has cost about what a scan of the collection does. Under a sort or a filter, the index is needed anyway.
+    /// Whether it has cost about what a scan of the collection does. For an order or a filter, the index is needed anyway.
     private func isFutile(_ request: OrderedScan) async -> Bool {
         let examined: Int = max(scan.documentsExamined.load(ordering: .relaxed), scan.matchCount.load(ordering: .relaxed))
-        guard examined > Self.documentsBeforeDoubt, whole.query.sort == nil, scan.filter.isEmpty else { return false }
+        guard examined > Self.documentsBeforeDoubt, !whole.query.isOrdered, scan.filter.isEmpty else { return false }
         if documentsMax == nil {
             documentsMax = await scan.operation.proxy.estimate([], of: request.index, in: scan.table).map { Int($0.rowCount / 8) }
         }

@@ -32,16 +32,24 @@ struct PlanOpener {
     /// The scan of the collection that competes with a plan; nil if none could win, or if its sort might not fit in memory.
     func collectionScan(insteadOf plan: QueryPlan) -> QueryPlan? {
         guard let scan = plan.indexScan, scan.groups == nil, plan.nearest == nil, !query.showsIndexKey else { return nil }
-        if plan.isSorted, query.needsOrder || query.sort != nil {
-            guard scan.provingFields == nil, query.context.allowsDiskUse, operation.service.workspace.canSpill else { return nil }
-        }
+        if plan.isSorted, query.isOrdered, scan.provingFields != nil || !maySpill { return nil }
         guard !counts(plan) else { return nil }
-        return plan.collectionScan(keepsOrder: query.needsOrder)
+        return plan.collectionScan(keepsOrder: query.isOrdered)
     }
+
+    var maySpill: Bool { query.context.allowsDiskUse && operation.service.workspace.canSpill }
 
     /// For any plan but a scan of the collection. It has read nothing yet.
     @inline(__always)
     func stream(for plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
+        let stream: any PlanStream = try await scans(for: plan, scan)
+        guard plan.breaksTies, let order = plan.order else { return stream }
+        // A snapshot may drop any stored match.
+        return TieBreakStream(stream, order: order, limit: operation.snapshot == nil ? query.end : nil, scan, query.context)
+    }
+
+    @inline(__always)
+    private func scans(for plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
         guard case .index(let access) = plan.access else {
             if case .ids(let ids) = plan.access {
                 let lookup = IDLookup(ids, scan, appliesFilter: !plan.givesOnlyMatches)
@@ -60,11 +68,11 @@ struct PlanOpener {
             guard let rest = parts.rest else { return proven }
             return ChainedStream([proven, IndexStream(try await request(for: rest), scan, keys: rest.keyFilter)], scan)
         }
-        var request: OrderedScan = try await request(for: access)
+        var request: OrderedScan = try await request(for: access, isOrdered: reliesOnOrder(plan))
         if let groups = access.groups {
             request.coveredFields = coveredFields(of: access, appliesFilter: false)
             var whole: Query = query
-            whole.grouped = nil
+            whole.allowsJumps = false
             return GroupScan(request, groups, scan, whole: QueryStream(whole, on: .collection(collection), operation))
         }
         return stream(of: request, access, for: plan, scan)
@@ -87,10 +95,10 @@ struct PlanOpener {
             }
         }
         let isCount: Bool = counts(plan)
-        let skips: Bool = query.skip >= Self.unreadSkipMin && plan.isSorted && operation.snapshot == nil
+        let skips: Bool = query.skip >= Self.unreadSkipMin && plan.givesOrder && operation.snapshot == nil
         if isCount || skips { request.singleKeyFields |= access.provingFields ?? 0 }
         if isCount, let fold { return IndexCount(request, scan, keys: access.keyFilter, fold: fold) }
-        if plan.isSorted { request.coveredFields = coveredFields(of: access, appliesFilter: !access.provesFilter) }
+        if plan.givesOrder { request.coveredFields = coveredFields(of: access, appliesFilter: !access.provesFilter) }
         let stream: IndexStream = IndexStream(request, scan, appliesFilter: !access.provesFilter, keys: access.keyFilter)
         if skips, access.provingFields != nil { stream.skipCount = query.skip }
         stream.remembersRows = remembersRows && !access.index.isID
@@ -100,8 +108,11 @@ struct PlanOpener {
 
     /// Whether the documents of a plan go straight to the client. A sort or a snapshot would keep a few of each page.
     private func sendsInOrder(_ plan: QueryPlan) -> Bool {
-        query.isOnlySent && plan.isSorted && plan.nearest == nil && operation.snapshot == nil
+        query.isOnlySent && plan.givesOrder && plan.nearest == nil && operation.snapshot == nil
     }
+
+    /// Whether the answer takes its order from the plan's scans.
+    private func reliesOnOrder(_ plan: QueryPlan) -> Bool { query.isOrdered && plan.isSorted && plan.nearest == nil }
 
     /// Whether a write between two pages could repeat or hide a document with several terms.
     private var remembersRows: Bool { operation.snapshot == nil }
@@ -142,34 +153,35 @@ struct PlanOpener {
         guard requests.count > 1 else { return stream(of: requests[0], parts[0], for: plan, scan) }
         let streams: [IndexStream] = requests.map { IndexStream($0, scan, appliesFilter: false, keys: parts[0].keyFilter) }
         for stream in streams { stream.remembersRows = remembersRows }
-        return union(of: streams, isReversed: parts[0].isReversed, for: plan, scan)
+        return union(of: streams, for: plan, scan)
     }
 
     private func union(for plan: QueryPlan, _ scan: ScanContext) async throws(DocumentError) -> any PlanStream {
-        var (streams, isReversed): ([any PlanStream], Bool) = ([], false)
+        var streams: [any PlanStream] = []
         for branch in plan.scans {
             if case .ids(let ids) = branch.access { streams.append(IDLookup(ids, scan, appliesFilter: !scan.filter.isRandom)) }
             guard case .index(let access) = branch.access else { continue }
-            let stream = IndexStream(try await request(for: access), scan, appliesFilter: false, keys: access.keyFilter)
+            let request: OrderedScan = try await request(for: access, isOrdered: reliesOnOrder(plan))
+            let stream = IndexStream(request, scan, appliesFilter: false, keys: access.keyFilter)
             stream.remembersRows = remembersRows
             streams.append(stream)
-            isReversed = access.isReversed
         }
-        return union(of: streams, isReversed: isReversed, for: plan, scan)
+        return union(of: streams, for: plan, scan)
     }
 
-    private func union(of streams: [any PlanStream], isReversed: Bool, for plan: QueryPlan, _ scan: ScanContext) -> UnionStream {
-        let union: UnionStream =
-            UnionStream(streams, order: plan.isSorted ? query.sort : nil, isReversed: isReversed, scan, query.context)
+    private func union(of streams: [any PlanStream], for plan: QueryPlan, _ scan: ScanContext) -> UnionStream {
+        let union = UnionStream(streams, order: reliesOnOrder(plan) ? plan.order : nil, isMerge: plan.isMerge, scan, query.context)
         union.appliesFilter = !plan.givesOnlyMatches
         union.allowsRepeats = query.allowsRepeats
         return union
     }
 
     @inline(__always)
-    func request(for access: DocumentQuery.IndexScan) async throws(DocumentError) -> OrderedScan {
+    func request(for access: DocumentQuery.IndexScan, isOrdered: Bool = false) async throws(DocumentError) -> OrderedScan {
         guard let index = collection.index(named: access.index.name) else { throw IndexRefusal.error }
-        func make() -> OrderedScan { index.request(for: access.ranges, isReversed: access.isReversed, of: query) }
+        func make() -> OrderedScan {
+            index.request(for: access.ranges, isReversed: access.isReversed, isOrdered: isOrdered, of: query)
+        }
         var request: OrderedScan =
             access.ranges.count <= OrderedScan.windowSize ? make() : try await query.context.computeOffShard(make)
         request.singleKeyFields = access.singleValuedFields

@@ -46,7 +46,6 @@ struct PlanRace {
         let enough: Int = isOpen ? max(wanted, min(query.end ?? .max, 32)) : wanted
         if isOpen {
             await estimate()
-            if isPaged { keepOneOrder() }
             chooseLeader(goal: query.end)
         }
         if opener.fold != nil { try await foldLeader() }
@@ -92,18 +91,6 @@ struct PlanRace {
         let others: [Int] = trials.indices.filter { $0 != leader && trials[$0].plan.indexScan != nil && !trials[$0].isCount }
         guard 8 * others.reduce(0, { $0 + trials[$1].spent }) < trials[leader].spent else { return nil }
         return others.min { trials[$0].spent < trials[$1].spent }
-    }
-
-    /// Whether the query may be one of several pages, in an order that only its plan gives them.
-    private var isPaged: Bool { query.sort == nil && query.needsOrder && query.end.map { $0 > 1 } ?? (query.skip > 0) }
-
-    /// Keeps only the plan that is best for all matches, and the collection scan in its order, so that all pages fit together.
-    private mutating func keepOneOrder() {
-        if trials[0].plan.indexScan != nil { trials.removeAll(where: \.isCollectionScan) }
-        chooseLeader(goal: nil)
-        for number in trials.indices where number != leader { reject(number) }
-        let rival: QueryPlan? = opener.collectionScan(insteadOf: trials[leader].plan)
-        (trials, leader) = ([trials[leader]] + (rival.map { [PlanTrial($0, opener.newScan(), isCount: false)] } ?? []), 0)
     }
 
     private mutating func reject(_ number: Int) {

@@ -53,11 +53,13 @@ final class PlanTrial: DocumentStream {
     ///
     /// - Parameter goal: how many matches are enough; nil for all.
     func remainingCost(of query: Query, goal: Int?, _ evidence: Evidence) -> Double {
-        let sorting: Double = plan.isSorted ? 0 : Self.sortedCost * evidence.matches
+        let sortedCount: Double = plan.isSorted ? min(evidence.matches, Double(goal ?? .max)) : evidence.matches
+        let sorting: Double = plan.givesOrder ? 0 : Self.sortedCost * sortedCount
         guard !isCollectionScan else {
-            // In the order of `_id`, many matches are read through that index.
+            // In the order of `_id`, many matches are read through that index, and only as far as they are wanted.
             let isDense: Bool = plan.isSorted && query.needsOrder && 16 * evidence.matches > evidence.rowCount
-            return Self.collectionStartCost + evidence.rowCount * (isDense ? 1 : Self.scannedCost) + 3 * sorting
+            let share: Double = isDense ? sortedCount / evidence.matches : Self.scannedCost
+            return Self.collectionStartCost + evidence.rowCount * share + 3 * sorting
         }
         guard !isCount else { return Self.startCost + Self.keyCost * keyCount }
         let scans: [QueryPlan] = plan.scans

@@ -13,11 +13,11 @@ final class RefreshedSort: DocumentStream {
     /// The last batch for which the sorted documents were current.
     private var batch: UInt64
 
-    init(_ sorted: any DocumentStream, _ scan: ScanContext) async {
+    init(_ sorted: any DocumentStream, _ scan: ScanContext, mark: WriteMark?) {
         self.sorted = sorted
         self.scan = scan
         batch = scan.operation.batchID
-        mark = await scan.operation.proxy.writeMark(of: scan.table)
+        self.mark = mark
     }
 
     var spills: SpillCounts? { sorted.spills }

@@ -12,12 +12,15 @@ final class UnionStream: PlanStream {
     private struct Match {
         /// Empty without a sort.
         let key: [UInt8]
+        /// Empty unless the scans are merged.
+        let tieKey: [UInt8]
         /// `DocumentRow.naturalKey`.
         let id: [UInt8]
         let document: Document
     }
 
     private final class Branch: @unchecked Sendable {  // Owner: the shard that reads its first page, and then the task.
+        let number: Int
         let stream: any PlanStream
         var matches: ArraySlice<Match> = []
         /// The bytes of its last page.
@@ -27,7 +30,10 @@ final class UnionStream: PlanStream {
         var batch: UInt64 = 0
         var firstPage: Result<OrderedScanResult, ProxyError>?
 
-        init(_ stream: any PlanStream) { self.stream = stream }
+        init(number: Int, _ stream: any PlanStream) {
+            self.number = number
+            self.stream = stream
+        }
     }
 
     /// Pages that are read together must be small, since they do not wait for memory.
@@ -45,8 +51,8 @@ final class UnionStream: PlanStream {
     private var empty: [Branch]
     /// The others, the one with the next document last.
     private var ready: [Branch] = []
-    private let order: SortOrder?
-    private let isReversed: Bool
+    private let order: ResultOrder?
+    private let isMerge: Bool
     private let scan: ScanContext
     private let lease: MemoryLease
     private var pagesSize: Int = 0
@@ -59,10 +65,11 @@ final class UnionStream: PlanStream {
 
     /// - Parameters:
     ///   - streams: they need not apply the filter.
-    ///   - order: what each of them is sorted by; nil for a plain union.
-    ///   - isReversed: whether ties come in reverse natural order.
-    init(_ streams: [any PlanStream], order: SortOrder?, isReversed: Bool, _ scan: ScanContext, _ context: QueryContext) {
-        (empty, self.order, self.isReversed, self.scan) = (streams.reversed().map(Branch.init), order, isReversed, scan)
+    ///   - order: that of the result; nil if it does not matter.
+    ///   - isMerge: whether each stream has that order.
+    init(_ streams: [any PlanStream], order: ResultOrder?, isMerge: Bool, _ scan: ScanContext, _ context: QueryContext) {
+        empty = streams.enumerated().map { Branch(number: $0, $1) }.reversed()
+        (self.order, self.isMerge, self.scan) = (order, isMerge, scan)
         (lease, seed) = (MemoryLease("the union of index scans", context), scan.operation.service.random.next())
         isRandom = scan.filter.isRandom
         for case let stream as IndexStream in streams { stream.share = streams.count }
@@ -72,7 +79,7 @@ final class UnionStream: PlanStream {
 
     func start(wanted: Int) async throws(DocumentError) -> IndexRefusal? {
         let branches: [Branch] = empty.reversed()
-        let count: Int = min(order == nil ? wanted : min(wanted, 1024) / branches.count + 2, wanted, 64)
+        let count: Int = min(isMerge ? min(wanted, 1024) / branches.count + 2 : wanted, wanted, 64)
         for start in stride(from: 0, to: branches.count, by: Self.concurrentPagesMax) {
             var reads: [(branch: Branch, stream: IndexStream, request: OrderedScan)] = []
             for branch in branches[start...].prefix(Self.concurrentPagesMax) {
@@ -115,14 +122,25 @@ final class UnionStream: PlanStream {
     private func fill(_ branch: Branch) async throws(DocumentError) {
         let documents: [Document] = try await branch.stream.next(wanted: branch.pageCount) ?? []
         branch.pageCount = min(2 * branch.pageCount + 2, 1024)
-        let (filter, order): (Filter?, SortOrder?) = (appliesFilter && !isRandom ? scan.filter : nil, order)
+        let filter: Filter? = appliesFilter && !isRandom ? scan.filter : nil
         let matches: [Match] = try await scan.operation.context.compactMap(documents) { document in
             guard try filter?.matches(document) ?? true else { return nil }
-            return Match(key: try order?.key(of: document) ?? [], id: DocumentRow.naturalKey(of: document), document: document)
+            // A scan also meets matches of later branches. Which ones depends on its index, so they wait for their own scan.
+            guard try isRandom || order?.branchNumber(of: document) ?? 0 <= branch.number else { return nil }
+            let merged: ResultOrder? = isMerge ? order : nil
+            return Match(
+                key: try merged?.sort?.key(of: document) ?? [],
+                tieKey: try merged?.tieKey(of: document) ?? [],
+                id: DocumentRow.naturalKey(of: document),
+                document: document
+            )
         }
         branch.matches = matches[...]
         branch.batch = scan.operation.batchID
-        pagesSize -= exchange(&branch.size, with: matches.reduce(0) { $0 + $1.document.size + $1.key.count + 128 })
+        pagesSize -= exchange(
+            &branch.size,
+            with: matches.reduce(0) { $0 + $1.document.size + $1.key.count + $1.tieKey.count + 128 }
+        )
         pagesSize += branch.size
         // They count as matches when they are given.
         try scan.note(documents: 0, matches: -documents.count)
@@ -135,7 +153,7 @@ final class UnionStream: PlanStream {
         var hasRead: Bool = false
         var isStale: Bool = false
         while documents.count < min(max(wanted, 1), 1024) {
-            if let branch = empty.last, order != nil || ready.isEmpty {
+            if let branch = empty.last, isMerge || ready.isEmpty {
                 if branch.matches.isEmpty, !branch.stream.isAtEnd {
                     guard documents.isEmpty, !hasRead else { break }
                     try await fill(branch)
@@ -152,7 +170,7 @@ final class UnionStream: PlanStream {
             if branch.matches.isEmpty { release(branch) } else { enlist(branch) }
         }
         if isRandom { documents = try await scan.matches(among: documents) }
-        if isStale, order == nil, scan.operation.snapshot == nil { documents = try await scan.currentVersions(of: documents) }
+        if isStale, order?.sort == nil, scan.operation.snapshot == nil { documents = try await scan.currentVersions(of: documents) }
         try scan.note(documents: 0, matches: documents.count)
         return documents
     }
@@ -168,7 +186,7 @@ final class UnionStream: PlanStream {
         let place: Int = ready.prefixCount { other in
             let match: Match = other.matches[other.matches.startIndex]
             guard own.key == match.key else { return own.key.lexicographicallyPrecedes(match.key) }
-            return own.id.lexicographicallyPrecedes(match.id) != isReversed
+            return own.tieKey.lexicographicallyPrecedes(match.tieKey)
         }
         ready.insert(branch, at: place)
     }
@@ -180,6 +198,6 @@ final class UnionStream: PlanStream {
         }
         let hash = match.id.withView { UInt128(hashing: $0, seed: seed) }
         // The last scan repeats none of its own documents.
-        return isAtEnd && order == nil ? !given.contains(hash) : given.insert(hash).inserted
+        return isAtEnd && !isMerge ? !given.contains(hash) : given.insert(hash).inserted
     }
 }

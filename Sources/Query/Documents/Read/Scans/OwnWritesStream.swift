@@ -12,7 +12,6 @@ final class OwnWritesStream: DocumentStream {
 
     private let input: any DocumentStream
     private let plan: QueryPlan
-    private let order: SortOrder?
     private let query: Query
     private let writes: Overlay
     private let operation: Operation
@@ -47,7 +46,6 @@ final class OwnWritesStream: DocumentStream {
         self.query = query
         self.writes = writes
         self.operation = operation
-        order = plan.order
         logCount = writes.log.count
     }
 
@@ -88,7 +86,7 @@ final class OwnWritesStream: DocumentStream {
     private func recordLastPage() async throws(DocumentError) {
         try await operation.run { () throws(DocumentError) in
             try charge(32 * lastPage.count)
-            if let last = lastPage.last { position = try plan.position(of: last, DocumentRow.id(of: last), in: order) }
+            if let last = lastPage.last { position = try plan.position(of: last, DocumentRow.id(of: last)) }
             for document in lastPage { returned.insert(UInt128(hashing: DocumentRow.id(of: document), seed: seed)) }
         }
         lastPage = []
@@ -105,9 +103,9 @@ final class OwnWritesStream: DocumentStream {
             if written.updateValue(true, forKey: id) == nil { keySize += id.count + 64 }
             // A search by distance has no sort keys, so its documents keep their places.
             guard plan.nearest == nil, let document = try match(id) else { return nil }
-            let key = try plan.position(of: document, id, in: order)
+            let key = try plan.position(of: document, id)
             let staysPending = oldKeys[id].map { query.sort == nil || $0 == key } == true
-            guard order == nil || staysPending || position.lexicographicallyPrecedes(key) else { return nil }
+            guard plan.order == nil || staysPending || position.lexicographicallyPrecedes(key) else { return nil }
             written[id] = false
             return (key, id)
         }
@@ -137,7 +135,7 @@ final class OwnWritesStream: DocumentStream {
             if let (id, old) = stored, let keepsPlace = written[id] {
                 // An index of arrays does not follow the sort keys, so a document may be due although its key has been passed.
                 var new = keepsPlace ? try match(id) : nil
-                if query.sort != nil, let moved = new, try order?.key(of: moved) != order?.key(of: old) { new = nil }
+                if let sort = plan.order?.sort, let moved = new, try sort.key(of: moved) != sort.key(of: old) { new = nil }
                 try charge(0)
                 if let new { lastPage.append(new) }
                 written[id] = false
@@ -146,7 +144,7 @@ final class OwnWritesStream: DocumentStream {
             }
             var isPendingNext = stored == nil && isInputOver
             if let stored, let next = pending.last {
-                isPendingNext = try next.key.lexicographicallyPrecedes(plan.position(of: stored.document, stored.id, in: order))
+                isPendingNext = try next.key.lexicographicallyPrecedes(plan.position(of: stored.document, stored.id))
                 try charge(0)
             }
             if isPendingNext, let next = pending.popLast() {

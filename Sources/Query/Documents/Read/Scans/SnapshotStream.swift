@@ -19,7 +19,7 @@ final class SnapshotStream: DocumentStream {
     private var input: (any DocumentStream)?
     private let view: CollectionSnapshot
     private let plan: QueryPlan
-    private let order: SortOrder?
+    private let isOrdered: Bool
     private let query: Query
     private let collection: Collection
     private let scan: ScanContext
@@ -38,17 +38,17 @@ final class SnapshotStream: DocumentStream {
     private let seed: UInt64
     private let lease: MemoryLease
 
-    /// - Parameter order: that of `input`; nil if it has none that matters.
+    /// - Parameter isOrdered: whether `input` has the plan's order, and the result must keep it.
     init(
         _ input: any DocumentStream,
         of plan: QueryPlan,
-        order: SortOrder?,
+        isOrdered: Bool,
         _ query: Query,
         in collection: Collection,
         _ view: CollectionSnapshot,
         _ scan: ScanContext
     ) {
-        (self.input, self.plan, self.order, self.query) = (input, plan, order, query)
+        (self.input, self.plan, self.isOrdered, self.query) = (input, plan, isOrdered, query)
         (self.collection, self.view, self.scan) = (collection, view, scan)
         (seed, lease) = (scan.operation.service.random.next(), MemoryLease("the snapshot read", query.context))
     }
@@ -106,7 +106,7 @@ final class SnapshotStream: DocumentStream {
         var matches: [Match] = []
         matches.reserveCapacity(stored.count)
         for (match, hash) in stored where isLast || given.insert(hash).inserted {
-            while order != nil, let next = pending.last, next.key.lexicographicallyPrecedes(match.key) {
+            while isOrdered, let next = pending.last, next.key.lexicographicallyPrecedes(match.key) {
                 matches.append(pending.removeLast())
             }
             matches.append(match)
@@ -114,7 +114,7 @@ final class SnapshotStream: DocumentStream {
         // A query with a limit should not need another page because the last document of this one has changed.
         if !isLast, !pending.isEmpty, let (id, document) = found.last, stored.last?.hash != hash(id) {
             let end: [UInt8] = try await operation.run { () throws(DocumentError) in try key(of: document, id) }
-            while matches.count < wanted, let next = pending.last, order == nil || !end.lexicographicallyPrecedes(next.key) {
+            while matches.count < wanted, let next = pending.last, !isOrdered || !end.lexicographicallyPrecedes(next.key) {
                 matches.append(pending.removeLast())
             }
         }
@@ -129,7 +129,8 @@ final class SnapshotStream: DocumentStream {
         var paths = query.filter.paths
         // Nodes of earlier releases do not tell whether a page was interrupted.
         let mayMiss = scan.isPiecemeal.load(ordering: .relaxed) || !operation.proxy.isEnabled(.historyDeltas)
-        guard mayMiss || query.hint != nil || order != nil && !isLast else { return paths }
+        guard mayMiss || query.hint != nil || isOrdered && !isLast else { return paths }
+        if plan.breaksTies { paths += plan.order?.tiePaths ?? [] }
         for case let index? in plan.scans.map(\.indexScan?.index) {
             guard !index.isWildcard, !index.isText, index.partialFilter?.testsOnlyPaths != false else { return nil }
             paths += index.keyPattern.map(\.name) + (index.partialFilter?.paths ?? [])
@@ -179,20 +180,15 @@ final class SnapshotStream: DocumentStream {
     }
 
     private func key(of document: Document, _ id: [UInt8]) throws(DocumentError) -> [UInt8] {
-        try plan.position(of: document, id, in: order)
+        isOrdered ? try plan.position(of: document, id) : id
     }
 
     private func hash(_ id: [UInt8]) -> UInt128 { UInt128(hashing: id, seed: seed) }
 }
 
 extension QueryPlan {
-    /// The sort key of a match. Ties come in natural order, as they do from an index.
-    func position(of document: Document, _ id: [UInt8], in order: SortOrder?) throws(DocumentError) -> [UInt8] {
-        guard let order else { return id }
-        let natural = document.recordID == nil ? id : DocumentRow.naturalKey(of: document)
-        let tieBreak = isBackward || scans.first?.indexScan?.isReversed == true ? natural.map { ~$0 } : natural
-        return isNatural ? tieBreak : try order.key(of: document) + tieBreak
-    }
+    /// Bytes that sort as a match does in the answer.
+    func position(of document: Document, _ id: [UInt8]) throws(DocumentError) -> [UInt8] { try order?.key(of: document) ?? id }
 }
 
 extension UInt128 {

@@ -9,6 +9,7 @@ internal import Synchronization
 /// MongoDB's fail points `failCommand` and `failGetMoreAfterCursorCheckout`, with which drivers and applications test their retries.
 ///
 /// Only a node with `document_test_commands` has them. They act on the commands of its document port.
+/// Our own tests also use `forcePlan`, which makes every query of the node take its plan with the number `data.plan`.
 package final class FailPoints: Sendable {
     private enum Name: String, CaseIterable {
         case failCommand, failGetMoreAfterCursorCheckout
@@ -46,6 +47,10 @@ package final class FailPoints: Sendable {
     private static let staleRoutes: Set<ErrorCode> = [63, 133, 150, 234, 13388]
 
     private let faults: Mutex<[Name: Fault]> = Mutex([:])
+    private let plan: Mutex<Int?> = Mutex(nil)
+
+    /// The number of the plan that queries must take, modulo the count of theirs.
+    var forcedPlan: Int? { plan.withLock { $0 } }
 
     /// Runs a command unless a fail point stops it. An empty reply means that the connection is to be closed.
     package func run(_ request: CommandRequest, connection: ConnectionState, on service: DocumentService) async -> Document {
@@ -110,7 +115,20 @@ package final class FailPoints: Sendable {
         value?.asExactInt64.flatMap { Int32(exactly: $0) }.map(ErrorCode.init(integerLiteral:))
     }
 
+    private func forcePlan(_ invocation: Invocation) throws(DocumentError) {
+        let mode: Value = try invocation.arguments.require("mode", invocation.arguments.value("mode"))
+        guard mode == "off" || mode == "alwaysOn" else {
+            throw DocumentError(.badValue, "mode: expected off or alwaysOn, got \(ExtendedJSON.excerpt(mode))")
+        }
+        let data: Arguments = Arguments(try invocation.arguments.document("data") ?? Document(), of: "data")
+        try data.allow(only: ["plan"])
+        let number: Int? = mode == "off" ? nil : try data.require("plan", data.count("plan"))
+        invocation.auditAsAdminCommand(on: "forcePlan")
+        plan.withLock { $0 = number }
+    }
+
     private func configure(_ invocation: Invocation) throws(DocumentError) {
+        if invocation.subject == "forcePlan" { return try forcePlan(invocation) }
         guard let name = invocation.subject.asString.flatMap(Name.init) else {
             let known: String = Name.allCases.map(\.rawValue).joined(separator: " or ")
             throw DocumentError(.badValue, "configureFailPoint: expected \(known), got \(ExtendedJSON.excerpt(invocation.subject))")

@@ -49,7 +49,7 @@ struct StatementRunner {
         let retry: RetryID? = operation.retry ?? operation.newInternalRetry()
         // Documents that a bulk insert leaves out are written later, and must keep their places.
         let needsRecordIDs = collection.isPlaceholder ? catalog.keepsInsertionOrder : collection.keepsInsertionOrder
-        let firstRecordID = needsRecordIDs ? operation.service.recordIDs.reserve(documents.count) : nil
+        let firstRecordID = needsRecordIDs ? operation.service.recordIDs.reserve(documents.count, in: collection) : nil
         func change(_ position: Int) throws(DocumentError) -> DocumentChange {
             var change = DocumentChange(
                 inserting: try stored(position),
