@@ -80,6 +80,7 @@ package final class ResultOrder {
     /// The part of `key(of:)` that follows the sort key.
     package func tieKey(of document: Document) throws(DocumentError) -> [UInt8] {
         var key: [UInt8] = []
+        key.reserveCapacity(32)
         try appendTies(of: document, to: &key)
         return key
     }

@@ -198,7 +198,7 @@ def check_all_plans(nodes, name, make, is_ordered):
         return stages
 
 
-@pytest.mark.parametrize("seed", seeds(2))
+@pytest.mark.parametrize("seed", seeds(1, thorough=20))
 def test_all_plans_of_one_node_give_one_order(tester, seed):
     stages = check_all_plans([tester], f"ties{seed}", Ties(seed), is_ordered=seed % 2 == 1)
     assert all(f"'{stage}'" in stages for stage in ("COLLSCAN", "OR", "SORT", "SORT_MERGE", "TIE_BREAK"))

@@ -67,7 +67,7 @@ struct JoinTable {
             try matches.reduce(0) { $0 + $1.count } == documents.count
             && keys.values.allSatisfy { Self.isPlain($0) && $0.type != .array }
             && !access.indexDefinitions(of: collection).contains { index in
-                index.isWildcard
+                index.wildcard?.covers(field) == true
                     || index.pattern.parts[0].path == field
                         && (index.isSparse || index.partialFilter != nil || !Collation.areSame(index.collation, context.collator))
             }

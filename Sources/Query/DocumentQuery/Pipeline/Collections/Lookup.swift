@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 
 /// One run of `$lookup`.
 ///
@@ -151,7 +152,7 @@ final class Lookup {
                 try charge(32)
                 return (try order.tieKey(of: document), document)
             }
-            try keyed.interruptibleSort { $0.key.lexicographicallyPrecedes($1.key) }
+            try keyed.interruptibleSort { a, b in a.key.withView { b.key.withView($0.compare) } < 0 }
             return keyed.map(\.document)
         }
     }
