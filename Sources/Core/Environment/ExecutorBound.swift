@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if DEBUG
+#if DEBUG || CHECKED
     /// State that only one shard's executor may use.
     package typealias ShardOwned = ExecutorBound
     /// State that only the cluster member's control executor may use.

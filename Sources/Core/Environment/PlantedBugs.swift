@@ -137,11 +137,19 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case timeOfFirstDatabase = "time-of-first-database"
     /// A read names its coordinator's time, which the replicas may not have reached.
     case replyWithOwnClock = "reply-with-own-clock"
+    /// An acceptor takes a promise back. An assertion finds that, so only a build with all checks does.
+    case lowerPromise = "lower-promise"
+    /// The control executor reads a shard's schema. Only a build with all checks finds that.
+    case readForeignState = "read-foreign-state"
+    /// A source leaves the tombstones out of the files that it writes for another node.
+    case sendWithoutTombstones = "send-without-tombstones"
+    /// A repair's proof also marks the files that were written after it began.
+    case markUnrepairedFile = "mark-unrepaired-file"
 }
 
-/// A set of planted bugs in one word, so that asking for one costs next to nothing.
+/// A set of planted bugs in two words, so that asking for one costs next to nothing.
 package struct PlantedBugs: ExpressibleByArrayLiteral, Sendable {
-    private let bits: UInt64
+    private let bits: UInt128
 
     package init(arrayLiteral bugs: PlantedBug...) { bits = bugs.reduce(0) { $0 | Self.bit(of: $1) } }
 
@@ -150,5 +158,5 @@ package struct PlantedBugs: ExpressibleByArrayLiteral, Sendable {
     package func contains(_ bug: PlantedBug) -> Bool { bits != 0 && bits & Self.bit(of: bug) != 0 }
 
     // An enum without payloads is stored as the position of its case.
-    private static func bit(of bug: PlantedBug) -> UInt64 { 1 << UInt64(unsafeBitCast(bug, to: UInt8.self)) }
+    private static func bit(of bug: PlantedBug) -> UInt128 { 1 << UInt128(unsafeBitCast(bug, to: UInt8.self)) }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Cluster
+package import Cluster
 package import Environment
 internal import Model
 internal import Node
@@ -28,7 +28,9 @@ package struct SimulationOptions: Sendable {
     package var checksRecovery: Bool = false
     /// Each node draws its number of shards from 1 to this, and sometimes again at a restart.
     package var shardCountMax: Int = 3
-    /// Whether the run has a `LevelHold`.
+    /// The level at which the nodes are held. Workloads that need a higher one wait for its raise.
+    package var featureLevel: FeatureLevel = .current
+    /// Whether the level is raised during the run (`LevelHold`).
     package var raisesLevel: Bool = false
 
     package init(seed: UInt64, nodeCount: Int) {
@@ -156,6 +158,7 @@ package final class Simulation {
             nodeCount: options.nodeCount,
             dataCenterCount: options.dataCenterCount
         )
+        operations.featureLevel = options.featureLevel
         operations.expectsLastingFault = options.lastingFault != nil
         lastingFault = options.lastingFault.map { [world, operations] in LastingFault($0, world, operations) }
         levelHold = options.raisesLevel ? LevelHold(world, operations) : nil
@@ -223,7 +226,9 @@ package final class Simulation {
         guard comeUp("at the beginning"), isOneCluster(), prepare() else { return false }
         injector.arm(options.plan)
         lastingFault?.arm(duration: options.duration)
-        levelHold?.arm(duration: options.duration)
+        levelHold?.arm(duration: options.duration) { [self] in
+            for driver in drivers where driver.level > options.featureLevel { prepareLate(driver) }
+        }
         for driver in drivers { driver.enter(.working(pause: pause)) }
         let end = world.now + options.duration
         _ = world.run(for: options.duration, until: { client.answered + client.unknown >= requestsMax })
@@ -303,7 +308,7 @@ package final class Simulation {
     }
 
     private func awaitRaise() -> Bool {
-        if wait(for: 2 * SimulatedTime.minute, until: { !operations.holdsLevel }) { return true }
+        if wait(for: 2 * SimulatedTime.minute, until: { levelHold == nil || operations.featureLevel == .current }) { return true }
         violate("the feature level is not raised 2 minutes after all faults")
         return false
     }
@@ -332,7 +337,8 @@ package final class Simulation {
         let colocation = options.faults.contains(.replication) ? operations.replication.drawColocation() : ""
         let replication = operations.replication.initial + colocation
         let keyspace = "CREATE KEYSPACE IF NOT EXISTS \(ReplicationChanges.keyspace) WITH replication = \(replication)"
-        let statements = [keyspace] + workloads.flatMap(\.preparation)
+        let drivers = drivers.filter { $0.level <= options.featureLevel }
+        let statements = [keyspace] + drivers.flatMap(\.workload.preparation)
         let early = drivers.filter { $0.workload.setupCommands.isEmpty || random.chance(0.5) }
         var isDone = false
         inSequence(statements.count + early.count) { [context] index, next in
@@ -349,6 +355,16 @@ package final class Simulation {
             world.after(random.next(upperBound: options.duration / 3 + 1)) { driver.setUp() }
         }
         return true
+    }
+
+    /// Makes the tables and collections of a workload that has waited for the feature level.
+    private func prepareLate(_ driver: WorkloadDriver) {
+        let statements = driver.workload.preparation
+        inSequence(statements.count) { [context] index, next in
+            context.insist(ClientRequest(ClientStatement(statements[index]))) { _ in next() }
+        } done: {
+            driver.setUp()
+        }
     }
 
     /// Has every workload finish new work of each kind that it does, and returns whether all did.
@@ -445,7 +461,7 @@ package final class Simulation {
         if starts > 0, random.pick(0...9) == 0 { shardCounts[index] = random.pick(1...options.shardCountMax) }
         starts += 1
         var nodeOptions = limits(of: machine).options(shardCount: shardCounts[index], tableCount: tableCount)
-        if operations.holdsLevel { nodeOptions.featureLevelLimit = LevelHold.level }
+        if operations.featureLevel < .current { nodeOptions.featureLevelLimit = Int(operations.featureLevel.rawValue) }
         let note = UncheckedBox<(String) -> Void> { [world] sentence in
             world.log.note(.notice, at: world.now, machine: index, detail: sentence)
         }

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Cluster
 internal import Environment
+internal import Node
 
-/// The workloads, the kinds of faults and the data centers of a run, drawn from its seed: few in some runs, everything in
-/// others.
+/// The workloads, the kinds of faults, the data centers and the feature level of a run, drawn from its seed: few in some runs,
+/// everything in others.
 ///
 /// That is swarm testing (Groce and others, "Swarm testing", 2012): what is left out makes room for the rest, and can't
 /// hide what the rest brings about.
@@ -13,6 +15,10 @@ package struct Swarm: Sendable {
     package let dataCenterCount: Int
     /// For a run that is asked to have any lasting fault.
     package let lastingFault: LastingFault.Kind
+    /// Half of the seeds have the current level, and the others any that a cluster can be held at.
+    package let featureLevel: FeatureLevel
+    /// Whether an earlier level is raised during the run.
+    package let raisesLevel: Bool
 
     package init(seed: UInt64, nodeCount: Int) {
         var random = SplitMix64(seed: SplitMix64.mixed(seed ^ 0x73_7761_726d))
@@ -26,6 +32,10 @@ package struct Swarm: Sendable {
         // Much is decided for each data center by itself: who has to answer, who may be missing, who votes.
         dataCenterCount = nodeCount > 2 && random.pick(0...3) == 0 ? 2 : 1
         lastingFault = LastingFault.Kind.allCases[random.pick(0...LastingFault.Kind.allCases.count - 1)]
+        let levels = NodeOptions.featureLevelLimits
+        let earlier = FeatureLevel(rawValue: UInt64(random.pick(levels.lowerBound...levels.upperBound - 1)))
+        featureLevel = random.chance(0.5) ? .current : earlier
+        raisesLevel = featureLevel < .current && random.chance(0.5)
     }
 
     /// Takes each with the same chance, which is drawn first; one at least.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Cluster
 internal import Environment
 
 /// Sets up a workload, paces its sessions, and checks that they make progress.
@@ -31,6 +32,7 @@ final class WorkloadDriver {
         random = context.world.makeRandom()
     }
 
+    var level: FeatureLevel { kind.level }
     var isBusy: Bool { !busySessions.isEmpty }
 
     /// Names the work that has not been finished in this phase.
@@ -74,7 +76,6 @@ final class WorkloadDriver {
         let rest = UInt64(random.pick(0...Int(2 * pause * Double(SimulatedTime.millisecond))))
         context.world.after(rest) { [self, began = generation] in
             guard generation == began, self.pause != nil else { return }
-            if context.operations.holdsLevel, LevelHold.laterWorkloads.contains(kind) { return proceed(session) }
             busySessions.insert(session)
             workload.step(session) { [self] in
                 busySessions.remove(session)

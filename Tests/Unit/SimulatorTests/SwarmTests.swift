@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Arguments
+import Cluster
 import TestEffort
 import Testing
 
@@ -63,7 +64,23 @@ import Testing
             #expect(again.workloads == options.workloads)
             #expect(again.plan == options.plan)
             #expect(again.load == options.load && again.lastingFault == options.lastingFault)
+            #expect(again.featureLevel == options.featureLevel && again.raisesLevel == options.raisesLevel)
         }
+    }
+
+    @Test func seedsDrawEveryLevelAndRaiseSome() throws {
+        let command = try parse("")
+        let runs = try (1...200).map { try command.options(seed: $0) }
+        for level in 3...FeatureLevel.current.rawValue {
+            let raises = Set(runs.filter { $0.featureLevel.rawValue == level }.map(\.raisesLevel))
+            #expect(raises == (level == FeatureLevel.current.rawValue ? [false] : [false, true]))
+        }
+        for run in runs where !run.raisesLevel { #expect(run.workloads.allSatisfy { $0.level <= run.featureLevel }) }
+    }
+
+    @Test func aNamedLevelMustSufficeForNamedWorkloads() throws {
+        #expect(throws: (any Error).self) { try parse("--workload broken-link --feature-level 6") }
+        #expect(try parse("--workload broken-link --feature-level 6 --raise-level").options(seed: 1).featureLevel.rawValue == 6)
     }
 
     @Test func whatIsNamedIsTakenAsItIs() throws {

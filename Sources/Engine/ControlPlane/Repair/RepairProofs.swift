@@ -46,6 +46,7 @@ final class RepairProofs: @unchecked Sendable {  // Owner: the member's control 
     private func look(_ member: any ProofContext) {
         guard !member.isStopped else { return }
         member.control.schedule(after: Self.pace) { self.look(member) }
+        if member.node.environment.planted.contains(.readForeignState) { _ = member.node.shards[0].schema }
         let tables = member.node.schema.tables
         let ids = Set(tables.map(\.id))
         if known?.tables != ids {

@@ -66,6 +66,7 @@ struct PaxosRegister {
     private let entry: PaxosPartitions.Entry
     private var stamp: DecodedStates.Stamp?
     private var hasInterim: Bool = false
+    private var lowersPromises: Bool = false
 
     /// Reads the state at `key` in `system.paxos`.
     init(of entry: PaxosPartitions.Entry, at key: ByteView, in states: TableStore?, _ table: PaxosTable) throws(StorageError) {
@@ -73,8 +74,10 @@ struct PaxosRegister {
         if let states { (stored, stamp) = try table.shard.paxos.states.read(entry, at: key, in: states, now: table.now) }
     }
 
-    /// Plants the bug `forgetPromise`.
-    mutating func forgetPromise() {
+    /// Plants the bugs `lowerPromise` and `forgetPromise`.
+    mutating func plant(_ bugs: PlantedBugs) {
+        lowersPromises = bugs.contains(.lowerPromise)
+        guard bugs.contains(.forgetPromise) else { return }
         stored.promised = nil
         stamp = nil
     }
@@ -86,7 +89,8 @@ struct PaxosRegister {
         var known = table.isBatched ? nil : table.shard.recentProposals.answer(request, state: state, floor: floor)
         if isFinal, case .commit(let vote) = request { known = PaxosAcceptor.commit(vote, state: state, isFinal: true) }
         let transition = known ?? PaxosAcceptor.answer(request, state: state, floor: floor)
-        if let next = transition.state {
+        if var next = transition.state {
+            if lowersPromises, state.promised != nil { next.promised = nil }
             assert(next.promised?.micros ?? 0 >= state.promised?.micros ?? 0, "invariant 2: a promise never falls")
             changed = next
         }

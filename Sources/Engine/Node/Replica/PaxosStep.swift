@@ -166,7 +166,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         let key = PaxosStore.key(message.partition, message.storageID)
         let states = shard.store.table(storageID: PaxosStore.table.storageID)
         var register = try key.withView { (key) throws(StorageError) in try PaxosRegister(of: entry, at: key, in: states, table) }
-        if node.environment.planted.contains(.forgetPromise) { register.forgetPromise() }
+        if !node.environment.planted.isEmpty { register.plant(node.environment.planted) }
         var transition = register.step(message.request, isFinal: message.isFinal, in: table)
         var row = ByteWriter(capacity: transition.state == nil ? 0 : 1024)
         if table.schema.collection != nil, shard.store.syncsInGroups {

@@ -69,7 +69,7 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     var arrivals: DeletionArrivals?
     /// The row that was inserted last. The rows of a batch mostly belong next to each other.
     private var lastInsertion: (token: UInt64, hint: OrderedMap.Hint) = (0, OrderedMap.Hint())
-    #if DEBUG
+    #if DEBUG || CHECKED
         private var isBound: Bool = false
         /// Reading it checks the executor.
         @ShardOwned private var ownership: Bool = true
@@ -106,18 +106,18 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
         markers = OrderedMap(arena: arena)
     }
 
-    /// Stops a debug build if another executor than the owner reads it before its rotation.
+    /// Stops a checked build if another executor than the owner reads it before its rotation.
     @inline(__always)
     func checkReader() {
-        #if DEBUG
+        #if DEBUG || CHECKED
             if isBound, !isRotated { _ = ownership }
         #endif
     }
 
-    /// Stops a debug build if it is written after its rotation, or by another executor than the owner.
+    /// Stops a checked build if it is written after its rotation, or by another executor than the owner.
     @inline(__always)
     private func checkWriter() {
-        #if DEBUG
+        #if DEBUG || CHECKED
             invariant(!isRotated, "a rotated memtable was written to")
             checkReader()
         #endif

@@ -60,7 +60,7 @@ extension ShardStore {
             table.recentWriteTime = environment.clock.monotonicNanoseconds()
         }
         try apply(key, value, to: table, at: position)
-        #if DEBUG
+        #if DEBUG || CHECKED
             table.active?.bindToShard()
         #endif
     }

@@ -34,7 +34,7 @@ final class IdleLock: Sendable {
         guard isIdle, EventLoop.currentShard != nil, lock.tryLock() else { return false }
         defer { lock.unlock() }
         guard isIdle else { return false }
-        #if DEBUG
+        #if DEBUG || CHECKED
             CurrentExecutor.borrow(self, body)
         #else
             body()

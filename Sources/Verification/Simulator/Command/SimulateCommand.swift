@@ -2,6 +2,7 @@
 
 package import Arguments
 internal import Bytes
+internal import Cluster
 internal import Environment
 internal import Glibc
 internal import Node
@@ -19,8 +20,8 @@ package struct SimulateCommand: ParsableCommand {
             command that reproduces it.
 
             Each seed draws which workloads and which kinds of faults its run has, few or all of them \
-            (swarm testing), and whether there are two data centers. What is named with --workload, \
-            --faults or --data-centers is taken as it is; "all" is everything at once, and \
+            (swarm testing), whether there are two data centers, and its feature level. What is named with \
+            --workload, --faults, --data-centers or --feature-level is taken as it is; "all" is everything at once, and \
             "transactions" names the workloads from bank to session. After the last fault, every workload must \
             finish new work.
 
@@ -132,7 +133,10 @@ package struct SimulateCommand: ParsableCommand {
     @Flag(help: "After the faults, check that each node serves each table, and compare the disk space with a run without faults.")
     var checkRecovery: Bool = false
 
-    @Flag(help: "Begin at the previous feature level, and raise it during the run.")
+    @Option(help: "The feature level to begin at. Else each seed draws it, and whether it is raised.")
+    var featureLevel: Int?
+
+    @Flag(help: "Raise the feature level during the run. Without --feature-level, begin at the previous one.")
     var raiseLevel: Bool = false
 
     @Flag(inversion: .prefixedNo, help: "Minimize the faults of a failing seed.")
@@ -172,6 +176,10 @@ package struct SimulateCommand: ParsableCommand {
         guard lastingFault == nil || !raiseLevel else {
             throw ValidationError("--raise-level cannot be used with --lasting-fault, since a raise needs all nodes")
         }
+        let levels = NodeOptions.featureLevelLimits
+        if let featureLevel, !levels.contains(featureLevel) {
+            throw ValidationError("--feature-level must be \(levels.lowerBound) to \(levels.upperBound), not \(featureLevel)")
+        }
         _ = try options(seed: seed)
         guard !operatorSteps || nodes >= 3 else { throw ValidationError("--operator-steps needs at least 3 nodes, not \(nodes)") }
         let others: KeyValuePairs<String, Bool> = [
@@ -180,7 +188,7 @@ package struct SimulateCommand: ParsableCommand {
             "planted": planted != nil, "trace": trace, "print-schedule": printSchedule, "check-determinism": checkDeterminism,
             "no-shrink": !shrink, "failures": failures != 10, "seconds": seconds != nil, "status": status != nil,
             "load": load != Self.defaultLoad, "lasting-fault": lastingFault != nil, "operator-steps": operatorSteps,
-            "check-recovery": checkRecovery, "max-shards": maxShards != 3, "raise-level": raiseLevel,
+            "check-recovery": checkRecovery, "max-shards": maxShards != 3, "raise-level": raiseLevel, "feature-level": featureLevel != nil,
         ]
         let drawn = [
             "minutes", "faults", "workload", "schedule", "only", "print-schedule", "load", "lasting-fault", "check-recovery", "max-shards",
@@ -208,7 +216,6 @@ package struct SimulateCommand: ParsableCommand {
         options.load = load
         options.shardCountMax = maxShards
         options.checksRecovery = checkRecovery
-        options.raisesLevel = raiseLevel
         options.takesOperatorSteps = operatorSteps
         if let lastingFault {
             options.lastingFault = lastingFault == "any" ? swarm.lastingFault : LastingFault.Kind(rawValue: lastingFault)
@@ -235,9 +242,34 @@ package struct SimulateCommand: ParsableCommand {
             }
             options.planted = [bug]
         }
+        try chooseLevel(of: &options, swarm)
         if let schedule { options.schedule = try SimulateCommand.readSchedule(schedule) }
         if let only { options.schedule = try SimulateCommand.choose(only, of: options.plan) }
         return options
+    }
+
+    /// A level that stays must promise all that the run checks. So drawn workloads give way to it, and it gives way to named ones.
+    private func chooseLevel(of options: inout SimulationOptions, _ swarm: Swarm) throws {
+        if featureLevel != nil || raiseLevel {
+            options.featureLevel = FeatureLevel(rawValue: UInt64(featureLevel ?? NodeOptions.featureLevelLimits.upperBound - 1))
+            options.raisesLevel = raiseLevel
+        } else if planted == nil {
+            options.featureLevel = swarm.featureLevel
+            options.raisesLevel = swarm.raisesLevel && lastingFault == nil && !operatorSteps
+        }
+        guard !options.raisesLevel else { return }
+        var needs = [(name: "--operator-steps", level: OperatorRun.level)]
+        if !operatorSteps {
+            if workload == "swarm" {
+                options.workloads.removeAll { $0.level > options.featureLevel }
+                if options.workloads.isEmpty { options.workloads = [.register] }
+            }
+            needs = options.workloads.map { ("the workload \($0.rawValue)", $0.level) }
+            if let kind = options.lastingFault { needs.append(("--lasting-fault \(kind.rawValue)", kind.level)) }
+        }
+        guard let need = needs.max(by: { $0.level < $1.level }), need.level > options.featureLevel else { return }
+        if let featureLevel { throw ValidationError("\(need.name) needs --feature-level \(need.level.rawValue), not \(featureLevel)") }
+        options.featureLevel = need.level
     }
 
     private static func choose(_ text: String, of plan: FaultSchedule) throws -> FaultSchedule {
@@ -256,6 +288,7 @@ package struct SimulateCommand: ParsableCommand {
         let workloads = options.workloads.map(\.rawValue).joined(separator: ",")
         var text = "tholos simulate --seed \(options.seed) --nodes \(nodes)"
         if nodes > 1 { text += " --data-centers \(options.dataCenterCount)" }
+        text += " --feature-level \(options.featureLevel.rawValue)"
         if operatorSteps { return text + " --operator-steps" + (planted.map { " --planted \($0)" } ?? "") }
         if maxShards != 3 { text += " --max-shards \(maxShards)" }
         if minutes != 1 { text += " --minutes \(minutes)" }
@@ -264,7 +297,7 @@ package struct SimulateCommand: ParsableCommand {
         if load != Self.defaultLoad { text += " --load \(load)" }
         if let kind = options.lastingFault { text += " --lasting-fault \(kind.rawValue)" }
         if checkRecovery { text += " --check-recovery" }
-        if raiseLevel { text += " --raise-level" }
+        if options.raisesLevel { text += " --raise-level" }
         if let schedule { text += " --schedule \(schedule)" }
         if let only { text += " --only \(only)" }
         if let planted { text += " --planted \(planted)" }

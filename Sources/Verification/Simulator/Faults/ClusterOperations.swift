@@ -45,8 +45,8 @@ final class ClusterOperations {
         nodeCount: nodeCount,
         dataCenterCount: dataCenterCount
     )
-    /// Whether some node may still have the previous feature level (`LevelHold`).
-    var holdsLevel: Bool = false
+    /// The feature level that all nodes have.
+    var featureLevel: FeatureLevel = .current
 
     init(_ world: World, nodeCount: Int, dataCenterCount: Int) {
         self.world = world

@@ -5,25 +5,24 @@ internal import ControlPlane
 internal import Environment
 internal import Node
 
-/// Holds a cluster at the previous feature level, as during an upgrade, and raises it amid the faults.
+/// Raises the feature level of a cluster that is held at an earlier one, as at the end of an upgrade, amid the faults.
 final class LevelHold {
-    static let level: Int = Int(FeatureLevel.current.rawValue) - 1
-    /// They check what only the current level promises, so they begin after the raise.
-    static let laterWorkloads: Set<WorkloadKind> = [.brokenLink]
-
     private let world: World
     private let operations: ClusterOperations
     private var random: SplitMix64
+    private var onRaise: () -> Void = {}
 
     init(_ world: World, _ operations: ClusterOperations) {
         self.world = world
         self.operations = operations
         random = world.makeRandom()
-        operations.holdsLevel = true
     }
 
-    /// The first try leaves a third of the run to the new level.
-    func arm(duration: UInt64) { raise(after: random.next(upperBound: duration * 2 / 3 + 1)) }
+    /// The first try leaves a third of the run to the new level. `onRaise` is called once all nodes have that level.
+    func arm(duration: UInt64, onRaise: @escaping () -> Void) {
+        self.onRaise = onRaise
+        raise(after: random.next(upperBound: duration * 2 / 3 + 1))
+    }
 
     /// A raise is refused while a node is down, so it is repeated until all nodes have the new level.
     private func raise(after delay: UInt64) {
@@ -31,8 +30,9 @@ final class LevelHold {
             let machines = operations.members
             let processes = machines.map { $0.process as? DatabaseProcess }
             guard processes.contains(where: { $0?.node.featureLevel != .current }) else {
-                operations.holdsLevel = false
-                return world.log.note(.notice, at: world.now, machine: 0, detail: "all nodes have the new feature level")
+                operations.featureLevel = .current
+                world.log.note(.notice, at: world.now, machine: 0, detail: "all nodes have the new feature level")
+                return onRaise()
             }
             let index = random.pick(0...machines.count - 1)
             if let process = processes[index], process.isReady {

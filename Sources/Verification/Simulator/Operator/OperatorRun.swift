@@ -14,6 +14,8 @@ final class OperatorRun {
         case join, decommission, removal, replication, replicationFromNone, gracePeriod, longAbsence, shutdown
     }
 
+    /// Earlier levels let deleted rows return after a long absence, and cannot colocate a keyspace.
+    static let level: FeatureLevel = .exactAnswers
     private static let stepCount: Int = 5
     private static let keyCount: Int = 24
     private static let daysPastGrace: Int64 = 12
@@ -29,6 +31,7 @@ final class OperatorRun {
     private init(_ options: SimulationOptions, _ world: World) {
         self.options = options
         cluster = OperatedCluster(world, planted: options.planted)
+        if options.featureLevel < .current { cluster.featureLevel = Int(options.featureLevel.rawValue) }
         random = world.makeRandom()
         dataCenters = Array([random.chance(0.5) ? "datacenter1" : "paris", "rome", "oslo"].prefix(options.dataCenterCount))
         cluster.repairsBySchedule = random.chance(0.5)

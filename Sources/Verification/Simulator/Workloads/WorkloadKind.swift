@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Cluster
+
 /// The workloads that there are.
 package enum WorkloadKind: String, Sendable, CaseIterable {
     case conditional
@@ -41,6 +43,16 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
 
     /// The workloads that turn on the history of the keyspace, which changes how every document in it is written.
     package static let transactional: [WorkloadKind] = [.bank, .append, .stream, .commitRetry, .rename, .capped, .cqlAppend, .cdc, .session]
+
+    /// The lowest feature level that promises all that it checks.
+    var level: FeatureLevel {
+        switch self {
+        case .truncate, .missedChange: .safeguards
+        case .upsert, .catalog, .wholeAnswer, .stream, .rename, .cdc, .session: .exactAnswers
+        case .brokenLink, .badDisk, .twoDatabases: .fitness
+        default: .replicationChanges
+        }
+    }
 
     /// The work that it must finish again after the faults.
     var goals: [Goal] {

@@ -2,6 +2,7 @@
 """No step of an operator loses rows or brings deleted ones back."""
 
 import re
+import os
 import subprocess
 import time
 
@@ -188,6 +189,17 @@ def test_the_simulator_finds_only_planted_bugs(bug, seed):
     assert (done.returncode, "deleted ones are back" in done.stdout) == ((1, True) if bug else (0, False)), done.stdout
 
 
+@pytest.mark.parametrize(
+    ("bug", "message"), [("lower-promise", "a promise never falls"), ("read-foreign-state", "was used from another")]
+)
+def test_a_broken_invariant_fails_a_simulation(bug, message):
+    command = [BINARY, "simulate", "--planted", bug, "--workload", "conditional", "--faults", "none", "--nodes", "3"]
+    environment = os.environ | {"SWIFT_BACKTRACE": "enable=no"}
+    done = subprocess.run([*command, "--minutes", "0.05"], capture_output=True, text=True, env=environment, check=False)
+    assert done.returncode < 0
+    assert message in done.stderr
+
+
 def test_a_table_that_is_recreated_after_a_restart_gives_statements_a_new_id(new_node):
     node = new_node(**SETTINGS, **PATIENT).start()
     cql(node, f"CREATE KEYSPACE shop {replication(1)}")
@@ -206,6 +218,6 @@ def test_a_table_that_is_recreated_after_a_restart_gives_statements_a_new_id(new
 
 def test_the_simulated_operator_chooses_about_a_last_copy():
     # In this seed, an only replica loses its disk while former owners still have rows.
-    command = [BINARY, "simulate", "--workload", "hints", "--seed", "7305", "--no-shrink"]
+    command = [BINARY, "simulate", "--workload", "hints", "--seed", "7305", "--feature-level", "7", "--no-shrink"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout

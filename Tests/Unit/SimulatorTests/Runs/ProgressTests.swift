@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import BSON
+import Cluster
 import Environment
 import Testing
 
@@ -77,10 +78,11 @@ private final class Refuser: ClientService {
         var options = SimulationOptions(seed: 1, nodeCount: 4)
         options.duration = 3 * SimulatedTime.second
         options.workloads = [.upsert]
+        options.featureLevel = .fitness
         options.raisesLevel = true
         options.schedule = FaultSchedule([Fault(time: 0, kind: .crash, duration: 2500)])
         var lines: [String] = []
-        let result = Simulation.run(options) { if $0.hasSuffix("feature level from \(LevelHold.level)") { lines.append($0) } }
+        let result = Simulation.run(options) { if $0.hasSuffix("feature level from 7") { lines.append($0) } }
         #expect(result.violations == [])
         #expect(lines.count > 1)
     }
