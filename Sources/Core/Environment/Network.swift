@@ -13,6 +13,8 @@ package protocol Network: AnyObject, Sendable {
     func send(_ message: [UInt8], to peer: NodeAddress)
     /// The same with bytes that the sender uses again afterwards.
     func send(_ message: ByteView, to peer: NodeAddress)
+    /// The same by a way of its own, so that other messages do not wait behind it.
+    func sendBulk(_ message: ByteView, to peer: NodeAddress)
     /// Calls `handler` for each message that arrives, on any thread, and must not be held up by it. There
     /// is one handler; messages that come before it is set are dropped.
     func receive(_ handler: @escaping @Sendable (_ from: NodeAddress, _ message: [UInt8]) -> Void)
@@ -27,6 +29,8 @@ extension Network {
     package func onUnreachable(_ handler: @escaping @Sendable (NodeAddress) -> Void) {}
 
     package func send(_ message: ByteView, to peer: NodeAddress) { send(message.array, to: peer) }
+
+    package func sendBulk(_ message: ByteView, to peer: NodeAddress) { send(message, to: peer) }
 
     package func receiveInPlace(_ handler: @escaping @Sendable (_ from: NodeAddress, _ message: ByteView) -> Void) {
         receive { peer, message in message.withView { handler(peer, $0) } }

@@ -138,7 +138,8 @@ struct NodeOpener {
             manifest: manifest,
             postingMemory: options.store.postingMemory,
             termExtractors: options.store.termExtractors,
-            writesAddresses: { version.level >= ClusterFeature.rowAddresses.level }
+            writesAddresses: { version.level >= ClusterFeature.rowAddresses.level },
+            allowsMarks: { version.level >= ClusterFeature.repairMarks.level }
         )
         let sweep = FolderSweep(
             fileSystem: fileSystem,
@@ -159,6 +160,7 @@ struct NodeOpener {
         let shardMap = ShardMap(count: options.shardCount, ignoredBits: options.ignoredTokenBits)
         var replay = try checkCommitLogs(sweep, isMember: isMember)
         if !environment.planted.contains(.continueLostTotal) { replay.beginEras(files, hasStopRecord: hasStopRecord) }
+        if !replay.gaps.isEmpty || LostRows(fileSystem, root: root).arePending { manifest.voidAllProofs() }
         let commitLogWarnings = replay.gaps.isEmpty ? [] : replay.warnings(hasPeers: try !isAlone())
         let shards = makeShards(schema, shardMap, files, live, newEras: replay.eras)
         for shard in shards { shard.store.otherLogs = shards.filter { $0 !== shard }.map(\.store.logHandle) }
@@ -360,7 +362,7 @@ struct NodeOpener {
             }
             live.append(entry)
         }
-        let counted = files.manifest.eras.keys.sorted()
+        let counted = files.manifest.eras.keys.sorted() + files.manifest.markedTables
         for table in counted where tables[table] == nil && !unknown.contains(table) { unknown.append(table) }
         // A flush makes its file live for all tokens of its shard. Those among which the file has none may belong to
         // another shard now, which would never take them from it: so the file would never go.

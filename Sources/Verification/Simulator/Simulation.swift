@@ -12,6 +12,8 @@ package struct SimulationOptions: Sendable {
     package var nodeCount: Int
     /// Over which the nodes and the replicas are spread: 1 to 3.
     package var dataCenterCount = 1
+    /// Between data centers; nil if they are as near as the nodes of one.
+    package var longLink: LongLink?
     /// Whether it is an `OperatorRun`, which has its own workload and faults.
     package var takesOperatorSteps: Bool = false
     /// Nanoseconds of virtual time in which there is work and faults happen.
@@ -173,6 +175,10 @@ package final class Simulation {
         for _ in 0..<options.nodeCount { _ = addMachine() }
         operations.add = { [unowned self] in start(addMachine()) }
         operations.start = { [unowned self] in start($0) }
+        guard let link = options.longLink, options.dataCenterCount > 1 else { return }
+        world.network.longLink = { [unowned operations] in
+            operations.location(of: $0).dataCenter == operations.location(of: $1).dataCenter ? nil : link
+        }
     }
 
     private func addMachine() -> Machine {
@@ -461,6 +467,9 @@ package final class Simulation {
         if starts > 0, random.pick(0...9) == 0 { shardCounts[index] = random.pick(1...options.shardCountMax) }
         starts += 1
         var nodeOptions = limits(of: machine).options(shardCount: shardCounts[index], tableCount: tableCount)
+        // So small that a few rows make several units, pieces, leaves and fragments.
+        let scale = [256, 4096, 1 << 17][Int(SplitMix64.mixed(options.seed) % 3)]
+        (nodeOptions.unitSizeMin, nodeOptions.markedSizeMin) = (4 * scale, 0)
         if operations.featureLevel < .current { nodeOptions.featureLevelLimit = Int(operations.featureLevel.rawValue) }
         let note = UncheckedBox<(String) -> Void> { [world] sentence in
             world.log.note(.notice, at: world.now, machine: index, detail: sentence)
@@ -478,6 +487,7 @@ package final class Simulation {
                     replaces: operations.replaced[index],
                     repairGrace: repairGrace,
                     hintWindow: knobs.hintWindow,
+                    bulkPieceSize: scale,
                     note: { note.value($0) }
                 )
             }

@@ -19,6 +19,7 @@ package struct Swarm: Sendable {
     package let featureLevel: FeatureLevel
     /// Whether an earlier level is raised during the run.
     package let raisesLevel: Bool
+    package let longLink: LongLink
 
     package init(seed: UInt64, nodeCount: Int) {
         var random = SplitMix64(seed: SplitMix64.mixed(seed ^ 0x73_7761_726d))
@@ -36,6 +37,7 @@ package struct Swarm: Sendable {
         let earlier = FeatureLevel(rawValue: UInt64(random.pick(levels.lowerBound...levels.upperBound - 1)))
         featureLevel = random.chance(0.5) ? .current : earlier
         raisesLevel = featureLevel < .current && random.chance(0.5)
+        longLink = LongLink(&random)
     }
 
     /// Takes each with the same chance, which is drawn first; one at least.

@@ -83,7 +83,10 @@ extension InternodeFuzz {
         let streams: [StreamRequest] = [
             .offer(table: table.storageID, ranges: [range], timeout: 5_000_000), .end(session: 1),
             .read(session: 1, file: 0, offset: 5, count: 9, timeout: 5_000_000),
+            .plan(table: table.storageID, ranges: [range], timeout: 5_000_000),
+            .open(table: table.storageID, ranges: [range], timeout: 5_000_000, rewritesAll: true),
         ]
+        let leaf = DigestRequest.Leaf(storageID: table.storageID, bounds: KeyBounds(range), proof: 3, size: 9, digest: .init(high: 1, low: 2))
         let write = InternodeMessage(.write, epoch: 0, body: WriteRequest(timeout: 5_000_000, mutation: mutation).bytes)
         let single = [
             message(.forward, ForwardedRequest(coordinator: NodeID(table.id), targets: [NodeID(table.id)], message: write)),
@@ -101,6 +104,8 @@ extension InternodeFuzz {
             message(.intent, IntentMessage.announce(sender: NodeID(table.id), time: 9, [(IntentOwner(session: 1, number: 2), [3, 4])])),
             message(.intent, IntentMessage.wait(IntentOwner(session: 1, number: 2), milliseconds: 100)),
             message(.intent, IntentMessage.writers(collection: 1)),
+            message(.read, DigestRequest(timeout: 5_000_000, now: 9, leaves: [leaf])),
+            message(.fragment, Fragment(message: 1, size: 9, offset: 2, content: [1, 2])),
             message(.repair, repair), message(.transfer, TransferMessage.fetch(movement: 7)),
             message(.orderedRead, OrderedReadRequest(storageID: table.storageID, index: 1, ranges: read.parts, tokens: [range])),
             message(.nearest, NearestRequest(storageID: table.storageID, index: 1, vector: [63, 128, 0, 0], limit: 3, now: 0)),
@@ -119,6 +124,9 @@ extension InternodeFuzz {
         var repair = RepairAnswer()
         repair.size = 5
         repair.unchanged = ranges.map { RepairedRange($0, by: 3) }
+        repair.marks = RepairAnswer.Marks(proof: 3, fullAt: 9)
+        var digests = DigestAnswer()
+        digests.verdicts = [.equal, .differs([TokenDigest(Token(9), hash: 1)]), .unknown]
         let file = StreamOffer.File(number: 3, size: 9, isDamaged: true, ranges: ranges)
         let offer = StreamOffer(session: 1, files: [file])
         let fetched = TransferMessage.fetched(movement: 7, isDone: true, TransferProgress())
@@ -130,6 +138,8 @@ extension InternodeFuzz {
             message(.writeAnswer, bytes: []), message(.failure, failure), message(.counterAnswer, outcome),
             message(.readAnswer, ReadAnswer(digest: ReadAnswer.Digest(high: 1, low: 2), data: data)),
             message(.readAnswer, ReadAnswer(digest: ReadAnswer.Digest(high: 1, low: 2), data: data, usage: ReadUsage())),
+            message(.readAnswer, digests), message(.streamAnswer, UnitList([TransferUnit(ranges: ranges, size: 9)])),
+            message(.fragmentAnswer, Fragment(message: 1, size: 9, offset: 2)),
             message(.repairAnswer, repair), message(.streamAnswer, offer), message(.transfer, fetched),
             message(.orderedReadAnswer, OrderedReadAnswer(.page)),
             message(.nearestAnswer, NearestAnswer(hits: [])),

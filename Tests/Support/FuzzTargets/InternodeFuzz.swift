@@ -35,6 +35,7 @@ enum InternodeFuzz {
         case .read where body.first == FoldListRequest.flag: read(body, as: FoldListRequest.self)
         case .read where body.first == KeyListRequest.flag: read(body, as: KeyListRequest.self)
         case .read where body.first == ReadListRequest.flag: read(body, as: ReadListRequest.self)
+        case .read where body.first == DigestRequest.flag: read(body, as: DigestRequest.self)
         case .read:
             read(body, as: ReadRequest.self)
             let isRow = body.withView { RowRequest(decoding: $0) != nil }
@@ -45,6 +46,7 @@ enum InternodeFuzz {
             read(body, as: FoldListAnswer.self)
             read(body, as: KeyListAnswer.self)
             read(body, as: ReadListAnswer.self)
+            read(body, as: DigestAnswer.self)
         case .orderedRead: read(body, as: OrderedReadRequest.self)
         case .orderedReadAnswer: read(body, as: OrderedReadAnswer.self)
         case .nearest: read(body, as: NearestRequest.self)
@@ -64,7 +66,10 @@ enum InternodeFuzz {
         case .repair: read(body, as: RepairMessage.self)
         case .repairAnswer: read(body, as: RepairAnswer.self)
         case .stream: read(body, as: StreamRequest.self)
-        case .streamAnswer: read(body, as: StreamOffer.self)
+        case .streamAnswer:
+            read(body, as: StreamOffer.self)
+            read(body, as: UnitList.self)
+        case .fragment, .fragmentAnswer: read(body, as: Fragment.self)
         case .lease: read(body, as: LeaseMessage.self)
         case .schemaTurn: read(body, as: SchemaTurnMessage.self)
         case .founding: read(body, as: FoundingMessage.self)

@@ -579,7 +579,7 @@ extension Setting {
                     "stream_throughput",
                     \.streamThroughput,
                     0...100_000,
-                    "The rate in MiB per second at which a joining or rebuilding node receives SSTables; 0 for no limit."
+                    "The rate in MiB per second at which this node streams SSTables and rows for joins, rebuilds and repairs; 0 for no limit."
                 ),
                 .size(
                     "disk_reserve",

@@ -58,6 +58,9 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     case intentAnswer = 51
     /// `SchemaTurnMessage`.
     case schemaTurn = 63
+    /// `Fragment`, and its acknowledgement.
+    case fragment = 64
+    case fragmentAnswer = 65
 
     /// Whether it is an answer with rows. Nobody needs its epoch, so its stamp is the replica's hybrid clock.
     package var carriesClock: Bool {

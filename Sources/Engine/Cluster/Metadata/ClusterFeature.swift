@@ -92,9 +92,14 @@ package enum ClusterFeature: String, Sendable {
     case insertionOrder = "collections that keep insertion order"
     case scanWindows = "windows of ids in the scans of replicas"
     case rowAddresses = "addresses of rows in postings"
+    case transferUnits = "streaming in units"
+    case fragments = "fragments of bulk messages"
+    case digestLists = "comparing many digests in one message"
+    case repairMarks = "marks of repaired files"
 
     package var level: FeatureLevel {
         switch self {
+        case .transferUnits, .fragments, .digestLists, .repairMarks: .fileTransfers
         case .historyDeltas: .majorities
         case .paxosSurveys, .mixedBatches, .turns: .majorities
         case .sharedRounds, .confirmations: .safeguards

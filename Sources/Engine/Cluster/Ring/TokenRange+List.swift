@@ -13,7 +13,7 @@ extension TokenRange {
     }
 
     /// What is left of the range without others, which are in order and apart from each other.
-    func without(_ others: [TokenRange]) -> [TokenRange] {
+    package func without(_ others: [TokenRange]) -> [TokenRange] {
         var left: [TokenRange] = []
         var first = first
         for other in others where other.last >= first && other.first <= last {

@@ -55,8 +55,16 @@ struct HintProgress: Sendable {
 final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's executor.
     /// So much earlier than they may some go, in nanoseconds: not each is worth a timer.
     private static let haste: UInt64 = 10_000_000
+    /// Requests of clients get a turn after so many hints.
+    private static let hintsInTurn: Int = 128
+    private static let burstTime: UInt64 = 100_000_000
+    /// The memory that a hint takes on its way, beside its mutation.
+    private static let overhead: Int = 512
 
     private let hints: [KeptHint]
+    private let flow: BulkFlow
+    /// Of the hints that are on their way, by their indices.
+    @ShardOwned private var tickets: [Int: BulkFlow.Ticket] = [:]
     private let node: NodeID
     /// Keeps what others are to have who are down.
     private let store: HintStore
@@ -68,7 +76,6 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
     private let acceptsAnyOwner: Bool
     private let done: @Sendable (HintProgress) -> Void
     @ShardOwned private var next = 0
-    @ShardOwned private var inFlight = 0
     /// Why no more are sent.
     @ShardOwned private var failure: String?
     /// Why one was passed over that is to be tried again later.
@@ -95,6 +102,7 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
         notice: @escaping @Sendable (String) -> Void,
         done: @escaping @Sendable (HintProgress) -> Void
     ) {
+        flow = BulkFlow(in: coordinator.messenger.bulk, windowMin: 64 << 10, initialWindow: 512 << 10)
         self.throughput = throughput
         self.acceptsAnyOwner = acceptsAnyOwner
         self.hints = hints
@@ -112,15 +120,17 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
         // A hint that nobody needs any more, as of a table that was dropped, is done within the call that sends it.
         guard !isSending else { return }
         isSending = true
-        while failure == nil, next < hints.count, inFlight < inFlightMax, mayGo(hints[next], shard) {
+        let turnEnd = next + Self.hintsInTurn
+        while failure == nil, next < min(hints.count, turnEnd), tickets.count < inFlightMax, let ticket = admit(hints[next], shard) {
             let index = next
             next += 1
-            inFlight += 1
+            tickets[index] = ticket
             missing.insert(index)
             deliver(index, shard)
         }
         isSending = false
-        guard inFlight == 0, !isOver, failure != nil || next == hints.count else { return }
+        if next == turnEnd, next < hints.count { shard.executor.yield { [self] in send(shard) } }
+        guard tickets.isEmpty, !isOver, failure != nil || next == hints.count else { return }
         isOver = true
         let left = Set(hints[next...].map(\.place)).union(missing.map { hints[$0].place })
         done(
@@ -150,7 +160,9 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
             guard restarts < Coordinator.restartsMax else { return finish(index, "the replicas of its rows keep changing", shard) }
             deliver(index, shard, restarts: restarts + 1)
         }
-        coordinator.deliver(mutation, to: others, owner: shard, in: view, onMoved: again) { [self] count, failure in
+        coordinator.deliver(mutation, to: others, owner: shard, in: view, onMoved: again, flow: flow) { [self] count, failure in
+            // A hint that nobody needs has made no round trip.
+            if failure == nil, others == [node], let ticket = tickets[index] { flow.noteAnswer(to: ticket) }
             // If all owners are given up, so are their rows.
             if acceptsAnyOwner, count > 0 || owners.allSatisfy({ view.node($0)?.isLost == true }) { return finish(index, nil, shard) }
             if let failure {
@@ -158,7 +170,7 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
                 // Rows that can't be read stay so until somebody mends their file, and other hints don't need them.
                 guard failure.reason == .corruption, !acceptsAnyOwner else { return finish(index, failure.text, shard) }
                 refusal = refusal ?? failure.text
-                inFlight -= 1
+                release(index)
                 return send(shard)
             }
             guard !away.isEmpty else { return finish(index, nil, shard) }
@@ -195,7 +207,7 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
 
     /// A hint is done with, or has failed and may be taken another time.
     private func finish(_ index: Int, _ failure: String?, _ shard: Shard) {
-        inFlight -= 1
+        release(index)
         if let failure {
             self.failure = self.failure ?? failure
         } else {
@@ -204,13 +216,17 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
         send(shard)
     }
 
-    /// Whether a hint may be sent now; if not, there is a timer for it.
-    private func mayGo(_ hint: KeptHint, _ shard: Shard) -> Bool {
-        guard throughput > 0 else { return true }
+    private func release(_ index: Int) { if let ticket = tickets.removeValue(forKey: index) { flow.release(ticket) } }
+
+    /// Nil if a hint must wait: for the window, or for the throttle, for which there is a timer then.
+    private func admit(_ hint: KeptHint, _ shard: Shard) -> BulkFlow.Ticket? {
         let now = coordinator.node.environment.clock.monotonicNanoseconds()
-        guard now + Self.haste < freeAt else {
-            freeAt = max(freeAt, now) + UInt64(Double(hint.mutation.count) / Double(throughput) * 1e9)
-            return true
+        guard throughput > 0, now + Self.haste < freeAt else {
+            guard let ticket = flow.admit(hint.mutation.count + Self.overhead) else { return nil }
+            // Answers come in bursts, a round trip apart, so the time between them is made up for.
+            let start = max(freeAt, now - min(now, tickets.isEmpty ? 0 : Self.burstTime))
+            if throughput > 0 { freeAt = start + UInt64(Double(hint.mutation.count) / Double(throughput) * 1e9) }
+            return ticket
         }
         if !isTimed {
             isTimed = true
@@ -219,7 +235,7 @@ final class HintDelivery: @unchecked Sendable {  // Owner: the first shard's exe
                 send(shard)
             }
         }
-        return false
+        return nil
     }
 
     /// Whether a hint that has failed may be taken another time. One that is too large, or malformed by this node's own

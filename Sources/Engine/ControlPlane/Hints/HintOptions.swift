@@ -19,8 +19,8 @@ package struct HintOptions: Sendable {
     package var segmentSize = 16 << 20
     /// The most that waits in memory to be written, in bytes: further hints are refused.
     package var queueSizeMax = 64 << 20
-    /// How many hints are on their way to a node at once.
-    package var inFlightMax = 32
+    /// The most hints that are on their way to a node at once. Mostly their `BulkWindow` is the limit.
+    package var inFlightMax = 8192
 
     package init() {}
 }

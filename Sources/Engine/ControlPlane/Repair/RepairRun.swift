@@ -6,12 +6,12 @@ internal import Model
 internal import Node
 import Synchronization
 
-/// Compares the replicas of ranges and gives each what it lacks: one range of one table after the other.
+/// Compares the replicas of ranges and gives each what it lacks. Several ranges share their round trips.
 ///
-///     begin     every replica says what it hasn't written to since an earlier repair
-///     compare   what is left of the range is read at ALL (`RangeTransfer`)
+///     begin     every replica says what it hasn't written to since an earlier repair, and which repair has marked its files
+///     compare   what is left of the range is compared with all replicas (`RangeTransfer`)
 ///     confirm   every replica has on its disk what it had when it was compared
-///     prove     every replica notes that the range is in sync as of the beginning
+///     prove     every replica notes that the range is in sync as of the beginning, and marks its files (`RepairMarks`)
 ///
 /// What doesn't come to the last step counts as compared, but not as proven: the next repair compares it anew, and no
 /// deletion is purged for it.
@@ -39,11 +39,23 @@ final class RepairRun: @unchecked Sendable {  // Owner: the member's control exe
 
     /// A part that is being compared and may be proven.
     private struct Attempt {
-        let message: RepairMessage
+        var message: RepairMessage
         let replicas: [NodeID]
         let view: ClusterView
     }
 
+    /// What is to be compared of a part.
+    private struct Comparison {
+        let part: Int
+        var scope: RepairScope?
+        /// Nil if nothing can be proven.
+        var attempt: Attempt?
+        /// The most bytes that a replica has there.
+        var size: Int = 0
+    }
+
+    /// So many parts begin together.
+    private static let batchSize = 32
     private static let tellAgain: UInt64 = 10_000_000_000
     private static let tellsMax = 30
     private static let cancelReason = "it was cancelled"
@@ -54,10 +66,16 @@ final class RepairRun: @unchecked Sendable {  // Owner: the member's control exe
     private let parts: [Part]
     private let begunAt: UInt64
     private var done: @Sendable (String?) -> Void = { _ in }
+    /// The first part that hasn't begun.
     @MemberOwned private var index = 0
-    /// Why the first part couldn't be compared that needs a damaged file, and the table of the last such part.
+    /// The parts of the batch that are being compared, and how many of its steps haven't ended.
+    @MemberOwned private var comparisons: [Int: Comparison] = [:]
+    @MemberOwned private var openCount = 0
+    /// How many parts of each table aren't done.
+    @MemberOwned private var partsLeft: [UUID: Int]
+    /// Why the first part couldn't be compared that needs a damaged file.
     @MemberOwned private var damage: String?
-    @MemberOwned private var damagedTable: UUID?
+    @MemberOwned private var failure: String?
     /// Whether it is to end before all is compared.
     @MemberOwned private(set) var isCancelled = false
     private let state: Mutex<State>
@@ -91,6 +109,7 @@ final class RepairRun: @unchecked Sendable {  // Owner: the member's control exe
             }
         }
         self.parts = parts
+        partsLeft = Dictionary(parts.map { ($0.table.id, 1) }, uniquingKeysWith: +)
         begunAt = member.node.environment.clock.monotonicNanoseconds()
         var state = State()
         state.progress.tablesTotal = Set(parts.map(\.table.id)).count
@@ -123,66 +142,77 @@ final class RepairRun: @unchecked Sendable {  // Owner: the member's control exe
 
     // MARK: Parts
 
-    /// Goes to the next part that there is something to do for.
+    /// Begins the next batch of parts.
     private func proceed() {
-        while index < parts.count {
-            guard !member.isStopped else { return done("this node is stopping") }
-            guard !isCancelled else { return done(Self.cancelReason) }
-            if begin(parts[index]) { return }
-            finishPart()
+        guard failure == nil, index < parts.count else { return done(failure ?? damage) }
+        guard !member.isStopped else { return done("this node is stopping") }
+        guard !isCancelled else { return done(Self.cancelReason) }
+        let batch = index..<min(index + (options.isGentle || options.isReadOnly ? 1 : Self.batchSize), parts.count)
+        index = batch.upperBound
+        let begun = Collected<[Comparison]>([])
+        let gate = Countdown<Never>(batch.count) { [self] _ in compare(begun.value.sorted { $0.part < $1.part }) }
+        for part in batch {
+            begin(part) { [self] comparison in
+                if let comparison { begun.change { $0.append(comparison) } } else { finish(part) }
+                gate.finish()
+            }
         }
-        done(damage)
     }
 
-    /// - Parameter isDone: false if it couldn't be compared.
-    private func finishPart(isDone: Bool = true) {
-        let table = parts[index].table.id
-        if !isDone { damagedTable = table }
-        index += 1
-        let isTableDone = index == parts.count || parts[index].table.id != table
+    /// Counts a part as compared.
+    private func finish(_ part: Int) {
+        let table = parts[part].table.id
+        partsLeft[table, default: 1] -= 1
+        let isTableDone = partsLeft[table] == 0
         state.withLock { state in
-            if let transfer = state.transfer { state.progress.add(transfer.progress) }
-            state.transfer = nil
-            if isDone { state.progress.rangesDone += 1 }
-            if isTableDone, damagedTable != table { state.progress.tablesDone += 1 }
+            state.progress.rangesDone += 1
+            if isTableDone { state.progress.tablesDone += 1 }
         }
     }
 
-    /// - Returns: false if there is nothing to compare.
-    private func begin(_ part: Part) -> Bool {
-        let view = member.coordinator.view
+    private func endStep() {
+        openCount -= 1
+        // Not within this call, since thousands of parts may have nothing to wait for.
+        if openCount == 0 { member.control.execute { [self] in proceed() } }
+    }
+
+    /// `done` gets nil if there is nothing to compare.
+    private func begin(_ index: Int, done: @escaping @Sendable (Comparison?) -> Void) {
+        let (part, view) = (parts[index], member.coordinator.view)
         guard member.node.schema.table(storageID: part.table.storageID) != nil,
             let sets = view.placement(of: part.table.keyspace)?.map.ranges(in: part.range).map(\.replicas)
-        else { return false }
+        else { return done(nil) }
         // While a range moves, or some replicas are left out, nobody can say that all have the same.
-        guard sets.count == 1, sets[0].pending.isEmpty, options.among == nil else {
-            compare(part, [part.range], nil)
-            return true
-        }
+        guard sets.count == 1, sets[0].pending.isEmpty, options.among == nil else { return done(Comparison(part: index)) }
         let now = member.node.environment.clock.microsecondsSinceEpoch()
-        let message = RepairMessage(
+        let marks = member.node.isEnabled(.repairMarks) && !options.isReadOnly
+        let timeouts = member.coordinator.options
+        var message = RepairMessage(
             .begin,
-            repair: member.node.environment.random.next(),
-            timeout: member.coordinator.options.writeTimeout / 1000,
+            repair: member.node.environment.random.next() | 1,
+            // Replicas flush before they mark.
+            timeout: max(timeouts.writeTimeout, marks ? timeouts.rangeTimeout : 0) / 1000,
             table: part.table,
             range: part.range,
             begun: now,
             settled: min(now, member.gossip.settledTime(view))
         )
+        if marks { message.fullAt = 0 }
         guard sets[0].natural.count > 1 else {
             // There is nobody to compare with.
             member.repairs.note(message)
-            return false
+            return done(nil)
         }
         let attempt = Attempt(message: message, replicas: sets[0].natural, view: view)
         tell(.begin, attempt) { [self] answers in
             // Who didn't answer may still be read from, or the comparison says what is wrong.
-            guard answers.count == attempt.replicas.count else { return compare(part, [part.range], nil) }
+            guard answers.count == attempt.replicas.count else { return done(Comparison(part: index)) }
             let all = attempt.replicas.compactMap { answers[$0] }
-            let ranges = options.isFull ? [part.range] : RepairScope.ranges(of: part.range, all)
-            ranges.isEmpty ? confirm(attempt) : compare(part, ranges, attempt)
+            let scope = RepairScope(of: part.range, all, isFull: options.isFull, now: now)
+            var attempt = attempt
+            attempt.message.fullAt = scope.fullAt
+            done(Comparison(part: index, scope: scope, attempt: attempt, size: all.map(\.size).max() ?? 0))
         }
-        return true
     }
 
     /// Tells the replicas of a step; `done` is called with the answers of those who did it, on the control executor.
@@ -193,74 +223,105 @@ final class RepairRun: @unchecked Sendable {  // Owner: the member's control exe
     ) {
         let (control, coordinator) = (member.control, member.coordinator)
         let message = attempt.message.with(step)
-        let timeout = coordinator.options.writeTimeout
+        let timeout = message.timeout * 1000
         let owner = coordinator.node.shards[0]
         coordinator.messenger.ask(attempt.replicas, message, in: attempt.view, owner: owner, timeout: timeout) { answers in
             control.execute { done(answers) }
         }
     }
 
-    /// - Parameter attempt: nil if nothing can be proven.
-    private func compare(_ part: Part, _ ranges: [TokenRange], _ attempt: Attempt?) {
+    private func compare(_ batch: [Comparison]) {
         // While the replicas were asked for what has changed it may have been cancelled.
         guard !isCancelled else { return done(Self.cancelReason) }
-        guard !options.isReadOnly else { return verify(part, ranges, attempt) }
-        let purpose = TransferPlan.Purpose.repair(part.table, ranges, among: options.among)
-        let transfer = RangeTransfer(purpose, member, isGentle: options.isGentle, hasMetDamage: damage != nil)
+        openCount = 1
+        defer { endStep() }
+        var targets: [TransferPlan.RepairTarget] = []
+        for comparison in batch {
+            let part = parts[comparison.part]
+            let ranges = comparison.scope?.ranges ?? [part.range]
+            if ranges.isEmpty {
+                confirm(comparison)
+            } else if options.isReadOnly {
+                verify(comparison, ranges)
+            } else {
+                let density = Double(comparison.size) / part.range.fraction
+                comparisons[comparison.part] = comparison
+                targets.append(.init(index: comparison.part, table: part.table, ranges: ranges, proof: comparison.scope?.proof, density: density))
+            }
+        }
+        if !targets.isEmpty { transfer(targets) }
+    }
+
+    private func transfer(_ targets: [TransferPlan.RepairTarget]) {
+        let purpose = TransferPlan.Purpose.repair(targets, among: options.among)
+        let transfer = RangeTransfer(purpose, member, isGentle: options.isGentle, hasMetDamage: damage != nil) { [self] part in
+            member.control.execute { [self] in comparisons.removeValue(forKey: part).map(confirm) }
+        }
         state.withLock { $0.transfer = transfer }
-        transfer.start { [self] failure in
+        openCount += 1
+        transfer.start { [self] reason in
             member.control.execute { [self] in
-                guard let failure else {
-                    guard let attempt else { return next() }
-                    return confirm(attempt)
+                state.withLock { state in
+                    state.progress.add(transfer.progress)
+                    state.transfer = nil
                 }
-                guard !isCancelled, transfer.isOnlyDamaged else { return done(isCancelled ? Self.cancelReason : failure) }
-                // It may stay so for days, in which all else would drift apart.
-                damage = damage ?? failure
-                next(isDone: false)
+                // Those of a keyspace that was dropped meanwhile had nothing to compare.
+                if reason == nil { for part in comparisons.keys.sorted() { finish(part) } }
+                comparisons = [:]
+                if let reason, !isCancelled, transfer.isOnlyDamaged {
+                    // It may stay so for days, in which all else would drift apart.
+                    damage = damage ?? reason
+                } else if let reason {
+                    failure = isCancelled ? Self.cancelReason : reason
+                }
+                endStep()
             }
         }
     }
 
-    private func verify(_ part: Part, _ ranges: [TokenRange], _ attempt: Attempt?) {
+    private func verify(_ comparison: Comparison, _ ranges: [TokenRange]) {
+        openCount += 1
         Task(executorPreference: member.control) { [self] in
-            guard let attempt, attempt.replicas.contains(member.id) else { return next(isDone: false) }
+            defer { endStep() }
+            guard let attempt = comparison.attempt, attempt.replicas.contains(member.id) else { return }
             // All are compared at once. Between two pairs, this node could get a tombstone that the first peer still lacks.
-            let others = attempt.replicas.filter { $0 != member.id }
+            let (table, others) = (parts[comparison.part].table, attempt.replicas.filter { $0 != member.id })
             for range in ranges {
-                guard !isCancelled, await member.areRows(of: part.table, in: range, containedIn: others, isMutual: true) else {
-                    return next(isDone: false)
-                }
+                guard !isCancelled, await member.areRows(of: table, in: range, containedIn: others, isMutual: true) else { return }
             }
-            confirm(attempt)
+            confirm(comparison)
         }
-    }
-
-    private func next(isDone: Bool = true) {
-        finishPart(isDone: isDone)
-        proceed()
     }
 
     // MARK: Proofs
 
-    private func confirm(_ attempt: Attempt) {
+    private func confirm(_ comparison: Comparison) {
         // Who owns the range now must be who was compared.
-        guard member.coordinator.view.placementEpoch == attempt.view.placementEpoch else { return next() }
+        guard let attempt = comparison.attempt, member.coordinator.view.placementEpoch == attempt.view.placementEpoch else {
+            return finish(comparison.part)
+        }
+        openCount += 1
+        let next = { @Sendable [self] in
+            finish(comparison.part)
+            endStep()
+        }
         tell(.confirm, attempt) { [self] answers in
-            if answers.count == attempt.replicas.count {
-                member.repairs.note(attempt.message)
-                member.proofs.note(attempt.message, member)
-                member.absences.note(attempt.message, member)
-                prove(attempt, attempt.replicas, tells: 1)
-            }
+            guard answers.count == attempt.replicas.count else { return next() }
+            member.repairs.note(attempt.message)
+            member.proofs.note(attempt.message, member)
+            member.absences.note(attempt.message, member)
+            // A repair that follows at once must find the same marks on all replicas.
+            guard attempt.message.fullAt == nil else { return prove(attempt, attempt.replicas, tells: 1, then: next) }
+            prove(attempt, attempt.replicas, tells: 1)
             next()
         }
     }
 
     /// Tells all replicas of a proof; those that don't answer, again and again for some minutes. Who never hears of it
     /// keeps its deletions until the next one.
-    private func prove(_ attempt: Attempt, _ replicas: [NodeID], tells: Int) {
+    private func prove(_ attempt: Attempt, _ replicas: [NodeID], tells: Int, then next: @escaping @Sendable () -> Void = {}) {
         tell(.prove, Attempt(message: attempt.message, replicas: replicas, view: attempt.view)) { [self] answers in
+            next()
             let missing = replicas.filter { answers[$0] == nil }
             let isOutdated = member.coordinator.view.placementEpoch != attempt.view.placementEpoch
             guard !missing.isEmpty, !isOutdated, tells < Self.tellsMax, !member.isStopped else { return }
@@ -277,5 +338,6 @@ extension TransferProgress {
         repairedBytes += part.repairedBytes
         comparedBytes += part.comparedBytes
         stretches += part.stretches
+        scanBytes += part.scanBytes
     }
 }

@@ -57,12 +57,13 @@ extension ClusterMember {
     /// Writes this node's rows of some ranges to all their replicas, with their original timestamps.
     func sendRows(of table: TableSchema, in ranges: [TokenRange]) async throws {
         let view = coordinator.view
+        let flow = BulkFlow(in: coordinator.messenger.bulk, windowMin: 1)
         for part in ranges.flatMap({ view.placement(of: table.keyspace)?.map.ranges(in: $0) ?? [] }) {
             let replicas = (part.replicas.natural + part.replicas.pending).filter { $0 != id }
             var last: [UInt8]?
             while !replicas.isEmpty, let page = try await page(of: table, in: part.range, after: last, rowsMax: 500) {
                 let (count, failure): (Int, RequestFailure?) = await completion { done in
-                    coordinator.deliver(page.mutation, to: replicas, owner: node.shards[0]) { done(($0, $1)) }
+                    coordinator.deliver(page.mutation, to: replicas, owner: node.shards[0], flow: flow) { done(($0, $1)) }
                 }
                 guard count == replicas.count else { throw failure ?? RequestFailure(.unknown, "a replica does not respond") }
                 guard coordinator.view.placementEpoch == view.placementEpoch else {
@@ -76,9 +77,8 @@ extension ClusterMember {
     }
 
     func throttle(_ byteCount: Int) async {
-        let rate = coordinator.options.streamThroughput
-        let pause = rate > 0 ? UInt64(byteCount * 1_000_000_000 / rate) : 0
-        await control.pause(nanoseconds: pause)
+        coordinator.messenger.bulk.charge(byteCount, at: coordinator.options.streamThroughput)
+        await control.pause(nanoseconds: coordinator.messenger.bulk.delay ?? 0)
     }
 
     /// Whether other nodes have each of this node's entries in a range, or something newer. False if that cannot be told.

@@ -15,7 +15,22 @@ struct TransferPlan: Sendable {
         /// This node gets the rows that it owns: of a keyspace, or of all; from some nodes only, if that is wished.
         case rebuild(keyspace: String?, among: Set<NodeID>? = nil)
         /// Nobody gets rows: all replicas are read, or those among some nodes, and what one of them lacks is repaired.
-        case repair(TableSchema, [TokenRange], among: Set<NodeID>? = nil)
+        case repair([RepairTarget], among: Set<NodeID>? = nil)
+    }
+
+    /// A range of a table that a repair compares.
+    struct RepairTarget: Sendable {
+        /// Its place among the targets.
+        let index: Int
+        let table: TableSchema
+        let ranges: [TokenRange]
+        /// `RepairScope.proof`.
+        var proof: UInt64?
+        /// The bytes that a replica would have on the whole ring, if it had as many everywhere; 0 if that is unknown.
+        var density: Double = 0
+
+        /// The part of the ring in which a replica has about so many bytes.
+        func fraction(ofBytes count: Int) -> Double { density > 0 ? Double(count) / density : 1 }
     }
 
     struct Part: Sendable {
@@ -37,6 +52,9 @@ struct TransferPlan: Sendable {
         let unsure: [NodeID]
         /// Whether this node owns the rows already, so that it only compares them.
         let isOwned: Bool
+        /// The tokens that wait for SSTables, in order.
+        let awaited: [TokenRange]
+        let target: RepairTarget?
     }
 
     /// A table whose rows are on their way.
@@ -49,6 +67,7 @@ struct TransferPlan: Sendable {
         var paxosTables: [TableSchema] = []
         /// Stands for the table in the notes, if these are the states of several placements.
         var groupID: UUID?
+        var target: RepairTarget?
     }
 
     /// The tables whose states are read together.
@@ -96,7 +115,7 @@ struct TransferPlan: Sendable {
     }
 
     private(set) var parts: [Part] = []
-    private(set) var copies: [SSTableFetch.Job] = []
+    private(set) var copies: [FileCopy.Job] = []
     /// The keyspaces of which a node that is lost had rows that nobody else has.
     private(set) var lost: Set<String> = []
     /// The tracked keyspaces of which this node gets ranges, sorted.
@@ -120,7 +139,10 @@ struct TransferPlan: Sendable {
         for source in sources {
             guard let goal = goals[source.placement.map.strategy] else { continue }
             let wanted = add(source, goal, purpose, view, notes)
-            copies += Self.copies(of: wanted, source, purpose, member, view)
+            guard !wanted.isEmpty else { continue }
+            let isRebuild = if case .rebuild = purpose { true } else { false }
+            let map = source.placement.map
+            copies.append(FileCopy.Job(table: source.table, keyspace: source.keyspace, wanted: wanted, map: map, prefersOwnDataCenter: !isRebuild))
         }
         let open = parts.filter { $0.table.id == OpenWriteStore.table.id }
         tracked = Set(open.flatMap(\.paxosTables).map(\.keyspace)).sorted()
@@ -131,10 +153,11 @@ struct TransferPlan: Sendable {
         var tables = schema.tables
         switch purpose {
         case .gain, .replicate, .rebuild: tables.removeAll { !purpose.concerns($0.keyspace) }
-        case .repair(let table, _, _):
-            return view.placement(of: table.keyspace).map {
-                [Source(table: table, keyspace: table.keyspace, placement: $0)]
-            } ?? []
+        case .repair(let targets, _):
+            return targets.compactMap { target in
+                let keyspace = target.table.keyspace
+                return view.placement(of: keyspace).map { Source(table: target.table, keyspace: keyspace, placement: $0, target: target) }
+            }
         }
         return tables.compactMap { table in
             view.placement(of: table.keyspace).map {
@@ -176,7 +199,7 @@ struct TransferPlan: Sendable {
             return delta.ranges.filter { !$0.replicas.natural.isEmpty && delta.receivers(of: $0.replicas).contains(view.local) }
                 .map(\.range)
         case .rebuild: return map.ranges(of: view.local)
-        case .repair(_, let ranges, _): return ranges
+        case .repair: return []
         }
     }
 
@@ -194,7 +217,7 @@ struct TransferPlan: Sendable {
         let isPaxos = !source.paxosTables.isEmpty
         let among = purpose.among
         var wanted: [CopyPlan.Wanted] = []
-        for part in goal.ranges.flatMap({ source.placement.map.ranges(in: $0) }) {
+        for part in (source.target?.ranges ?? goal.ranges).flatMap({ source.placement.map.ranges(in: $0) }) {
             let owners = part.replicas.natural.filter { !gone.contains($0) && among?.contains($0) ?? true }
             // Where nobody is left of those who are to be asked, the read says so.
             guard !owners.isEmpty || among != nil else {
@@ -206,6 +229,13 @@ struct TransferPlan: Sendable {
             let isOwned = goal.delta != nil && owners.contains(view.local) && !isPaxos
             // A replica that no longer counts afterwards may have the only copy of a write.
             let needsAll = goal.delta.map { !$0.onlyGrows(part.replicas) } ?? false
+            let others = owners.filter { $0 != view.local }
+            var awaited: [TokenRange] = []
+            if let notes, !isPaxos, !source.hasViews, !isOwned, !others.isEmpty {
+                // Where a damaged one has kept some from coming, the others aren't fetched anew, nor for rows that have come since.
+                awaited = notes.rest(of: part.range, subject).flatMap { notes.uncopied(of: $0, subject) }
+                wanted += awaited.map { CopyPlan.Wanted($0, sources: others) }
+            }
             parts.append(
                 Part(
                     table: source.table,
@@ -217,13 +247,11 @@ struct TransferPlan: Sendable {
                     displaced: Self.oneEach(displaced, view),
                     paxosTables: source.paxosTables,
                     unsure: unsure,
-                    isOwned: isOwned
+                    isOwned: isOwned,
+                    awaited: awaited,
+                    target: source.target
                 )
             )
-            guard let notes, !isPaxos, !source.hasViews, !isOwned else { continue }
-            // Where a damaged one has kept some from coming, the others aren't fetched anew, nor for rows that have come since.
-            let missing = notes.rest(of: part.range, subject).flatMap { notes.uncopied(of: $0, subject) }
-            wanted += missing.map { CopyPlan.Wanted($0, sources: owners) }
         }
         return wanted
     }
@@ -232,28 +260,6 @@ struct TransferPlan: Sendable {
     private static func oneEach(_ ids: [NodeID], _ view: ClusterView) -> [NodeID] {
         var centers: Set<String> = []
         return ids.filter { centers.insert(view.dataCenter(of: $0) ?? "").inserted }
-    }
-
-    /// From whom SSTables come: who gains ranges asks its neighbors first, and a data center that is rebuilt the others.
-    private static func copies(
-        of wanted: [CopyPlan.Wanted],
-        _ source: Source,
-        _ purpose: Purpose,
-        _ member: any MemberContext,
-        _ view: ClusterView
-    ) -> [SSTableFetch.Job] {
-        var prefersOwn = true
-        if case .rebuild = purpose { prefersOwn = false }
-        let alive = wanted.map { part in
-            CopyPlan.Wanted(
-                part.range,
-                sources: part.sources.filter { $0 != view.local && member.coordinator.peers.isAlive($0) }
-            )
-        }
-        let parts = CopyPlan.parts(of: alive, in: source.placement.map) { id in
-            (view.node(id)?.location.dataCenter == view.localDataCenter) == prefersOwn
-        }
-        return parts.map { SSTableFetch.Job(table: source.table, keyspace: source.keyspace, part: $0) }
     }
 }
 
@@ -273,7 +279,7 @@ extension TransferPlan.Purpose {
         case .gain: true
         case .replicate(let change): change.keyspace == keyspace
         case .rebuild(let wanted, _): wanted ?? keyspace == keyspace
-        case .repair(let table, _, _): table.keyspace == keyspace
+        case .repair(let targets, _): targets.contains { $0.table.keyspace == keyspace }
         }
     }
 
@@ -289,7 +295,7 @@ extension TransferPlan.Purpose {
         switch self {
         case .gain, .replicate: nil
         case .rebuild(_, let nodes): nodes
-        case .repair(_, _, let nodes): nodes
+        case .repair(_, let nodes): nodes
         }
     }
 

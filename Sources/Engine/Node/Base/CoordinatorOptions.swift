@@ -15,8 +15,10 @@ package struct CoordinatorOptions: Sendable {
     package var speculationBudget = 10
     /// How many requests of one shard may wait for other nodes: more are refused before anything is done.
     package var inFlightMax = 16_384
-    /// The most bytes a second at which SSTables of other nodes are taken over; 0 for no bound.
+    /// The most bytes a second that this node's transfers and repairs move; 0 for no bound.
     package var streamThroughput = 0
+    /// The bytes of a fragment of a large bulk message, and of a leaf of a comparison. A piece of a file has twice as many.
+    package var bulkPieceSize: Int = 128 << 10
     /// The most bytes of an answer to another node, with its header.
     package var answerSizeMax = InternodeFrame.payloadMax
 

@@ -80,7 +80,7 @@ extension NodeContext {
     /// The flushes and compactions that run, and how the shards take writes.
     package var tasks: BackgroundTasks { files.tasks }
 
-    func isEnabled(_ feature: ClusterFeature) -> Bool { featureLevel >= feature.level }
+    package func isEnabled(_ feature: ClusterFeature) -> Bool { featureLevel >= feature.level }
 
     func publish(_ view: LatestView, _ control: any ClusterControl) {
         cluster = (view, control)

@@ -24,6 +24,10 @@ package struct NodeOptions: Sendable {
     package var answerSpaceMax = 512 << 20
     /// The bytes that the node may use in all; nil without a limit.
     package var memory: Int?
+    /// The least bytes of a unit that this node sends to another (`UnitPlan`).
+    package var unitSizeMin: Int = 4 << 20
+    /// A range of a table with fewer bytes gets no `RepairMarks`, since its comparison costs less than they do.
+    package var markedSizeMin: Int = 128 << 10
     /// The bytes of edits after which the manifest is written anew.
     package var manifestRewriteSize = 4 << 20
     /// Whether the folder is used without its server, as by the shell and the import: then nothing is heard of its cluster.

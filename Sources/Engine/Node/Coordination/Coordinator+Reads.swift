@@ -18,6 +18,7 @@ extension Coordinator {
     ///   - lost: of a transfer or repair, those that are down for good. They aren't asked, and where fewer others own the rows
     ///     than `level` asks for, all of them are enough. Nil for clients' reads, which write to
     ///     replicas what they lack unless the table says otherwise (`read_repair`).
+    ///   - flow: that of a transfer or repair.
     package func read(
         _ request: ReadRequest,
         of table: TableSchema,
@@ -29,6 +30,7 @@ extension Coordinator {
         needed: [NodeID] = [],
         lost: [NodeID]? = nil,
         preference: ReplicaPreference? = nil,
+        flow: BulkFlow? = nil,
         restarts: Int = 0,
         completion: @escaping @Sendable (Result<MergedAnswers, ReadRefusal>) -> Void
     ) {
@@ -67,6 +69,7 @@ extension Coordinator {
                 needed: needed,
                 lost: lost,
                 preference: preference,
+                flow: flow,
                 restarts: restarts + 1,
                 completion: completion
             )
@@ -81,7 +84,7 @@ extension Coordinator {
         }
         // A preferred replica may be far away, and would then be slower than the table's usual reads.
         let patience = preference == nil ? 0 : request.timeout * 1000 / 2
-        ReadDriver(
+        let driver = ReadDriver(
             operation: ReadOperation(rule, candidates: candidates, comparesDigests: stretch.conditions.isEmpty, needed: needed),
             request: stretch,
             table: table,
@@ -93,7 +96,30 @@ extension Coordinator {
             restart: restarts < Self.restartsMax ? restart : nil,
             isForClient: lost == nil,
             completion: finish
-        ).start(patience: patience)
+        )
+        driver.flow = flow
+        driver.start(patience: patience)
+    }
+
+    /// The nodes that `read` would ask first for a transfer or repair; nil if too few are up. On the first shard.
+    package func firstAsked(
+        for token: Token,
+        in keyspace: String,
+        _ level: Consistency,
+        under view: ClusterView,
+        among: Set<NodeID>?,
+        needed: [NodeID],
+        lost: [NodeID]
+    ) -> [NodeID]? {
+        guard let placement = view.placement(of: keyspace) else { return nil }
+        var candidates = replicas(of: token, placement, in: view, statistics[0])
+        let rule = confine(&candidates, placement, level, view, among: among, needed: needed, lost: lost)
+        var operation = ReadOperation(rule, candidates: candidates, needed: needed)
+        let asked = operation.start().compactMap { action -> NodeID? in
+            if case .read(let id, _) = action { id } else { nil }
+        }
+        return asked.isEmpty || !needed.allSatisfy(asked.contains) || !rule.isMet(by: asked.map { view.dataCenter(of: $0) ?? "" })
+            ? nil : asked
     }
 
     /// After so many nanoseconds, a replica's answer to a read is overdue.

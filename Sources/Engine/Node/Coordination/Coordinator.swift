@@ -176,6 +176,7 @@ package final class Coordinator: Sendable {
         patience: UInt64? = nil,
         in view: ClusterView? = nil,
         onMoved: (@Sendable () -> Void)? = nil,
+        flow: BulkFlow? = nil,
         done: @escaping @Sendable (Int, RequestFailure?) -> Void
     ) {
         owner.run { [self] _ in
@@ -188,6 +189,7 @@ package final class Coordinator: Sendable {
                 patience: patience,
                 in: view,
                 onMoved: onMoved,
+                flow: flow,
                 done: done
             ).start()
         }

@@ -21,6 +21,7 @@ final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
     private let view: ClusterView?
     /// Chooses them anew.
     private let onMoved: (@Sendable () -> Void)?
+    private let flow: BulkFlow?
     @ShardOwned private var isLate = false
     private let coordinator: Coordinator
     private let requests: PendingRequests
@@ -37,8 +38,10 @@ final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
         patience: UInt64? = nil,
         in view: ClusterView? = nil,
         onMoved: (@Sendable () -> Void)? = nil,
+        flow: BulkFlow? = nil,
         done: @escaping @Sendable (Int, RequestFailure?) -> Void
     ) {
+        self.flow = flow
         self.patience = patience
         self.view = view
         self.onMoved = onMoved
@@ -54,7 +57,10 @@ final class Delivery: @unchecked Sendable {  // Owner: the shard's executor.
         guard !isOver else { return }
         guard !missing.isEmpty else { return end() }
         let view = view ?? coordinator.view
-        number = requests.add(timeout: coordinator.options.writeTimeout, slow: patience) { [self] event in
+        var timeout = coordinator.options.writeTimeout
+        // Without fragments, nothing shows that a large message is moving. So it gets the time of a link of 2 Mbit/s.
+        if flow != nil, !coordinator.node.isEnabled(.fragments) { timeout += UInt64(mutation.count) * 4000 }
+        number = requests.add(timeout: timeout, slow: patience, flow: flow) { [self] event in
             switch event {
             case .slow:
                 isLate = true

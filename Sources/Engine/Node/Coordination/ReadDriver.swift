@@ -24,6 +24,8 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private let restart: (@Sendable () -> Void)?
     /// Whether the table may say that replicas don't get what they lack. Transfers and repairs rely on it that they do.
     private let isForClient: Bool
+    /// Set for a stretch of a transfer or repair.
+    @ShardOwned var flow: BulkFlow?
     @ShardOwned private var hasRestarted = false
     @ShardOwned private var number: UInt64 = 0
     @ShardOwned private var answers: [(id: NodeID, data: ReadAnswer.Data)] = []
@@ -73,7 +75,8 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
             let delay = statistics.begin(table)
             number = requests.add(
                 timeout: request.timeout * 1000,
-                slow: operation.canSpeculate ? delay.map { max($0, patience) } : nil
+                slow: operation.canSpeculate ? delay.map { max($0, patience) } : nil,
+                flow: flow
             ) { [self] in hear($0) }
         }
         perform(actions)
@@ -229,6 +232,7 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
             completion(result.map { merged in cut.map { merged.ending(at: $0) } ?? merged })
         }
         driver.usages = usages
+        driver.flow = flow
         driver.isCut = cut != nil
         driver.start()
     }
@@ -256,7 +260,7 @@ final class ReadDriver: @unchecked Sendable {  // Owner: the shard's executor.
     private func read(_ id: NodeID, _ digest: Bool) {
         let now = statistics.now
         // Who is asked later has less time.
-        var request = request.after(now - startedAt)
+        var request = flow == nil ? request.after(now - startedAt) : request
         request.wantsDigest = digest
         guard id == view.local else {
             asked.append((id, now))

@@ -31,6 +31,42 @@ extension Messenger {
         round.ask(Question.kinds.request, question.bytes, timeout: timeout)
     }
 
+    /// Sends one bulk request, and calls `done` on the first shard with the body of its answer.
+    ///
+    /// - Parameter timeout: in nanoseconds since the flow's last progress.
+    package func ask(
+        _ id: NodeID,
+        _ kinds: (request: MessageKind, reply: MessageKind),
+        _ body: [UInt8],
+        in view: ClusterView,
+        flow: BulkFlow,
+        timeout: UInt64,
+        done: @escaping @Sendable (Result<[UInt8], RequestFailure>) -> Void
+    ) {
+        node.shards[0].run { [self] _ in
+            let (requests, number) = (pending[0], Collected<UInt64>(0))
+            let added = requests.add(timeout: timeout, flow: flow) { [self] event in
+                let result: Result<[UInt8], RequestFailure>
+                switch event {
+                case .slow: return
+                case .unreachable(let other):
+                    guard other == id else { return }
+                    result = .failure(.unreachable)
+                case .timeout:
+                    peers.noteSilent(id)
+                    result = .failure(RequestFailure(.timeout, "it doesn't answer"))
+                case .answer(let message, let address):
+                    guard view.node(at: address) == id else { return }
+                    result = message.kind == kinds.reply ? .success(message.body) : .failure(RequestFailure(answer: message))
+                }
+                requests.remove(number.value)
+                done(result)
+            }
+            number.change { $0 = added }
+            send(InternodeMessage(kinds.request, request: added, epoch: view.epoch, body: body), to: id, view)
+        }
+    }
+
     /// Asks one node for a clock. `done` gets nil if it does not answer in time.
     ///
     /// - Parameter timeout: in nanoseconds.

@@ -17,6 +17,8 @@ package final class Messenger: Sendable {
     let peers: PeerHealth
     let network: any Network
     package let pending: [PendingRequests]
+    package let bulk: BulkSpace
+    private let fragments: Fragments
     let liveOptions: LiveCoordinatorOptions
     /// Takes the messages that aren't requests of clients' data: gossip, the metadata log.
     private let control: Receiver
@@ -46,6 +48,8 @@ package final class Messenger: Sendable {
         self.network = network
         self.control = control
         self.catchUp = catchUp
+        bulk = BulkSpace(node)
+        fragments = Fragments(node, network, fragmentSize: options.bulkPieceSize)
         liveOptions = LiveCoordinatorOptions(options)
         peers = PeerHealth(view, clock: node.environment.clock)
         replica = ReplicaService(node, writeTimeout: options.writeTimeout, serveOther: serveOther)
@@ -128,7 +132,26 @@ package final class Messenger: Sendable {
     private func send(_ message: InternodeMessage, to address: NodeAddress) {
         var writer = ByteWriter(capacity: InternodeMessage.headerSize + message.body.count)
         message.append(to: &writer)
-        network.send(writer.view, to: address)
+        transmit(writer.view, request: message.request, to: address)
+    }
+
+    /// Bulk requests and their answers take a way of their own. Short ones other than writes would only wait there.
+    private func transmit(_ message: ByteView, request: UInt64, to address: NodeAddress) {
+        guard PendingRequests.isBulk(request), message.count > 1024 || message[1] == MessageKind.write.rawValue else {
+            return network.send(message, to: address)
+        }
+        guard fragments.isLarge(message.count), node.isEnabled(.fragments) else { return network.sendBulk(message, to: address) }
+        fragments.send(message.array, request: request, to: address)
+    }
+
+    private func receiveFragment(_ message: InternodeMessage, from address: NodeAddress) {
+        guard let fragment = try? Fragment(decoding: message.body) else { return }
+        // The request is this node's if it sends a request's fragments or gets an answer's. Else no request has the number.
+        if case let index = PendingRequests.shard(of: message.request), index < node.shards.count {
+            node.shards[index].run { [self, number = message.request] _ in pending[index].noteProgress(of: number) }
+        }
+        guard message.kind == .fragment else { return fragments.receive(acknowledgement: fragment) }
+        fragments.receive(fragment, request: message.request, from: address)?.withView { receive($0, from: address) }
     }
 
     private func receive(_ bytes: ByteView, from address: NodeAddress) {
@@ -165,6 +188,7 @@ package final class Messenger: Sendable {
             guard let request = try? ForwardedRequest(decoding: message.body) else { return }
             if serves(request.message.epoch) { return serve(request, from: address, isAtEpoch: true) }
             catchUp(request.message.epoch, address) { [self] in serve(request, from: address, isAtEpoch: $0) }
+        case .fragment, .fragmentAnswer: receiveFragment(message, from: address)
         case .report: serve(message, from: address)
         // This node's own control executor may hang too.
         case .lease where message.body.first == LeaseMessage.Kind.fitness.rawValue:
@@ -203,7 +227,7 @@ package final class Messenger: Sendable {
         guard replica.answer(request, under: header.epoch, to: &answer), answer.count <= options.answerSizeMax else {
             return false
         }
-        network.send(answer.view, to: address)
+        transmit(answer.view, request: header.request, to: address)
         return true
     }
 
@@ -219,7 +243,7 @@ package final class Messenger: Sendable {
                 var writer = ByteWriter(capacity: 256 + (reply.data?.mutation.count ?? 0))
                 clockHeader(.readAnswer, request: header.request).append(to: &writer)
                 reply.append(to: &writer)
-                guard writer.count > options.answerSizeMax else { return network.send(writer.view, to: address) }
+                guard writer.count > options.answerSizeMax else { return transmit(writer.view, request: header.request, to: address) }
                 // The refusal names the request's table.
                 let whole = InternodeMessage(.read, request: header.request, epoch: header.epoch, body: read.bytes)
                 answer(whole, from: address, under: header.epoch, .readAnswer, reply.bytes)

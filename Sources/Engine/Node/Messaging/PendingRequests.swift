@@ -29,7 +29,7 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
 
     private struct Entry {
         let number: UInt64
-        let deadline: UInt64
+        var deadline: UInt64
         let handler: Handler
         /// Whether the client has its answer.
         var isLingering = false
@@ -42,6 +42,8 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
     /// How long it takes until who is slow hears of it once more.
     private static let reminderNanoseconds: UInt64 = 50_000_000
     private static let shardBits: UInt64 = 16
+    /// Set in the number of a bulk request, so that its answer travels as bulk data too. No release sets it otherwise.
+    private static let bulkBit: UInt64 = 1 << 63
 
     private let shard: Int
     private let executor: any Executor
@@ -52,6 +54,8 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
     /// count of places is a power of two, and at most half of them are taken.
     @ShardOwned private var entries = [Entry?](repeating: nil, count: 64)
     @ShardOwned private var entryCount = 0
+    /// The flows of the bulk requests, and their timeouts, by number.
+    @ShardOwned private var bulk: [UInt64: (flow: BulkFlow, timeout: UInt64)] = [:]
     /// The last number without its shard.
     @ShardOwned private var lastNumber: UInt64
     /// When the timer for deadlines is due; `.max` without one.
@@ -87,8 +91,10 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
     /// The shard that a request's number names.
     static func shard(of number: UInt64) -> Int { Int(number & ((1 << shardBits) - 1)) }
 
-    /// How many requests wait, but for those that linger.
-    var count: Int { entryCount - lingeringCount }
+    static func isBulk(_ number: UInt64) -> Bool { number & bulkBit != 0 }
+
+    /// How many requests wait, but for those that linger and for bulk requests, which have their windows.
+    var count: Int { entryCount - lingeringCount - bulk.count }
 
     // MARK: Places
 
@@ -126,13 +132,19 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
     ///   - timeout: in nanoseconds from now.
     ///   - slow: when `.slow` comes, in nanoseconds from now; nil for never.
     ///   - now: what the clock says, if the caller has asked it.
+    ///   - flow: makes it a bulk request, whose timeout counts from the flow's last progress.
     package func add(
         timeout: UInt64,
         slow: UInt64? = nil,
         at now: UInt64? = nil,
+        flow: BulkFlow? = nil,
         _ handler: @escaping Handler
     ) -> UInt64 {
-        let number = nextNumber()
+        var number = nextNumber()
+        if let flow {
+            number |= Self.bulkBit
+            bulk[number] = (flow, timeout)
+        }
         let now = now ?? clock.monotonicNanoseconds()
         entries[place(of: number)] = Entry(number: number, deadline: now + timeout, handler: handler)
         entryCount += 1
@@ -151,13 +163,17 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
         entries[place] = nil
         entryCount -= 1
         if entry.isLingering { lingeringCount -= 1 }
+        if Self.isBulk(number) { bulk[number] = nil }
         return entry.handler
     }
 
     /// Passes an answer on, if the request still waits.
     func answer(_ message: InternodeMessage, from address: NodeAddress) {
+        if message.kind != .failure { noteProgress(of: message.request) }
         tell(message.request, .answer(message, from: address))
     }
+
+    func noteProgress(of number: UInt64) { if Self.isBulk(number) { bulk[number]?.flow.noteProgress() } }
 
     /// Tells all requests that a node cannot be reached.
     func tellUnreachable(_ id: NodeID) {
@@ -216,6 +232,10 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
         let now = clock.monotonicNanoseconds()
         var due: [UInt64] = []
         var next = UInt64.max
+        for (number, request) in bulk {
+            let (place, deadline) = (place(of: number), request.flow.progressTime + request.timeout)
+            if deadline > entries[place]?.deadline ?? .max { entries[place]?.deadline = deadline }
+        }
         for case let entry? in entries {
             if entry.deadline <= now { due.append(entry.number) } else { next = min(next, entry.deadline) }
         }

@@ -4,65 +4,124 @@ internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
-import Synchronization
 
 extension ReplicaService {
+    private typealias Share = (shard: Shard, ranges: [TokenRange])
+
     /// Takes part in the repair of a range. On any thread.
     func repair(
         _ message: RepairMessage,
         _ terms: RequestTerms,
         done: @escaping @Sendable (Result<RepairAnswer, RequestFailure>) -> Void
     ) {
-        let parts = node.shards.map { shard in
-            (shard, shard.store.tokenRanges.compactMap { $0.intersection(message.range) })
-        }.filter { !$0.1.isEmpty }
-        let sum = RepairSum()
-        let gate = Countdown<RequestFailure>(parts.count) { [node] failure in
+        let answer = Collected(RepairAnswer())
+        let watermarks = Collected<[UInt64?]>([])
+        onShards(of: message, terms) { share, table, finish in
+            let store = share.shard.store
+            switch message.step {
+            case .begin:
+                table.changes.begin(message.repair)
+                let (unchanged, size) = (store.unchanged(in: share.ranges, of: table), store.size(of: table, in: share.ranges))
+                answer.change {
+                    $0.unchanged = ($0.unchanged + unchanged).sorted { $0.range.first < $1.range.first }
+                    $0.size += size
+                }
+                finish(nil)
+            case .confirm:
+                guard table.changes.hasBegun(message.repair) else {
+                    return finish(RequestFailure(.unknown, "this node has restarted since the repair began"))
+                }
+                store.whenDurable { finish($0.map { RequestFailure($0) }) }
+            case .prove:
+                let watermark = store.isDamaged(table) ? nil : table.changes.watermark(of: message.repair)
+                watermarks.change { $0.append(watermark) }
+                table.changes.prove(share.ranges, by: message.repair)
+                finish(nil)
+            }
+        } done: { [self] failure in
             if let failure { return done(.failure(failure)) }
             if message.step == .prove { node.control?.note(.repaired(message)) }
-            done(.success(sum.answer))
-        }
-        for (shard, ranges) in parts {
-            run(on: ranges[0].first, terms, refused: { gate.finish($0) }) { _ in
-                guard let table = shard.store.table(storageID: message.storageID) else {
-                    return gate.finish(RequestFailure.unknownTable(message.storageID))
-                }
-                switch message.step {
-                case .begin:
-                    table.changes.begin(message.repair)
-                    let size = shard.store.size(of: table, in: ranges)
-                    sum.add(shard.store.unchanged(in: ranges, of: table), size: size)
-                    gate.finish()
-                case .confirm:
-                    guard table.changes.hasBegun(message.repair) else {
-                        let text = "this node has restarted since the repair began"
-                        return gate.finish(RequestFailure(.unknown, text))
-                    }
-                    shard.store.whenDurable { gate.finish($0.map { RequestFailure($0) }) }
-                case .prove:
-                    table.changes.prove(ranges, by: message.repair)
-                    gate.finish()
+            guard let fullAt = message.fullAt, node.files.writesMarks() else { return done(.success(answer.value)) }
+            switch message.step {
+            case .begin where answer.value.size >= node.options.markedSizeMin: beginMarks(message, terms, answer.value, done)
+            case .begin, .confirm: done(.success(answer.value))
+            case .prove:
+                // Each shard must vouch for it. A message that came twice may have given them different watermarks.
+                let found = watermarks.value.compactMap(\.self)
+                guard found.count == watermarks.value.count, let watermark = found.min() else { return done(.success(answer.value)) }
+                node.environment.background.execute { [node] in
+                    let proof = RepairMarks.Proof(message.range, repair: message.repair, watermark: watermark, fullAt: fullAt)
+                    node.files.mark(proof, of: message.storageID)
+                    done(.success(answer.value))
                 }
             }
         }
     }
-}
 
-/// What the shards of a replica say of a range.
-private final class RepairSum: Sendable {
-    private let state = Mutex(RepairAnswer())
+    /// Takes the repair's watermark, and adds this node's proof of the range to the answer.
+    ///
+    /// It flushes first. Rows that one replica has in a proven file and another in a memtable would all differ in the next repair.
+    private func beginMarks(
+        _ message: RepairMessage,
+        _ terms: RequestTerms,
+        _ answer: RepairAnswer,
+        _ done: @escaping @Sendable (Result<RepairAnswer, RequestFailure>) -> Void
+    ) {
+        let flushed = Once<Void> { [self] _ in
+            node.environment.background.execute { [self] in noteWatermark(of: message, terms, answer, done) }
+        }
+        onShards(of: message, terms) { share, table, finish in
+            share.shard.store.flush(table) { _ in finish(nil) }
+        } done: { _ in
+            flushed.call(())
+        }
+        // A slow flush only costs the next repair time, so it must not fail this one.
+        node.shards[0].executor.schedule(after: min(message.timeout, 1 << 40) * 1000 / 2) { flushed.call(()) }
+    }
 
-    var answer: RepairAnswer {
-        state.withLock { answer in
-            answer.unchanged.sort { $0.range.first < $1.range.first }
-            return answer
+    private func noteWatermark(
+        of message: RepairMessage,
+        _ terms: RequestTerms,
+        _ answer: RepairAnswer,
+        _ done: @escaping @Sendable (Result<RepairAnswer, RequestFailure>) -> Void
+    ) {
+        let watermark = node.files.manifest.takeFileNumber()
+        let proof = node.files.manifest.marks(of: message.storageID).proof(of: message.range)
+        let marks = Collected<RepairAnswer.Marks?>(RepairAnswer.Marks(proof: proof?.repair, fullAt: proof?.fullAt ?? 0))
+        onShards(of: message, terms) { share, table, finish in
+            let store = share.shard.store
+            // A file that is on its way may have a number below the watermark, and become live after the comparison.
+            if store.isDamaged(table) || store.awaitsSSTables(of: message.storageID) {
+                marks.change { $0 = nil }
+            } else {
+                table.changes.note(watermark: watermark, of: message.repair)
+                let size = store.size(of: table, in: share.ranges, since: proof)
+                marks.change { $0?.unprovenSize += size }
+            }
+            finish(nil)
+        } done: { failure in
+            var answer = answer
+            answer.marks = marks.value
+            done(failure.map { .failure($0) } ?? .success(answer))
         }
     }
 
-    func add(_ unchanged: [RepairedRange], size: Int) {
-        state.withLock { answer in
-            answer.unchanged += unchanged
-            answer.size += size
+    /// Runs `body` on each shard that has tokens of a repair's range.
+    private func onShards(
+        of message: RepairMessage,
+        _ terms: RequestTerms,
+        _ body: @escaping @Sendable (Share, TableStore, _ finish: @escaping @Sendable (RequestFailure?) -> Void) -> Void,
+        done: @escaping @Sendable (RequestFailure?) -> Void
+    ) {
+        let shares: [Share] = node.shards.map { ($0, $0.store.tokenRanges.common(with: [message.range])) }.filter { !$0.1.isEmpty }
+        let gate = Countdown<RequestFailure>(shares.count, done: done)
+        for share in shares {
+            run(on: share.ranges[0].first, terms, refused: { gate.finish($0) }) { shard in
+                guard let table = shard.store.table(storageID: message.storageID) else {
+                    return gate.finish(RequestFailure.unknownTable(message.storageID))
+                }
+                body(share, table) { gate.finish($0) }
+            }
         }
     }
 }

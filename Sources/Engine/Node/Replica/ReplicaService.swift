@@ -118,6 +118,11 @@ package final class ReplicaService: Sendable {
             case .read where message.body.first == ReadListRequest.flag:
                 let list = try ReadListRequest(decoding: message.body)
                 read(list, terms(list.read.timeout)) { $0.tell(as: .readAnswer, answer) }
+            case .read where message.body.first == DigestRequest.flag:
+                let request = try DigestRequest(decoding: message.body)
+                Task(executorPreference: node.shards[0].executor) { [self, terms = terms(request.timeout / 2)] in
+                    await compare(request, terms).tell(as: .readAnswer, answer)
+                }
             case .read where !Self.queryFlags.contains(message.body.first):
                 let request = try ReadRequest(decoding: message.body)
                 read(request, terms(request.timeout), wasLookedUp: !request.isTrimmed) { $0.tell(as: .readAnswer, answer) }

@@ -34,6 +34,8 @@ struct CompactionPlan: Sendable {
     var readAhead: Int = .max
     /// Set if expired inputs become `SetAsideFiles`.
     var dueTime: Int64?
+    /// That of the outputs (`RepairMarks`); nil if the node keeps no marks.
+    var vintage: UInt64?
 }
 
 /// Merges SSTables of one table in one shard into new ones, without what can be purged: one output for
@@ -123,12 +125,13 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
     private lazy var dictionary: TrainedDictionary? = {
         let readers: [SSTableReader] = (left + waiting).map(\.sstable.reader)
         let fileCount: Int = min(plan.sliceCount, size / max(plan.fileSize.lowerBound, 1))
-        guard plan.schema.collection == nil else {
-            let isRequested: Bool = plan.reason == .request
-            return DictionaryTrainer.train(forDocumentsIn: readers, of: plan.schema, fileCount: fileCount, isThorough: isRequested)
-        }
-        let settings: CompressionSettings = CompressionSettings(plan.schema.options.compression, level: plan.reason.outputLevel)
-        return DictionaryTrainer.train(from: readers, settings, fileCount: fileCount)
+        return DictionaryTrainer.train(
+            forMergeOf: readers,
+            of: plan.schema,
+            level: plan.reason.outputLevel,
+            fileCount: fileCount,
+            isThorough: plan.reason == .request
+        )
     }()
 
     init(_ plan: CompactionPlan, planted: PlantedBugs = []) {
@@ -324,7 +327,8 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
             written,
             schema: plan.schema,
             ranges: current,
-            removing: removals
+            removing: removals,
+            vintage: plan.vintage
         )
         publishedSize += result?.reader.count ?? 0
         return CompactionOutput(sstable: result, removals: removals)

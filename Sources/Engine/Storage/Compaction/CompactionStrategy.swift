@@ -30,7 +30,7 @@ package struct CompactionStrategy: Sendable {
         switch settings.kind {
         case .unified:
             take(levels.replaced(left))
-            choices += levels.choose(left, of: left)
+            choices += pools(of: left).flatMap { levels.choose($0, of: left) }
         case .timeWindow: choices += TimeWindows(settings, levels, now: conditions.now).choose(left)
         }
         // What is about to be merged may have what a file's deletions hide, for which they would have to stay.
@@ -39,6 +39,12 @@ package struct CompactionStrategy: Sendable {
         for index in all.indices where chosen.contains(all[index].number) { all[index].isBusy = true }
         if let last = tombstones(all, levels) { choices.append(last) }
         return choices
+    }
+
+    /// The sets of files within which levels are merged: the kinds of `RepairMarks`, as long as reads can afford them.
+    private func pools(of files: [SSTableFacts]) -> [[SSTableFacts]] {
+        guard files.contains(where: { $0.repairKind != files[0].repairKind }), backlog(files) == 0 else { return [files] }
+        return RepairMarks.Kind.allCases.map { kind in files.filter { $0.repairKind == kind } }
     }
 
     /// Whether it is worth a look: of one file alone there is nothing to merge, and without deletions and TTLs nothing to drop.

@@ -71,7 +71,10 @@ package struct Levels: Sendable {
         }
         // Files of a few partitions rarely overlap, so they would pile up. One slice ensures that their number falls.
         let chosen = Set(choices.flatMap(\.inputs))
-        let tiny = files.filter { !$0.isBusy && $0.size < settings.minSize / 8 && !chosen.contains($0.number) }
+        // A transfer brings only some dozen files of a MiB or more, and merging them would double what it writes.
+        let tiny = files.filter {
+            !$0.isBusy && $0.size < min(settings.minSize / 8, $0.isStreamed ? 1 << 20 : .max) && !chosen.contains($0.number)
+        }
         if tiny.count >= max(8, 2 * scaling(0).threshold) {
             let inputs = tiny.sorted { ($0.size, $0.number) < ($1.size, $1.number) }.prefix(settings.runsMax)
             choices.append(CompactionChoice(reason: .level(0), inputs: inputs.map(\.number), sliceCount: 1))
@@ -109,16 +112,20 @@ package struct Levels: Sendable {
         let deletedSize = deletedShare(of: largest, by: above) * Double(size)
         let upperSize = above.reduce(Int(deletedSize)) { $0 + $1.size }
         guard Double(upperSize) * expectedShare > bound * Double(size) else { return nil }
+        // An unproven input would make the next repair read everything. It waits if the proven ones free enough space.
+        let provenSize = above.reduce(0) { $0 + ($1.repairKind == .proven ? $1.size : 0) }
+        let keepsProof = provenSize * 2 >= upperSize && largest.allSatisfy { $0.repairKind == .proven }
+        let candidates = keepsProof ? idle.filter { $0.repairKind == .proven } : idle
         // What overlaps nothing stays where it is.
-        let inputs = idle.filter { file in
-            idle.contains { $0.number != file.number && $0.overlaps(file) }
+        let inputs = candidates.filter { file in
+            candidates.contains { $0.number != file.number && $0.overlaps(file) }
         }
         guard inputs.count > 1, inputs.reduce(0, { $0 + $1.size }) <= conditions.sizeMax else { return nil }
         return CompactionChoice(
             reason: .replaced,
             inputs: inputs.map(\.number),
             sliceCount: sliceCount(for: inputs, of: files),
-            upperSize: upperSize
+            upperSize: keepsProof ? provenSize : upperSize
         )
     }
 

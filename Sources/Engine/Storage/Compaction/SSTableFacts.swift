@@ -25,6 +25,9 @@ package struct SSTableFacts: Sendable, Equatable {
     package var createdAt: Int64 = 0
     /// Whether a flush wrote it.
     package var isFlushed = false
+    /// Whether another node wrote it for this one.
+    package var isStreamed: Bool = false
+    var repairKind: RepairMarks.Kind = .unproven
     /// How many rows and partitions it has anything of, and how many of them it deletes.
     package var rowCount = 0
     package var partitionCount = 0

@@ -47,7 +47,11 @@ struct TimeWindows {
     /// The number of the window of a file's newest write. One from the future is of the present: else a single write with a
     /// wrong timestamp would make the present window an old one, which is merged anew with each flush.
     private func window(_ file: SSTableFacts) -> Int64 {
-        let seconds = file.maxTimestamp.dividedDown(by: settings.timestampsPerSecond)
-        return min(seconds.dividedDown(by: settings.windowSeconds), present)
+        min(settings.window(of: file.maxTimestamp), present)
     }
+}
+
+extension CompactionSettings {
+    /// The number of the time window of a write timestamp.
+    func window(of timestamp: Int64) -> Int64 { timestamp.dividedDown(by: timestampsPerSecond).dividedDown(by: windowSeconds) }
 }

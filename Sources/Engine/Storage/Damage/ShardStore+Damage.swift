@@ -211,7 +211,7 @@ extension TableFiles {
         in owned: [TokenRange],
         beginning eras: CounterEras = CounterEras()
     ) throws(StorageError) {
-        var edits = eras.edits(of: schema.storageID)
+        var edits = eras.edits(of: schema.storageID) + voidingMarks(of: schema)
         if let reader {
             edits += old.ranges.map { ManifestEdit.add(file: reader.fileNumber, table: schema.storageID, range: $0) }
         }

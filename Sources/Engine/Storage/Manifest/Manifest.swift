@@ -3,6 +3,7 @@
 internal import Bytes
 package import Environment
 package import Model
+internal import Synchronization
 
 /// Which SSTables of a node are live, and for which tokens, and how its counters count: an append-only log of edits.
 ///
@@ -23,6 +24,8 @@ package final class Manifest: @unchecked Sendable {  // State: `lock`.
     private let rewriteSize: Int
     private let lock = Lock()
     private var state: ManifestState
+    /// A copy of the state's marks, for shards, which must not wait for `lock`.
+    private let publishedMarks: Mutex<[UUID: RepairMarks]>
     private var log: RecordLogWriter?
     private var number: UInt64
     private var snapshotEnd = 0
@@ -59,6 +62,7 @@ package final class Manifest: @unchecked Sendable {  // State: `lock`.
         let store = ManifestStore(directory: directory, fileSystem: environment.fileSystem)
         let loaded = try store.load()
         state = loaded.state
+        publishedMarks = Mutex(loaded.state.marks)
         number = loaded.number
         lastNumber = loaded.number
         tornTail = loaded.tornTail
@@ -90,6 +94,12 @@ package final class Manifest: @unchecked Sendable {  // State: `lock`.
     /// In which eras this node counts, by the storage id of the table; none for tables of which nothing was lost.
     package var eras: [UUID: CounterEras] { lock.withLock { state.eras } }
 
+    /// What repairs have proven of a table. It never waits for the disk.
+    package func marks(of table: UUID) -> RepairMarks { publishedMarks.withLock { $0[table] } ?? RepairMarks() }
+
+    /// The storage ids of the tables with marks.
+    package var markedTables: [UUID] { publishedMarks.withLock { $0.keys.sorted() } }
+
     /// Why edits are refused; nil while it works.
     package var failed: StorageError? { lock.withLock { failure } }
 
@@ -108,6 +118,20 @@ package final class Manifest: @unchecked Sendable {  // State: `lock`.
             return number
         }
     }
+
+    /// Voids all proofs at a start that has found rows missing. They stay void in this process even if the disk takes no edit.
+    package func voidAllProofs() {
+        let edits = lock.withLock {
+            let edits = state.marks.keys.sorted().map { ManifestEdit.voidProofs(table: $0, upTo: state.nextFile) }
+            _ = state.apply(edits)
+            publishMarks()
+            return edits
+        }
+        if !edits.isEmpty, failed == nil { _ = try? append(edits) }
+    }
+
+    /// Called with the lock held.
+    private func publishMarks() { publishedMarks.withLock { $0 = state.marks } }
 
     /// Makes the edits happen together, durably.
     ///
@@ -155,6 +179,7 @@ package final class Manifest: @unchecked Sendable {  // State: `lock`.
             throw .manifestFailed(error)
         }
         let dead = records.map { state.apply($0) }
+        publishMarks()
         if log.size - snapshotEnd > rewriteSize {
             do throws(FileError) {
                 try rewrite()

@@ -28,6 +28,8 @@ package struct ManifestContents {
         try environment.fileSystem.createDirectoryDurably(directory)
         var state = ManifestState()
         _ = state.apply(edits)
+        // Whoever replaces a manifest may have lost or renumbered files.
+        state.marks = [:]
         let number = (try store.numbers().max() ?? 0) + 1
         let header = RecordLogFormat.Header(kind: .manifest, segment: number, salt: environment.random.next(), startsRun: true)
         try store.writeSnapshot(state, header).close()

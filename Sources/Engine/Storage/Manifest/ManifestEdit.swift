@@ -11,6 +11,9 @@ package import Model
 ///     drop   = 3 table (16, big-endian)
 ///     next   = 4 file (varint)
 ///     era    = 5 number (varint) table (16, big-endian) first (8) last (8)
+///     prove  = 6 table (16, big-endian) first (8) last (8) repair (8) watermark (varint) full-at (zigzag varint)
+///     void   = 7 table (16, big-endian) number (varint)
+///     age    = 8 file (varint) vintage (varint)
 ///
 /// Tokens are little-endian. Specified in docs/internals/formats/manifest.md.
 package enum ManifestEdit: Equatable, Sendable {
@@ -24,6 +27,12 @@ package enum ManifestEdit: Equatable, Sendable {
     case nextFile(UInt64)
     /// This node's counts of these tokens may be lost, so it goes on in new cells (`CounterEras`).
     case beginEra(UInt64, table: UUID, range: TokenRange)
+    /// A repair has proven the table's older files in a range (`RepairMarks`).
+    case prove(RepairMarks.Proof, table: UUID)
+    /// The table may have lost rows, so the proofs of repairs that began before count no more.
+    case voidProofs(table: UUID, upTo: UInt64)
+    /// A live file has only entries of files up to this number.
+    case vintage(file: UInt64, UInt64)
 
     /// Appends the edit's bytes.
     func append(to writer: inout ByteWriter) {
@@ -48,6 +57,21 @@ package enum ManifestEdit: Equatable, Sendable {
             writer.appendVarint(number)
             ManifestEdit.append(table, to: &writer)
             ManifestEdit.append(range, to: &writer)
+        case .prove(let proof, let table):
+            writer.append(6)
+            ManifestEdit.append(table, to: &writer)
+            ManifestEdit.append(proof.range, to: &writer)
+            writer.appendLittleEndian(proof.repair)
+            writer.appendVarint(proof.watermark)
+            writer.appendSignedVarint(proof.fullAt)
+        case .voidProofs(let table, let number):
+            writer.append(7)
+            ManifestEdit.append(table, to: &writer)
+            writer.appendVarint(number)
+        case .vintage(let file, let vintage):
+            writer.append(8)
+            writer.appendVarint(file)
+            writer.appendVarint(vintage)
         }
     }
 
@@ -67,8 +91,16 @@ package enum ManifestEdit: Equatable, Sendable {
             let number = try ManifestEdit.readFile(&reader)
             let table = try ManifestEdit.readTable(&reader)
             self = .beginEra(number, table: table, range: try ManifestEdit.readRange(&reader))
+        case 6:
+            let table = try ManifestEdit.readTable(&reader)
+            let range = try ManifestEdit.readRange(&reader)
+            let repair: UInt64 = try reader.readLittleEndian()
+            let watermark = try ManifestEdit.readFile(&reader)
+            self = .prove(RepairMarks.Proof(range, repair: repair, watermark: watermark, fullAt: try reader.readSignedVarint()), table: table)
+        case 7: self = .voidProofs(table: try ManifestEdit.readTable(&reader), upTo: try ManifestEdit.readFile(&reader))
+        case 8: self = .vintage(file: try ManifestEdit.readFile(&reader), try ManifestEdit.readFile(&reader))
         default:
-            throw MalformedBytes(offset: reader.offset - 1, expected: "a kind of edit, 1 to 5")
+            throw MalformedBytes(offset: reader.offset - 1, expected: "a kind of edit, 1 to 8")
         }
     }
 

@@ -15,6 +15,8 @@ struct ManifestState: Equatable {
     private(set) var files: [UInt64: LiveFile] = [:]
     /// By the table's storage id.
     private(set) var eras: [UUID: CounterEras] = [:]
+    /// By the table's storage id.
+    var marks: [UUID: RepairMarks] = [:]
     /// The number of the next new file or era.
     var nextFile: UInt64 = 1
     /// The numbers of `files`, by the table's storage id.
@@ -40,10 +42,12 @@ struct ManifestState: Equatable {
                 files[number] = file.ranges.isEmpty ? nil : file
                 guard file.ranges.isEmpty else { continue }
                 dead.insert(number)
+                marks[file.table]?.vintages[number] = nil
                 numbers[file.table]?.remove(number)
                 if numbers[file.table]?.isEmpty == true { numbers[file.table] = nil }
             case .dropTable(let table):
                 eras[table] = nil
+                marks[table] = nil
                 for number in numbers.removeValue(forKey: table) ?? [] {
                     files[number] = nil
                     dead.insert(number)
@@ -52,6 +56,12 @@ struct ManifestState: Equatable {
             case .beginEra(let number, let table, let range):
                 eras[table, default: CounterEras()].begin(number, in: range)
                 nextFile = max(nextFile, number == .max ? .max : number + 1)
+            case .prove(let proof, let table): marks[table, default: RepairMarks()].add(proof)
+            case .voidProofs(let table, let number):
+                marks[table, default: RepairMarks()].void(upTo: number)
+                nextFile = max(nextFile, number + 1)
+            case .vintage(let number, let vintage):
+                if let table = files[number]?.table { marks[table, default: RepairMarks()].vintages[number] = vintage }
             }
         }
         return dead
@@ -68,6 +78,6 @@ struct ManifestState: Equatable {
         for (table, begun) in eras.sorted(by: { $0.key < $1.key }) {
             edits += begun.edits(of: table)
         }
-        return edits
+        return edits + marks.sorted { $0.key < $1.key }.flatMap { $0.value.edits(of: $0.key) }
     }
 }

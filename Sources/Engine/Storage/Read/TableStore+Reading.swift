@@ -444,7 +444,7 @@ extension TableStore {
     }
 
     /// The first eight bytes of a bound as a number; bytes that it lacks are 0.
-    private static func leadingWord(_ bound: [UInt8]) -> UInt64 {
+    static func leadingWord(_ bound: [UInt8]) -> UInt64 {
         var word: UInt64 = 0
         for index in 0..<8 { word = word << 8 | (index < bound.count ? UInt64(bound[index]) : 0) }
         return word

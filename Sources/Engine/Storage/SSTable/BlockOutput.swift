@@ -21,11 +21,18 @@ struct BlockOutput: ~Copyable {
 
     /// Creates the file and its header.
     init(fileSystem: any FileSystem, path: String, salt: UInt64, minor: UInt16 = SSTableFormat.minorVersion) throws(StorageError) {
+        let file: any AppendableFile
         do throws(FileError) {
             file = try fileSystem.create(path)
         } catch {
             throw .file(error)
         }
+        self.init(file, salt: salt, minor: minor)
+    }
+
+    /// Begins an empty file with its header.
+    init(_ file: any AppendableFile, salt: UInt64, minor: UInt16) {
+        self.file = file
         self.salt = salt
         // Many files are small. It grows to this whole, which has room for the last block too.
         pending = ByteWriter(capacity: (BlockOutput.pendingCount + (1 << 16)) / 16)

@@ -171,6 +171,18 @@ package struct DictionaryTrainer: ~Copyable {
         return trainer.train()
     }
 
+    /// The dictionary for `fileCount` new files with the rows of others; nil for none.
+    static func train(
+        forMergeOf readers: [SSTableReader],
+        of table: TableSchema,
+        level: Int?,
+        fileCount: Int,
+        isThorough: Bool = false
+    ) -> TrainedDictionary? {
+        guard table.collection == nil else { return train(forDocumentsIn: readers, of: table, fileCount: fileCount, isThorough: isThorough) }
+        return train(from: readers, CompressionSettings(table.options.compression, level: level), fileCount: fileCount)
+    }
+
     private mutating func sample(_ memtable: Memtable) {
         let wanted = max(1, settings.sampleCount / settings.blockCount)
         let stride = max(1, memtable.rows.count / wanted)

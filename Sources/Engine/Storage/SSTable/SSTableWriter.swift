@@ -96,11 +96,22 @@ package final class SSTableWriter {
     private let minorVersion: UInt16
 
     /// Creates the file `path` + `temporarySuffix`; `finish` renames it to `path`.
-    package init(
+    package convenience init(
         fileSystem: any FileSystem,
         path: String,
         options: SSTableWriterOptions
     ) throws(StorageError) {
+        let file: any AppendableFile
+        do throws(FileError) {
+            file = try fileSystem.create(path + SSTableWriter.temporarySuffix)
+        } catch {
+            throw .file(error)
+        }
+        self.init(to: file, fileSystem: fileSystem, path: path, options: options)
+    }
+
+    /// Writes to an empty file. Unless that is the one of the other initializer, only `finishUnsynced` may complete it.
+    init(to file: any AppendableFile, fileSystem: any FileSystem, path: String, options: SSTableWriterOptions) {
         invariant(options.blockCount > 0, "a block size above 0")
         invariant(options.dictionary == nil || options.codec == .zstd, "dictionaries are for zstd")
         self.fileSystem = fileSystem
@@ -124,12 +135,7 @@ package final class SSTableWriter {
         index = BlockIndexBuilder(codec: options.codec, level: options.compressionLevel)
         statistics = options.table.map { StatisticsBuilder($0) } ?? StatisticsBuilder(schema: options.schema)
         paxos = options.table?.holdsPaxosStates == true ? PaxosSummary.Builder() : nil
-        output = try BlockOutput(
-            fileSystem: fileSystem,
-            path: path + SSTableWriter.temporarySuffix,
-            salt: SSTableFormat.salt(identity: options.identity),
-            minor: minorVersion
-        )
+        output = BlockOutput(file, salt: SSTableFormat.salt(identity: options.identity), minor: minorVersion)
     }
 
     /// How many bytes the file has so far, the blocks that are being built included: for a caller that

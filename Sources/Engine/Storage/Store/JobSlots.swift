@@ -5,8 +5,8 @@ internal import Synchronization
 /// Limits how many background jobs are in progress; the others start in order of arrival.
 ///
 /// Safe on any thread.
-final class JobSlots: Sendable {
-    typealias Start = @Sendable () -> Void
+package final class JobSlots: Sendable {
+    package typealias Start = @Sendable () -> Void
 
     private struct State {
         var freeCount: Int
@@ -15,12 +15,12 @@ final class JobSlots: Sendable {
 
     private let state: Mutex<State>
 
-    init(count: Int) { state = Mutex(State(freeCount: count)) }
+    package init(count: Int) { state = Mutex(State(freeCount: count)) }
 
     /// Calls `start` as soon as a slot is free.
     ///
     /// The job must call `release` when it ends.
-    func acquire(_ start: @escaping Start) {
+    package func acquire(_ start: @escaping Start) {
         let isFree: Bool = state.withLock { state in
             guard state.freeCount > 0 else {
                 state.waiting.append(start)
@@ -41,7 +41,7 @@ final class JobSlots: Sendable {
         }
     }
 
-    func release() {
+    package func release() {
         let next: Start? = state.withLock { state in
             guard let next = state.waiting.first else {
                 state.freeCount += 1

@@ -221,8 +221,10 @@ extension ShardStore {
         var facts = table.lastingFacts ?? table.sstables.compactMap { lastingFacts($0) }
         table.lastingFacts = facts
         let now = environment.clock.monotonicNanoseconds()
+        let marks = files.manifest.marks(of: table.schema.storageID)
         for index in facts.indices {
             let number = facts[index].number
+            facts[index].repairKind = marks.kind(of: number)
             // A compaction would fail at a damaged file, again and again.
             facts[index].isBusy =
                 table.busy.contains(number) || files.quarantine.holds(file: number) || table.isLeftAlone(number, now: now)
@@ -247,6 +249,7 @@ extension ShardStore {
         facts.expiringShare = statistics.expiringShare
         facts.createdAt = statistics.createdAt / 1_000_000
         facts.isFlushed = statistics.origin == .flush
+        facts.isStreamed = statistics.origin == .streaming
         func live(_ count: Int) -> Int { Int(Double(count) * share) }
         facts.rowCount = live(statistics.rowCount)
         facts.partitionCount = live(statistics.partitionCount)
@@ -302,7 +305,8 @@ extension ShardStore {
             now: environment.expiryClock.seconds(.long),
             replacedShare: table.replacedShare,
             readAhead: options.compactionMemory,
-            dueTime: choice.reason == .expired ? beginSettingAside(facts, of: table) : nil
+            dueTime: choice.reason == .expired ? beginSettingAside(facts, of: table) : nil,
+            vintage: files.writesMarks() ? numbers.map(files.manifest.marks(of: table.schema.storageID).vintage).max() : nil
         )
     }
 

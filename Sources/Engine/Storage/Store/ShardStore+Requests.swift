@@ -196,7 +196,8 @@ extension ShardStore {
             let eras = files.nextEra(of: schema, in: gone)
             var failure: StorageError?
             do throws(StorageError) {
-                _ = try files.publish(nil, schema: schema, ranges: [], removing: removals, beginning: eras)
+                let edits = eras.edits(of: schema.storageID) + files.voidingMarks(of: schema)
+                _ = try files.publish(nil, schema: schema, ranges: [], removing: removals, with: edits)
             } catch {
                 failure = error
             }

@@ -40,6 +40,9 @@ package final class TableFiles: Sendable {
     package let beforeFlush: Collected<@Sendable (Int64) -> FileError?> = Collected { _ in nil }
     /// Whether the folder's feature level allows `SSTableWriterOptions.writesAddresses` by now.
     private let writesAddresses: @Sendable () -> Bool
+    /// Whether the folder's feature level allows `RepairMarks` by now.
+    let allowsMarks: @Sendable () -> Bool
+    let isInCluster: Atomic<Bool> = Atomic(false)
 
     package init(
         environment: Environment,
@@ -47,7 +50,8 @@ package final class TableFiles: Sendable {
         manifest: Manifest,
         postingMemory: Int = StoreOptions().postingMemory,
         termExtractors: TermExtractorFactory? = nil,
-        writesAddresses: @escaping @Sendable () -> Bool = { false }
+        writesAddresses: @escaping @Sendable () -> Bool = { false },
+        allowsMarks: @escaping @Sendable () -> Bool = { false }
     ) {
         self.environment = environment
         self.root = root
@@ -55,6 +59,7 @@ package final class TableFiles: Sendable {
         self.postingMemory = postingMemory
         self.termExtractors = termExtractors
         self.writesAddresses = writesAddresses
+        self.allowsMarks = allowsMarks
         quarantine = Quarantine(clock: environment.clock)
     }
 
@@ -102,6 +107,18 @@ package final class TableFiles: Sendable {
         syncsFolder: Bool = true
     ) throws(StorageError) -> Output {
         let (number, path) = try makeRoom(schema, syncsFolder: syncsFolder)
+        var options = writerOptions(schema, origin: origin, level: level, dictionary: dictionary)
+        options.replacedPercentage = replacedShare.map { Int($0 * 100) }
+        let writer = try SSTableWriter(
+            fileSystem: environment.fileSystem,
+            path: path,
+            options: options
+        )
+        return Output(number: number, path: path, writer: writer)
+    }
+
+    /// How a new SSTable of a table is written.
+    func writerOptions(_ schema: TableSchema, origin: SSTableOrigin, level: Int?, dictionary: TrainedDictionary?) -> SSTableWriterOptions {
         var encoded = ByteWriter()
         schema.encode(to: &encoded)
         var options = SSTableWriterOptions(schema.options, level: level)
@@ -117,13 +134,7 @@ package final class TableFiles: Sendable {
         options.writesAddresses = writesAddresses()
         options.origin = origin
         options.createdAt = environment.clock.microsecondsSinceEpoch()
-        options.replacedPercentage = replacedShare.map { Int($0 * 100) }
-        let writer = try SSTableWriter(
-            fileSystem: environment.fileSystem,
-            path: path,
-            options: options
-        )
-        return Output(number: number, path: path, writer: writer)
+        return options
     }
 
     /// The number and the path of a new SSTable, with the folder.
@@ -199,15 +210,18 @@ package final class TableFiles: Sendable {
     /// Completes an SSTable and makes it live in `ranges`, in the same step taking from others what it
     /// replaces. Files for which nothing is left are removed; an empty output is abandoned.
     ///
-    /// - Parameter eras: begin in the same step, since what is taken isn't in the output.
+    /// - Parameters:
+    ///   - vintage: that of the output (`RepairMarks`); nil for its own number.
+    ///   - others: happen in the same step, as they must if what is taken isn't in the output.
     func publish(
         _ output: Output?,
         schema: TableSchema,
         ranges: [TokenRange],
         removing removals: [Removal],
-        beginning eras: CounterEras = CounterEras()
+        vintage: UInt64? = nil,
+        with others: [ManifestEdit] = []
     ) throws(StorageError) -> LiveSSTable? {
-        var edits = eras.edits(of: schema.storageID)
+        var edits = others
         var result: LiveSSTable?
         if let output, output.writer.entryCount > 0 {
             _ = try finish(output)
@@ -215,6 +229,7 @@ package final class TableFiles: Sendable {
             for range in ranges {
                 edits.append(.add(file: output.number, table: schema.storageID, range: range))
             }
+            if let vintage { edits.append(.vintage(file: output.number, vintage)) }
             result = LiveSSTable(number: output.number, reader: reader)
             if schema.collection != nil { result?.highestRank = output.writer.highestRank }
         } else {

@@ -41,7 +41,7 @@ package struct InternodeSettings: Sendable {
 }
 
 /// The network of a real node: TCP, a connection to each peer on each shard's event loop, made when there is
-/// something to say and again when it was lost.
+/// something to say and again when it was lost. Bulk data has a second one.
 package final class InternodeNetwork: Network {
     package let address: NodeAddress
     let settings: InternodeSettings
@@ -126,6 +126,12 @@ package final class InternodeNetwork: Network {
         current.connection(to: peer, self).send(message)
     }
 
+    package func sendBulk(_ message: ByteView, to peer: NodeAddress) {
+        if let current { return current.bulkConnection(to: peer, self).send(message) }
+        let (table, bytes) = (peers[0], message.array)
+        table.loop.execute { [self] in bytes.withView { table.bulkConnection(to: peer, self).send($0) } }
+    }
+
     /// The connections of this thread's loop; nil on other threads.
     private var current: PeerTable? {
         // To ask each loop would have all threads count references to the same ones, and wait for each other.
@@ -159,7 +165,7 @@ package final class InternodeNetwork: Network {
     /// Takes note that a peer is there, before it is welcomed and sends its first request. If it has just been started, the loops
     /// would else drop their answers until their delays are over.
     func noteGreeting(of peer: NodeAddress) {
-        for table in peers { _ = table.loop.submit { table.connections[peer]?.endDelay() } }
+        for table in peers { _ = table.loop.submit { table.endDelays(of: peer) } }
     }
 
     /// The loop that a node's connection should be on: of two nodes with as many shards each, those of the same number have the
@@ -226,6 +232,7 @@ final class PeerTable: @unchecked Sendable {  // Owner: the loop.
 
     let loop: EventLoop
     private(set) var connections: [NodeAddress: PeerConnection] = [:]
+    private var bulkConnections: [NodeAddress: PeerConnection] = [:]
     /// When there are so many, those that aren't used are forgotten.
     private var countMax = PeerTable.unusedMax
     /// The connections that were asked for last, by the ends of their addresses. Most messages go to few nodes, and to hash an
@@ -244,6 +251,18 @@ final class PeerTable: @unchecked Sendable {  // Owner: the loop.
         return connection
     }
 
+    func bulkConnection(to peer: NodeAddress, _ network: InternodeNetwork) -> PeerConnection {
+        if let connection = bulkConnections[peer] { return connection }
+        let connection = PeerConnection(to: peer, on: loop, network, encoder: encoder, isClosed: isClosed)
+        bulkConnections[peer] = connection
+        return connection
+    }
+
+    func endDelays(of peer: NodeAddress) {
+        connections[peer]?.endDelay()
+        bulkConnections[peer]?.endDelay()
+    }
+
     private func add(_ peer: NodeAddress, _ network: InternodeNetwork) -> PeerConnection {
         if connections.count >= countMax { forgetUnused() }
         let connection = PeerConnection(to: peer, on: loop, network, encoder: encoder, isClosed: isClosed)
@@ -255,6 +274,7 @@ final class PeerTable: @unchecked Sendable {  // Owner: the loop.
     /// sends to the former ones again. Not each time, since who can't be reached would be tried again too soon.
     private func forgetUnused() {
         connections = connections.filter { !$0.value.isIdle }
+        bulkConnections = bulkConnections.filter { !$0.value.isIdle }
         for place in recent.indices where recent[place]?.isIdle == true { recent[place] = nil }
         countMax = max(PeerTable.unusedMax, connections.count * 2)
     }
@@ -262,5 +282,6 @@ final class PeerTable: @unchecked Sendable {  // Owner: the loop.
     func closeAll() {
         isClosed = true
         for connection in connections.values { connection.close() }
+        for connection in bulkConnections.values { connection.close() }
     }
 }

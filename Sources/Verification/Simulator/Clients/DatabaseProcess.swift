@@ -52,6 +52,7 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
         repairGrace: Int64? = 10,
         hintWindow: Int64 = HintOptions().window,
         pageWorkMax: Int? = nil,
+        bulkPieceSize: Int = CoordinatorOptions().bulkPieceSize,
         note: @escaping @Sendable (String) -> Void
     ) throws {
         var languages = Database.Settings()
@@ -85,12 +86,15 @@ package final class DatabaseProcess: ClientService, @unchecked Sendable {  // Ow
         settings.purgeAgeMin = 0
         var hints = HintOptions()
         hints.window = hintWindow
+        var coordination = CoordinatorOptions()
+        coordination.bulkPieceSize = bulkPieceSize
         node.diskWatch.start(node, notice: note)
         let member = try ClusterMember.start(
             node,
             settings,
             network: outside.network,
             control: outside.control,
+            options: coordination,
             hintOptions: hints,
             notice: note
         )

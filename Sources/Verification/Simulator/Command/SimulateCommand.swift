@@ -213,6 +213,7 @@ package struct SimulateCommand: ParsableCommand {
         options.duration = UInt64(minutes * Double(SimulatedTime.minute))
         let swarm = Swarm(seed: seed, nodeCount: nodes)
         options.dataCenterCount = dataCenters ?? swarm.dataCenterCount
+        options.longLink = swarm.longLink
         options.load = load
         options.shardCountMax = maxShards
         options.checksRecovery = checkRecovery

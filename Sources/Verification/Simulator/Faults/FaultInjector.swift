@@ -11,6 +11,7 @@ final class FaultInjector {
     private let operations: ClusterOperations
     private let start: (Machine) -> Void
     private var isOver = false
+    private var hasCrashes: Bool = false
     /// How often each kind happened; a fault of a node that was down at the time, or gone, didn't.
     private(set) var counts: [FaultKind: Int] = [:]
 
@@ -22,6 +23,7 @@ final class FaultInjector {
     }
 
     func arm(_ schedule: FaultSchedule) {
+        hasCrashes = schedule.faults.contains { $0.kind == .crash }
         for fault in schedule.faults {
             world.after(UInt64(fault.time) * SimulatedTime.millisecond) { [self] in
                 if !isOver { begin(fault) }
@@ -74,6 +76,7 @@ final class FaultInjector {
         switch fault.kind {
         case .join, .decommission, .replace, .move, .repair, .rebuild, .cleanup, .replication:
             guard operations.begin(fault, machine) else { return }
+            if hasCrashes, fault.kind != .repair, fault.kind != .cleanup { crashAmidUnit(after: fault) }
         case .emptyDisk:
             guard operations.begin(fault, machine) else { return }
             guard fault.amount > 0 else { break }
@@ -113,6 +116,20 @@ final class FaultInjector {
         case .writeErrors: failWrites(machine, fault)
         }
         counts[fault.kind, default: 0] += 1
+    }
+
+    /// Half of the transfers lose their source or their receiver between two pieces. That takes too little time for a drawn crash to hit.
+    private func crashAmidUnit(after operation: Fault) {
+        var random = SplitMix64(seed: SplitMix64.mixed(UInt64(operation.time)))
+        guard random.chance(0.5) else { return }
+        var left = random.pick(1...100)
+        world.network.streamObserver = { [unowned self] source, receiver in
+            left -= 1
+            guard left == 0 else { return }
+            let duration = [10, 500, 3000][random.pick(0...2)]
+            let crash = Fault(time: Int(world.now / SimulatedTime.millisecond), kind: .crash, node: random.chance(0.5) ? source : receiver, duration: duration)
+            world.after(random.next(upperBound: SimulatedTime.millisecond)) { [self] in if !isOver { begin(crash) } }
+        }
     }
 
     private func after(_ fault: Fault, _ action: @escaping () -> Void) {

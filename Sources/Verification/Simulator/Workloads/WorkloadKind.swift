@@ -40,6 +40,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case twoDatabases = "two-databases"
     case brokenLink = "broken-link"
     case badDisk = "bad-disk"
+    case transfer
 
     /// The workloads that turn on the history of the keyspace, which changes how every document in it is written.
     package static let transactional: [WorkloadKind] = [.bank, .append, .stream, .commitRetry, .rename, .capped, .cqlAppend, .cdc, .session]
@@ -61,7 +62,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .conditional, .list, .register, .set, .counter, .view, .document, .unique, .query, .capped, .cdc: [.read, .write]
         case .schema, .indexBuild, .catalog: [.write, .schemaChange]
         case .truncate: [.read, .write, .schemaChange]
-        case .missedChange, .brokenLink, .badDisk: [.write]
+        case .missedChange, .brokenLink, .badDisk, .transfer: [.write]
         case .counterReset, .twoDatabases: [.read, .write]
         case .commitRetry: [.transaction]
         case .writeOrder, .queue, .wholeAnswer: [.read, .write]
@@ -110,6 +111,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .twoDatabases: TwoDatabasesWorkload(context)
         case .brokenLink: BrokenLinkWorkload(context)
         case .badDisk: BadDiskWorkload(context)
+        case .transfer: TransferWorkload(context)
         }
     }
 }

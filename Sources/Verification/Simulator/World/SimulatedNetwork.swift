@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 internal import Cluster
 internal import Environment
 package import Model
@@ -23,6 +23,7 @@ package final class SimulatedNetwork {
     private struct Way: Hashable {
         let from: Int
         let to: Int
+        var isBulk: Bool = false
     }
 
     package var weather = Weather()
@@ -34,6 +35,12 @@ package final class SimulatedNetwork {
     var observer: (([UInt8]) -> Void)?
     /// The same with the indices of its sender and receiver.
     var routeObserver: ((_ from: Int, _ to: Int, _ message: [UInt8]) -> Void)?
+    /// The link between two machines if they are in different data centers.
+    var longLink: (Machine, Machine) -> LongLink? = { _, _ in nil }
+    /// Gets the indices of the sender and the receiver of each answer with SSTables.
+    var streamObserver: ((_ from: Int, _ to: Int) -> Void)?
+    /// Until when each way over a long link is busy with earlier messages.
+    private var busyUntil: [Way: UInt64] = [:]
     private unowned let world: World
     private var random: SplitMix64
     /// By their index.
@@ -49,7 +56,11 @@ package final class SimulatedNetwork {
     func add(_ machine: Machine) { machines.append(machine) }
 
     /// Lets go of the machines.
-    func end() { machines = [] }
+    func end() {
+        machines = []
+        longLink = { _, _ in nil }
+        streamObserver = nil
+    }
 
     /// The machine at an address, whose last two bytes are its index.
     private func machine(at address: NodeAddress) -> Machine? {
@@ -87,18 +98,26 @@ package final class SimulatedNetwork {
         SimulatedEndpoint(machine, life, self)
     }
 
-    func send(_ message: [UInt8], from sender: Machine, to peer: NodeAddress) {
+    func send(_ message: [UInt8], from sender: Machine, to peer: NodeAddress, isBulk: Bool = false) {
         sentCount += 1
         observer?(message)
         sentBytes += message.count
         guard let receiver = machine(at: peer) else { return lose(message, sender) }
         routeObserver?(sender.index, receiver.index, message)
+        if message.count > 1, message[1] == MessageKind.streamAnswer.rawValue { streamObserver?(sender.index, receiver.index) }
         let isLost = random.chance(weather.loss)
         if isLost || !isOpen(from: sender.index, to: receiver.index) { return lose(message, sender) }
         let copies = random.chance(weather.duplication) ? 2 : 1
         let life = receiver.life
+        var distance: UInt64 = 0
+        if let link = longLink(sender, receiver) {
+            let way = Way(from: sender.index, to: receiver.index, isBulk: isBulk)
+            let sent = max(busyUntil[way] ?? 0, world.now) + link.time(toSend: message.count)
+            busyUntil[way] = sent
+            distance = sent - world.now + link.delay
+        }
         for _ in 0..<copies {
-            world.after(latency(sender, receiver)) { [self] in
+            world.after(distance + latency(sender, receiver)) { [self] in
                 // No connection outlives a process, and the next one can't know what came to it: increments would count twice.
                 guard copies == 1 || receiver.life === life else { return lose(message, sender) }
                 deliver(message, from: sender, to: receiver)
@@ -191,6 +210,11 @@ package final class SimulatedEndpoint: Network, @unchecked Sendable {  // Owner:
         // A process that has lost its power within this job says nothing any more.
         guard !life.isOver, machine.disk.canSend() else { return }
         network.send(message, from: machine, to: peer)
+    }
+
+    package func sendBulk(_ message: ByteView, to peer: NodeAddress) {
+        guard !life.isOver, machine.disk.canSend() else { return }
+        network.send(message.array, from: machine, to: peer, isBulk: true)
     }
 
     package func receive(

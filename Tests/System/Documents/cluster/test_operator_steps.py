@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """No step of an operator loses rows or brings deleted ones back."""
 
-import re
 import os
+import re
 import subprocess
 import time
 

@@ -106,7 +106,7 @@ import Testing
 
     /// Over a long way each stretch was followed by a rest of most of a second, and large tables were never done in time.
     @Test func aScheduledRepairRestsForWorkAndNotForTheWay() throws {
-        let cluster = try TestCluster(count: 1)
+        let cluster = try TestCluster(count: 1, coordinator: { $0.bulkPieceSize = 40 })
         try cluster.join { $0.location = NodeLocation(dataCenter: "dc2", rack: "r1") }
         try cluster.change(replicas: 2)
         let table = TestTables.table("rows", number: 5)

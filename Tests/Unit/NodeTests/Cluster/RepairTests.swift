@@ -354,15 +354,13 @@ import Testing
         try cluster.change(.putTable(table))
         for number in 0..<600 { try cluster.write(insert(number, into: table, bytes: 1500)) }
         let reads = { () throws -> Int in
-            let before = cluster.network.counts[.read] ?? 0
             let (progress, failure) = try cluster.repair()
             #expect(failure == nil)
             #expect(progress.repairedBytes == 0)
-            return (cluster.network.counts[.read] ?? 0) - before
+            return progress.scanBytes
         }
-        let first = try reads()
-        #expect(first > 12)
-        #expect(try reads() <= 6)
+        #expect(try reads() > 600 * 1500)
+        #expect(try reads() < 600 * 1500 / 2)
         // What only one replica has is found, though all else is passed over.
         let missed = insert(7, into: table, at: 11)
         try cluster.members[1].node.write(missed)

@@ -95,6 +95,7 @@ final class TestCluster {
     private var gone: Set<Int> = []
     private var starts: UInt64 = 0
     private let options: (inout NodeOptions) -> Void
+    private var coordinatorOptions = CoordinatorOptions()
     /// Whether a node that starts has nothing to do before it leaves; else it waits until it is told what.
     var leavesAtOnce = true
     /// The `node_name` of the nodes that start from now on.
@@ -111,10 +112,12 @@ final class TestCluster {
         count: Int,
         replicas: Int? = nil,
         configure: (inout ClusterSettings) -> Void = { _ in },
+        coordinator: (inout CoordinatorOptions) -> Void = { _ in },
         options: @escaping (inout NodeOptions) -> Void = { _ in },
         access: @escaping (MemoryFileSystem) -> any FileSystem = { $0 }
     ) throws {
         self.options = options
+        coordinator(&coordinatorOptions)
         self.access = access
         network = TestNetwork(clock)
         for _ in 0..<count { try join(configure: configure) }
@@ -163,6 +166,7 @@ final class TestCluster {
             settings,
             network: TestNetwork.Endpoint(settings.address, network),
             control: control,
+            options: coordinatorOptions,
             notice: { notices.value.append($0) }
         )
         member.note(batchesSettled: .max)

@@ -6,6 +6,7 @@ package import Model
 /// What a node that repairs a range of a table tells all replicas of it, itself included.
 ///
 ///     body = step (1) repair (8) timeout (varint) table (16) storage-id (16) first (8) last (8) begun settled (varints)
+///            [ full-at (varint) ]
 package struct RepairMessage: MessageBody, Hashable {
     package enum Step: UInt8, Sendable, CaseIterable {
         /// The repair begins. The answer says what hasn't changed since an earlier one (`RepairAnswer`).
@@ -30,6 +31,9 @@ package struct RepairMessage: MessageBody, Hashable {
     /// Of what was written before this moment, in microseconds since 1970, nothing is on its way to a replica any more; 0 if
     /// that isn't known.
     package let settled: Int64
+    /// Set if the replicas are to mark their files, which needs `ClusterFeature.repairMarks`. In a proof, it is when the range was
+    /// last compared in full, in microseconds since 1970.
+    package var fullAt: Int64?
 
     package init(
         _ step: Step,
@@ -66,6 +70,7 @@ package struct RepairMessage: MessageBody, Hashable {
         writer.append(range)
         writer.appendSignedVarint(begun)
         writer.appendSignedVarint(settled)
+        if let fullAt { writer.appendSignedVarint(fullAt) }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -80,7 +85,8 @@ package struct RepairMessage: MessageBody, Hashable {
         range = try reader.readTokenRange()
         begun = try reader.readSignedVarint()
         settled = try reader.readSignedVarint()
-        guard begun >= 0, begun < Int64.max / 4, settled >= 0, settled <= begun else {
+        fullAt = reader.isAtEnd ? nil : try reader.readSignedVarint()
+        guard begun >= 0, begun < Int64.max / 4, settled >= 0, settled <= begun, (0...begun).contains(fullAt ?? 0) else {
             throw MalformedBytes(offset: reader.offset, expected: "times of a repair")
         }
     }
@@ -88,12 +94,28 @@ package struct RepairMessage: MessageBody, Hashable {
 
 /// What a replica has that hasn't changed since an earlier repair.
 ///
-///     body = size (varint) count (varint) [ first (8) last (8) repair (8) ]*
+///     body = size (varint) count (varint) [ first (8) last (8) repair (8) ]* [ proof (8) full-at unproven-size (varints) ]
 package struct RepairAnswer: MessageBody, Hashable {
+    /// What a replica that can mark its files says of earlier marks.
+    package struct Marks: Hashable, Sendable {
+        /// The repair that has proven the range last. It is never 0.
+        package let proof: UInt64?
+        /// When the range was last compared in full, in microseconds since 1970.
+        package let fullAt: Int64
+        /// About how many of its bytes in the range are not proven.
+        package var unprovenSize: Int = 0
+
+        package init(proof: UInt64?, fullAt: Int64) {
+            self.proof = proof
+            self.fullAt = fullAt
+        }
+    }
+
     /// About how many bytes it has in the range.
     package var size = 0
     /// In order and apart.
     package var unchanged: [RepairedRange] = []
+    package var marks: Marks?
 
     package init() {}
 
@@ -104,6 +126,10 @@ package struct RepairAnswer: MessageBody, Hashable {
             writer.append(run.range)
             writer.appendBigEndian(run.repair)
         }
+        guard let marks else { return }
+        writer.appendBigEndian(marks.proof ?? 0)
+        writer.appendSignedVarint(marks.fullAt)
+        writer.appendVarint(marks.unprovenSize)
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -115,5 +141,10 @@ package struct RepairAnswer: MessageBody, Hashable {
             }
             unchanged.append(RepairedRange(range, by: try reader.readBigEndian()))
         }
+        guard !reader.isAtEnd else { return }
+        let proof: UInt64 = try reader.readBigEndian()
+        var marks = Marks(proof: proof == 0 ? nil : proof, fullAt: try reader.readSignedVarint())
+        marks.unprovenSize = try reader.readCount()
+        self.marks = marks
     }
 }

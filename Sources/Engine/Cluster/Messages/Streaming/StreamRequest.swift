@@ -8,13 +8,19 @@ package import Model
 ///     body = 1 table (16) ranges timeout (varint)                answered by a `StreamOffer`
 ///          | 2 session (8) file offset count timeout (varints)   answered by so many bytes of the file
 ///          | 3 session (8)                                       nothing more of it is asked for
+///          | 4 table (16) ranges timeout (varint)                answered by a `UnitList`
+///          | 5 table (16) ranges timeout (varint) rewrite (1)    answered by a `StreamOffer`
 ///
-/// `timeout` is how long the answer is waited for, in microseconds.
+/// `timeout` is how long the answer is waited for, in microseconds. The last two need `ClusterFeature.transferUnits`.
 package enum StreamRequest: MessageBody, Hashable {
     /// Which files have something of these tokens, which are in order?
     case offer(table: UUID, ranges: [TokenRange], timeout: UInt64)
     case read(session: UInt64, file: Int, offset: Int, count: Int, timeout: UInt64)
     case end(session: UInt64)
+    /// Flush the table, and divide what you have of these tokens into units.
+    case plan(table: UUID, ranges: [TokenRange], timeout: UInt64)
+    /// As `offer`, for a unit. Files that have much else come as parts, or all of them if `rewritesAll`.
+    case open(table: UUID, ranges: [TokenRange], timeout: UInt64, rewritesAll: Bool)
 
     /// The most bytes that are asked for at once.
     package static let countMax = 1 << 20
@@ -34,15 +40,32 @@ package enum StreamRequest: MessageBody, Hashable {
         case .end(let session):
             writer.append(3)
             writer.appendBigEndian(session)
+        case .plan(let table, let ranges, let timeout):
+            writer.append(4)
+            writer.appendUUID(table)
+            writer.append(ranges: ranges)
+            writer.appendVarint(timeout)
+        case .open(let table, let ranges, let timeout, let rewritesAll):
+            writer.append(5)
+            writer.appendUUID(table)
+            writer.append(ranges: ranges)
+            writer.appendVarint(timeout)
+            writer.append(rewritesAll ? 1 : 0)
         }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        switch try reader.readByte() {
-        case 1:
+        let kind = try reader.readByte()
+        switch kind {
+        case 1, 4, 5:
             let table = try reader.readUUID()
             let ranges = try reader.readRanges()
-            self = .offer(table: table, ranges: ranges, timeout: try reader.readVarint())
+            let timeout = try reader.readVarint()
+            switch kind {
+            case 1: self = .offer(table: table, ranges: ranges, timeout: timeout)
+            case 4: self = .plan(table: table, ranges: ranges, timeout: timeout)
+            default: self = .open(table: table, ranges: ranges, timeout: timeout, rewritesAll: try reader.readByte() != 0)
+            }
         case 2:
             let session: UInt64 = try reader.readBigEndian()
             let file = try reader.readCount()
@@ -58,7 +81,8 @@ package enum StreamRequest: MessageBody, Hashable {
 
 /// The SSTables that a node has of what it was asked for, as of one moment; it keeps them for a while.
 ///
-///     body = session (8) count (varint) { number (varint) size (varint) damaged (1) ranges }*
+///     body = session (8) count (varint) { number (varint) size (varint) kind (1) ranges }*
+///     kind = 0 a sound file | 1 a damaged file | 2 a part
 package struct StreamOffer: MessageBody, Hashable {
     package struct File: Hashable, Sendable {
         /// What the file is named by on its node.
@@ -67,13 +91,16 @@ package struct StreamOffer: MessageBody, Hashable {
         package let size: Int
         /// Whether the node knows of damage to its entries.
         package let isDamaged: Bool
+        /// Whether the node writes it while it is read. Its size is then an estimate, and it ends with the first short answer.
+        package let isPart: Bool
         /// The tokens for which the file counts, of those that were asked for; in order.
         package let ranges: [TokenRange]
 
-        package init(number: UInt64, size: Int, isDamaged: Bool, ranges: [TokenRange]) {
+        package init(number: UInt64, size: Int, isDamaged: Bool, isPart: Bool = false, ranges: [TokenRange]) {
             self.number = number
             self.size = size
             self.isDamaged = isDamaged
+            self.isPart = isPart
             self.ranges = ranges
         }
     }
@@ -92,7 +119,7 @@ package struct StreamOffer: MessageBody, Hashable {
         for file in files {
             writer.appendVarint(file.number)
             writer.appendVarint(file.size)
-            writer.append(file.isDamaged ? 1 : 0)
+            writer.append(file.isPart ? 2 : file.isDamaged ? 1 : 0)
             writer.append(ranges: file.ranges)
         }
     }
@@ -106,12 +133,39 @@ package struct StreamOffer: MessageBody, Hashable {
             // So that their sum is a number, too.
             let size = try reader.readCount(max: 1 << 60 - total)
             total += size
-            let isDamaged = try reader.readByte() != 0
-            files.append(File(number: number, size: size, isDamaged: isDamaged, ranges: try reader.readRanges()))
+            let kind = try reader.readByte()
+            let isDamaged = kind != 0 && kind != 2
+            files.append(File(number: number, size: size, isDamaged: isDamaged, isPart: kind == 2, ranges: try reader.readRanges()))
             guard size > 0 || isDamaged else {
                 throw MalformedBytes(offset: reader.offset, expected: "a file that isn't empty")
             }
         }
         self.files = files
+    }
+}
+
+/// The units of what a node has of some tokens (`UnitPlan`).
+///
+///     body = count (varint) { size (varint) ranges }*
+package struct UnitList: MessageBody, Hashable {
+    package let units: [TransferUnit]
+
+    package init(_ units: [TransferUnit]) { self.units = units }
+
+    package func append(to writer: inout ByteWriter) {
+        writer.appendVarint(units.count)
+        for unit in units {
+            writer.appendVarint(unit.size)
+            writer.append(ranges: unit.ranges)
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        var units: [TransferUnit] = []
+        for _ in 0..<(try reader.readCount(max: min(reader.remaining, 1 << 20))) {
+            let size = try reader.readCount(max: 1 << 42)
+            units.append(TransferUnit(ranges: try reader.readRanges(), size: size))
+        }
+        self.units = units
     }
 }

@@ -10,7 +10,7 @@ package struct TransferProgress: Sendable, Hashable, CustomStringConvertible {
     package var rangesDone = 0
     /// Those that were done before this process.
     package var rangesBefore = 0
-    /// Of SSTables that come whole: how many there will be, and have come.
+    /// Of SSTables: about how many there will be, and how many have come.
     package var fileBytesTotal = 0
     package var fileBytes = 0
     package var bytes = 0
@@ -22,6 +22,10 @@ package struct TransferProgress: Sendable, Hashable, CustomStringConvertible {
     package var stretches = 0
     /// Since it began, in nanoseconds.
     package var duration = 0
+    /// The bytes of this node's rows that were compared by digests. Other nodes are not told.
+    package var scanBytes: Int = 0
+    /// Why it is waiting, if an operator must act. Other nodes are not told.
+    package var pause: String?
 
     package init() {}
 
@@ -31,10 +35,10 @@ package struct TransferProgress: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// How long the rest takes if it goes on as up to now, in seconds; nil as long as nothing tells that.
-    ///
-    /// SSTables tell nothing, since `fileBytesTotal` grows with each table that begins.
     package var secondsLeft: Double? {
-        let (done, left) = (rangesDone - rangesBefore, max(rangesTotal - rangesDone, 0))
+        let ranges = (rangesDone - rangesBefore, max(rangesTotal - rangesDone, 0))
+        // Before the first range is done, only the files of the first tables may be known.
+        let (done, left) = ranges.0 > 0 && fileBytes < fileBytesTotal ? (fileBytes, fileBytesTotal - fileBytes) : ranges
         // Other nodes say how far they are, and a number of seconds is made of it.
         return done <= 0 ? nil : min(Double(duration) / 1e9 * Double(left) / Double(done), 1e9)
     }
@@ -44,6 +48,7 @@ package struct TransferProgress: Sendable, Hashable, CustomStringConvertible {
         var sum = TransferProgress()
         sum.numbers = zip(numbers, other.numbers).map(+)
         sum.duration = max(duration, other.duration)
+        sum.pause = pause ?? other.pause
         return sum
     }
 

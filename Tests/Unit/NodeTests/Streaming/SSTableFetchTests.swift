@@ -75,14 +75,12 @@ import Testing
     ) throws -> SSTableFetch.Outcome {
         let source = source ?? SSTableSource(giver.node)
         let outcome = Box<SSTableFetch.Outcome?>(nil)
-        let part = CopyPlan.Part(source: receiver.id(2), ranges: ranges)
-        SSTableFetch(
-            SSTableFetch.Job(table: Self.table, keyspace: "k", part: part),
-            receiver.coordinator,
-            isCancelled: { false },
-            progress: { _, _ in },
-            done: { outcome.value = $0 }
-        ).start()
+        if receiver.node.node.isEnabled(.transferUnits) { try giver.flush() }
+        let link = SourceLink(to: receiver.id(2), receiver.coordinator, isCancelled: { false })
+        let fetch = SSTableFetch(TransferUnit(ranges: ranges, size: 0), of: Self.table, over: link, progress: { _, _ in }) {
+            outcome.value = $0
+        }
+        link.executor.execute { link.add(fetch) }
         var count = 0
         for _ in 0..<200 where outcome.value == nil {
             receiver.node.drain()
@@ -122,9 +120,9 @@ import Testing
         try node.node.environment.fileSystem.list(node.node.files.folder(Self.table))
     }
 
-    @Test func theWantedRowsComeAndStay() throws {
+    @Test(arguments: [7, nil]) func theWantedRowsComeAndStay(level: Int?) throws {
         let fileSystem = MemoryFileSystem()
-        let receiver = try TestCoordinator(replicas: 1, owners: [1, 2, 3, 4], on: fileSystem)
+        let receiver = try TestCoordinator(replicas: 1, owners: [1, 2, 3, 4], on: fileSystem, nodeOptions: { $0.featureLevelLimit = level })
         #expect(try fetch(receiver, from: try giver()) == nil)
         #expect(Self.wanted.count > 10 && Self.wanted.count < 50)
         #expect(try Set(receiver.node.scan(Self.table).keys) == Self.wanted)
@@ -253,23 +251,16 @@ import Testing
 
     /// Else the files behind a large one would come without any bound.
     @Test func theTimeOfACheckIsNotMadeUpFor() throws {
-        let disk = FaultInjectingFileSystem(wrapping: MemoryFileSystem())
-        let receiver = try TestCoordinator(replicas: 1, owners: [1, 2, 3, 4], on: disk) { $0.streamThroughput = 100 }
-        let clock = receiver.node.clock
-        let checks = Box<[UInt64]>([])
-        disk.onOperation = { operation, path in
-            guard operation == .rename, path.contains(".sst") else { return }
-            if checks.value.isEmpty { clock.advance(nanoseconds: 300_000_000_000) }
-            checks.value.append(clock.monotonicNanoseconds())
-        }
-        #expect(try fetch(receiver, from: try giver()) == nil)
-        disk.onOperation = nil
-        #expect(checks.value.count > 1, "nothing has come afterwards, and nothing is tested")
-        let last = try #require(checks.value.last)
-        #expect(clock.monotonicNanoseconds() - last > 1_000_000_000)
+        let receiver = try TestCoordinator(replicas: 1, owners: [1, 2, 3, 4])
+        let bulk = receiver.coordinator.messenger.bulk
+        bulk.charge(100, at: 100)
+        receiver.node.clock.advance(nanoseconds: 300_000_000_000)
+        #expect(bulk.delay == nil)
+        bulk.charge(200, at: 100)
+        #expect(bulk.delay == 2_000_000_000)
     }
 
-    // MARK: Damage
+    // MARK: Damage, from a source that sends only whole files
 
     /// A node with the rows in blocks of two each, and one of its files.
     private func giverOfBlocks(_ fileSystem: any FileSystem) throws -> (node: TestNode, file: LiveSSTable) {
@@ -284,7 +275,7 @@ import Testing
     /// Takes all that a node has over, one file of which is damaged: the rows of a token come from all files or from none.
     private func expectTheRest(of giver: TestNode, damaged path: String) throws {
         let fileSystem = MemoryFileSystem()
-        let receiver = try TestCoordinator(replicas: 1, owners: [1, 2, 3, 4], on: fileSystem)
+        let receiver = try TestCoordinator(replicas: 1, owners: [1, 2, 3, 4], on: fileSystem, nodeOptions: { $0.featureLevelLimit = 7 })
         let outcome = try fetch([.all], receiver, from: giver)
         #expect(outcome.failure == nil)
         #expect(outcome.damaged == [FilePath.name(of: path)])
@@ -340,7 +331,7 @@ import Testing
         let fileSystem = MemoryFileSystem()
         let (giver, file) = try giverOfBlocks(fileSystem)
         try fileSystem.flipBit(file.reader.path, offset: try #require(file.reader.filterOffset), bit: 1)
-        let receiver = try TestCoordinator(replicas: 1, owners: [1, 2, 3, 4])
+        let receiver = try TestCoordinator(replicas: 1, owners: [1, 2, 3, 4], nodeOptions: { $0.featureLevelLimit = 7 })
         let outcome = try fetch([.all], receiver, from: giver)
         #expect(outcome.copied == [.all])
         #expect(outcome.damaged == [FilePath.name(of: file.reader.path)])

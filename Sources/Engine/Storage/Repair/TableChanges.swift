@@ -18,7 +18,7 @@ package struct TableChanges: Sendable {
     /// A part's tokens differ in so many low bits.
     private static let width: UInt64 = 52
     /// So many repairs may run at once.
-    private static let begunMax = 64
+    private static let begunMax = 256
 
     /// The first part that the shard has tokens of, and how many there are from there.
     private let first: Int
@@ -28,7 +28,7 @@ package struct TableChanges: Sendable {
     private var turn: UInt32 = 1
     /// Those that are over, since they have proven something or something was forgotten, stay for a while: what was sent of them
     /// twice may come later.
-    private var begun: [(repair: UInt64, turn: UInt32, isOver: Bool)] = []
+    private var begun: [(repair: UInt64, turn: UInt32, isOver: Bool, watermark: UInt64?)] = []
     /// In order and apart.
     private var proven: [Proven] = []
 
@@ -60,12 +60,21 @@ package struct TableChanges: Sendable {
     package mutating func begin(_ repair: UInt64) {
         guard !begun.contains(where: { $0.repair == repair }) else { return }
         turn += 1
-        begun.append((repair, turn, false))
+        begun.append((repair, turn, false, nil))
         if begun.count > Self.begunMax { begun.remove(at: begun.firstIndex { $0.isOver } ?? 0) }
     }
 
     /// Whether a repair has begun here and may still prove something: nothing has been forgotten since.
     package func hasBegun(_ repair: UInt64) -> Bool { begun.contains { $0.repair == repair && !$0.isOver } }
+
+    /// Notes the watermark of a repair that has begun (`RepairMarks`). As with `begin`, only the first call counts.
+    package mutating func note(watermark: UInt64, of repair: UInt64) {
+        guard let index = begun.firstIndex(where: { $0.repair == repair }), begun[index].watermark == nil else { return }
+        begun[index].watermark = watermark
+    }
+
+    /// Nil unless the repair has one and may still prove something.
+    package func watermark(of repair: UInt64) -> UInt64? { begun.first { $0.repair == repair && !$0.isOver }?.watermark }
 
     /// A repair that had begun here has proven ranges: all replicas had the same at some time since.
     package mutating func prove(_ ranges: [TokenRange], by repair: UInt64) {

@@ -111,7 +111,7 @@ import Testing
         let subject = TransferRecord.Subject(table: table.storageID, keyspace: "k")
         notes.noteDone(TokenRange(.min, Token(5)), of: subject)
         let copies = TransferPlan(.rebuild(keyspace: "k"), member, notes).copies.filter { $0.table.id == table.id }
-        #expect(copies.flatMap(\.part.ranges) == [TokenRange(Token(6), .max)])
+        #expect(copies.flatMap(\.wanted).map(\.range).reduce([], TokenRange.union) == [TokenRange(Token(6), .max)])
     }
 
     /// Otherwise a movement would wait almost a minute for each table.
@@ -120,11 +120,15 @@ import Testing
         let member = cluster.members[0].member
         let notes = member.transferNotes.begin(.rebuild(keyspace: "k"))
         let job = try #require(TransferPlan(.rebuild(keyspace: "k"), member, notes).copies.first)
-        cluster.network.lost = Set(cluster.members.filter { $0.member.id == job.part.source }.map(\.address))
-        try cluster.run("the loss is noticed") { !member.coordinator.peers.isAlive(job.part.source) }
+        let source = job.wanted[0].sources[0]
+        cluster.network.lost = Set(cluster.members.filter { $0.member.id == source }.map(\.address))
+        try cluster.run("the loss is noticed") { !member.coordinator.peers.isAlive(source) }
         let failures = Box<[String?]>([])
-        SSTableFetch(job, member.coordinator, isCancelled: { false }, progress: { _, _ in }) { failures.value.append($0.failure) }
-            .start()
+        let link = SourceLink(to: source, member.coordinator, isCancelled: { false })
+        let fetch = SSTableFetch(TransferUnit(ranges: [.all], size: 0), of: job.table, over: link, progress: { _, _ in }) {
+            failures.value.append($0.failure)
+        }
+        link.executor.execute { link.add(fetch) }
         cluster.run(seconds: 1)
         #expect(failures.value == ["it is down"])
     }
@@ -149,9 +153,10 @@ import Testing
         #expect(rebuilt.notices.value.contains { $0.contains(FilePath.name(of: path)) && $0.contains("rows are streamed") })
         let count = try rebuilt.node.scan(table).count
         #expect(count > 70 && count < 100)
-        let messages = cluster.network.counts[.stream]
+        try rebuilt.node.flush()
+        let paths = rebuilt.node.sstablePaths(table)
         #expect(try rebuild() != nil)
-        #expect(cluster.network.counts[.stream] == messages)
+        #expect(rebuilt.node.sstablePaths(table) == paths)
         try source.disk.flipBit(path, offset: 3_000, bit: 1)
         #expect(try rebuild() == nil)
         #expect(try rebuilt.node.scan(table).count == 100)

@@ -17,7 +17,7 @@ package struct SharedSSTable: Sendable {
     /// Whether this node knows of damage to its entries.
     package private(set) var isDamaged: Bool
     /// Nil if the file can't be opened.
-    private var reader: SSTableReader?
+    private(set) var reader: SSTableReader?
 
     /// A file that is live for some tokens; nil if none of them are `wanted`.
     fileprivate init?(
@@ -130,11 +130,13 @@ package final class IncomingSSTable: @unchecked Sendable {  // Owner: the job th
     /// - Parameters:
     ///   - ranges: the tokens for which it is to be live.
     ///   - isDamaged: whether the other node knows that it is. Checksums don't tell of all damage.
+    ///   - salvages: if false, all tokens of a damaged one count as lost, to be fetched again.
     ///   - room: the most bytes that another file may take.
     ///   - isWanted: is asked now and then, since a large file takes minutes; when it says no, the error is `.stopped`.
     package func finish(
         for ranges: [TokenRange],
         isDamaged: Bool,
+        salvages: Bool = true,
         room: Int,
         while isWanted: () -> Bool = { true }
     ) throws(StorageError) -> ArrivedSSTable {
@@ -144,7 +146,7 @@ package final class IncomingSSTable: @unchecked Sendable {  // Owner: the job th
                 let reader = try files.open(number, at: path)
                 return ArrivedSSTable(sstable: ReceivedSSTable(number: number, reader: reader, ranges: ranges))
             }
-            let arrived = try files.salvage(path, of: schema, for: ranges, room: room, while: isWanted)
+            let arrived = try files.salvage(path, of: schema, for: ranges, room: salvages ? room : -1, while: isWanted)
             files.discard(number, at: path)
             return arrived
         } catch {
@@ -273,12 +275,15 @@ extension TableFiles {
 extension ShardStore {
     /// Flushes a table and gives those of its SSTables that may have something of some tokens, also such as are damaged or can't
     /// be opened: without the deletions that may be in them the others must not be live. `done` is called on the executor.
+    ///
+    /// - Parameter flushes: false if the table was flushed for the same receiver before.
     package func share(
         _ table: TableStore,
         _ wanted: [TokenRange],
+        flushes: Bool = true,
         done: @escaping @Sendable (Result<[SharedSSTable], StorageError>) -> Void
     ) {
-        flush(table) { [self] error in
+        let collect = { @Sendable [self] (error: StorageError?) in
             if let error { return done(.failure(error)) }
             do throws(StorageError) {
                 for range in wanted { try table.checkServed(range) }
@@ -300,6 +305,7 @@ extension ShardStore {
             }
             done(.success(readable + unreadable))
         }
+        flushes ? flush(table, done: collect) : collect(nil)
     }
 
     /// Keeps all deletions of a table until `take` is called: what they hide may be in SSTables that are still to come.
