@@ -85,6 +85,8 @@ extension InternodeFuzz {
             .read(session: 1, file: 0, offset: 5, count: 9, timeout: 5_000_000),
             .plan(table: table.storageID, ranges: [range], timeout: 5_000_000),
             .open(table: table.storageID, ranges: [range], timeout: 5_000_000, rewritesAll: true),
+            .load(UnitLoad(id: 1, source: NodeID(table.id), table: table.storageID, ranges: [range]), timeout: 5_000_000),
+            .openStaged(id: 1, ranges: [range]),
         ]
         let leaf = DigestRequest.Leaf(storageID: table.storageID, bounds: KeyBounds(range), proof: 3, size: 9, digest: .init(high: 1, low: 2))
         let write = InternodeMessage(.write, epoch: 0, body: WriteRequest(timeout: 5_000_000, mutation: mutation).bytes)

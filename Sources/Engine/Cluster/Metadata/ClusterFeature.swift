@@ -93,13 +93,14 @@ package enum ClusterFeature: String, Sendable {
     case scanWindows = "windows of ids in the scans of replicas"
     case rowAddresses = "addresses of rows in postings"
     case transferUnits = "streaming in units"
+    case unitLoads = "loading files into the replicas"
     case fragments = "fragments of bulk messages"
     case digestLists = "comparing many digests in one message"
     case repairMarks = "marks of repaired files"
 
     package var level: FeatureLevel {
         switch self {
-        case .transferUnits, .fragments, .digestLists, .repairMarks: .fileTransfers
+        case .transferUnits, .unitLoads, .fragments, .digestLists, .repairMarks: .fileTransfers
         case .historyDeltas: .majorities
         case .paxosSurveys, .mixedBatches, .turns: .majorities
         case .sharedRounds, .confirmations: .safeguards

@@ -62,6 +62,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
     let viewHandover = ViewHandover()
     /// What is done of transfers, also by the process before this one.
     let transferNotes: TransferNotes
+    let sstables: SSTableSource
 
     private init(
         _ node: Node,
@@ -100,6 +101,8 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
         absences = AbsenceTracker(node, notice: notice)
         leftovers = Leftovers(node, wasMember: group.metadata.identity != nil && !discovery.hasFounded, notice: notice)
         transferNotes = TransferNotes(node, control: control, notice: notice)
+        let sstables = SSTableSource(node)
+        self.sstables = sstables
         let member = MemberBox()
         let messenger = Messenger(
             node: node,
@@ -110,7 +113,7 @@ package final class ClusterMember: @unchecked Sendable {  // Owner: `control`.
                 planted: node.environment.planted
             ),
             options: options,
-            serveOther: { [sstables = SSTableSource(node)] message, replica, answer in
+            serveOther: { [sstables] message, replica, answer in
                 message.kind == .stream ? sstables.handle(message, answer: answer) : node.serve(message, as: replica, answer: answer)
             },
             control: { address, message in

@@ -77,7 +77,13 @@ extension RangeTransfer {
             let (piece, tail) = span.split(at: covered.upper)
             rest = tail
             let digest = ReadAnswer.Digest(high: scan.digest.high, low: scan.digest.low)
-            let request = DigestRequest.Leaf(storageID: scan.storageID, bounds: covered, proof: span.proof, size: scan.size, digest: digest)
+            let request = DigestRequest.Leaf(
+                storageID: scan.storageID,
+                bounds: covered,
+                proof: span.proof,
+                size: scan.size,
+                digest: digest
+            )
             batch.leaves.append(Leaf(piece: piece, peers: peers, request: request, tokens: scan.tokens))
             batch.size += scan.size
             batch.tokenCount += scan.tokens.count
@@ -112,10 +118,12 @@ extension RangeTransfer {
             let gate = Countdown<Never>(peers.count) { _ in done(verdicts.value) }
             for peer in peers {
                 let indices = batch.leaves.indices.filter { batch.leaves[$0].peers.contains(peer) }
-                let body = DigestRequest(timeout: timeout / 1000, now: batch.now, leaves: indices.map { batch.leaves[$0].request }).bytes
+                let body = DigestRequest(timeout: timeout / 1000, now: batch.now, leaves: indices.map { batch.leaves[$0].request })
+                    .bytes
                 // A flow of its own, so that the progress of others does not keep a lost request waiting.
                 let flow = BulkFlow(in: coordinator.messenger.bulk, windowMin: 1)
-                coordinator.messenger.ask(peer, (.read, .readAnswer), body, in: batch.view, flow: flow, timeout: timeout) { result in
+                coordinator.messenger.ask(peer, (.read, .readAnswer), body, in: batch.view, flow: flow, timeout: timeout) {
+                    result in
                     let answer = (try? DigestAnswer(decoding: result.get()))?.verdicts ?? []
                     verdicts.change { verdicts in
                         for (place, index) in indices.enumerated() {
@@ -137,7 +145,9 @@ extension RangeTransfer {
         // A leaf of unproven files can span far more proven rows. Beyond one stretch, their digests are cheaper.
         let isNarrowed = piece.proof != nil
         let gapMax = isNarrowed ? plan.parts[piece.part].target?.fraction(ofBytes: Self.stretchBytesMax / 2) : nil
-        guard let differing = LeafDifference.ranges(own: leaf.tokens, verdicts, gapMax: gapMax ?? piece.range.fraction / 4)?.common(with: [piece.range])
+        guard
+            let differing = LeafDifference.ranges(own: leaf.tokens, verdicts, gapMax: gapMax ?? piece.range.fraction / 4)?.common(
+                with: [piece.range])
         else { return readByRows(piece, untilDigests: isNarrowed) }
         for range in piece.range.without(differing) { noteDone(range, of: piece) }
         state.withLock { $0.open[piece.part] += differing.count }

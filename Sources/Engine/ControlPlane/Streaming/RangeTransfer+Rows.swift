@@ -99,7 +99,12 @@ extension RangeTransfer {
     }
 
     /// Writes the rows of a stretch to this node, if it lacks them. `release` is called once they take no more memory.
-    private func take(_ merged: MergedAnswers, _ piece: TransferPiece, _ request: ReadRequest, release: @escaping @Sendable () -> Void) {
+    private func take(
+        _ merged: MergedAnswers,
+        _ piece: TransferPiece,
+        _ request: ReadRequest,
+        release: @escaping @Sendable () -> Void
+    ) {
         let part = plan.parts[piece.part]
         // Nobody is given the votes of others.
         let repairedCount = part.paxosTables.isEmpty ? merged.repairs.reduce(0) { $0 + $1.mutation.count } : 0
@@ -121,7 +126,9 @@ extension RangeTransfer {
         case .success([]): finish(nil)
         case .success(let mutation):
             coordinator.replica.write(parts: mutation, .own) { [self] failure in
-                if part.table.id == PaxosStore.table.id { for shard in member.node.shards { shard.run { $0.openPromises.reset() } } }
+                if part.table.id == PaxosStore.table.id {
+                    for shard in member.node.shards { shard.run { $0.openPromises.reset() } }
+                }
                 finish(failure)
             }
         }
@@ -132,7 +139,11 @@ extension RangeTransfer {
         let table = plan.parts[piece.part].table
         let result: ReplicaRead.Result
         do throws(StorageError) {
-            result = try ReplicaRead.read(AnswerMerge.cut(ReplicaRead.Run(request).unlimited, to: merged.horizon), of: merged.memtable, table)
+            result = try ReplicaRead.read(
+                AnswerMerge.cut(ReplicaRead.Run(request).unlimited, to: merged.horizon),
+                of: merged.memtable,
+                table
+            )
         } catch {
             return .failure(RequestFailure(.unknown, error.description))
         }
@@ -142,7 +153,8 @@ extension RangeTransfer {
         }
         do throws(MalformedBytes) {
             switch table.id {
-            case PaxosStore.table.id: return .success(try PaxosStore.moving(result.mutation, of: tables(of: piece), now: request.now))
+            case PaxosStore.table.id:
+                return .success(try PaxosStore.moving(result.mutation, of: tables(of: piece), now: request.now))
             case OpenWriteStore.table.id: return .success(try OpenWriteStore.moving(result.mutation, of: tables(of: piece)))
             default: return .success(result.mutation)
             }
@@ -159,7 +171,9 @@ extension RangeTransfer {
             return endRead { _ in }
         }
         // Of the last partition there may be more.
-        if rest.range.first > piece.range.first { noteDone(TokenRange(piece.range.first, Token(rest.range.first.value - 1)), of: piece) }
+        if rest.range.first > piece.range.first {
+            noteDone(TokenRange(piece.range.first, Token(rest.range.first.value - 1)), of: piece)
+        }
         endRead { state in
             guard !rest.returnsToDigests else { return state.spans.append(rest) }
             // One long piece would leave the window empty.

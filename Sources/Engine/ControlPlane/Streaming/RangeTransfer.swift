@@ -123,7 +123,11 @@ final class RangeTransfer: Sendable {
     /// Queues a new piece, for digests if this node has rows to compare.
     private func add(_ piece: TransferPiece, to state: inout State) {
         state.open[piece.part] += 1
-        if (piece.isHere || isRepair) && member.node.isEnabled(.digestLists) { state.spans.append(piece) } else { state.stretches.append(piece) }
+        if (piece.isHere || isRepair) && member.node.isEnabled(.digestLists) {
+            state.spans.append(piece)
+        } else {
+            state.stretches.append(piece)
+        }
     }
 
     /// The keyspaces of which a lost node had rows that nobody else has.
@@ -217,7 +221,8 @@ final class RangeTransfer: Sendable {
             let mayBegin =
                 isGentle
                 ? state.readCount + state.batchCount + state.stretches.count == 0
-                : state.batchCount < batchesMax && (state.stretches.count < Self.stretchesMax || state.batchCount == 0 && state.readCount == 0)
+                : state.batchCount < batchesMax
+                    && (state.stretches.count < Self.stretchesMax || state.batchCount == 0 && state.readCount == 0)
             guard mayBegin, !state.spans.isEmpty else { return false }
             state.batchCount += 1
             return true
@@ -269,7 +274,9 @@ extension RangeTransfer: FileCopy.Delegate {
         let complete = state.withLock { state -> [Int] in
             partsBySubject[subject, default: []].filter { index in
                 guard let awaited = state.awaited[index] else { return false }
-                for range in awaited.common(with: ranges).reversed() { add(TransferPiece(range, of: index, isHere: areCopied), to: &state) }
+                for range in awaited.common(with: ranges).reversed() {
+                    add(TransferPiece(range, of: index, isHere: areCopied), to: &state)
+                }
                 let left = awaited.flatMap { $0.without(ranges) }
                 state.awaited[index] = left.isEmpty ? nil : left
                 return left.isEmpty

@@ -62,7 +62,9 @@ final class Fragments: Sendable {
     }
 
     private func sendMore(of id: UInt64) {
-        while let (message, peer) = state.withLock({ next(of: id, &$0) }) { message.bytes.withView { network.sendBulk($0, to: peer) } }
+        while let (message, peer) = state.withLock({ next(of: id, &$0) }) {
+            message.bytes.withView { network.sendBulk($0, to: peer) }
+        }
     }
 
     private func next(of id: UInt64, _ state: inout State) -> (InternodeMessage, NodeAddress)? {
@@ -74,14 +76,21 @@ final class Fragments: Sendable {
         outgoing.open[range.lowerBound] = now
         outgoing.sent = range.upperBound
         state.outgoing[id] = outgoing
-        let fragment = Fragment(message: id, size: outgoing.message.count, offset: range.lowerBound, content: Array(outgoing.message[range]))
+        let fragment = Fragment(
+            message: id,
+            size: outgoing.message.count,
+            offset: range.lowerBound,
+            content: Array(outgoing.message[range])
+        )
         return (InternodeMessage(.fragment, request: outgoing.request, epoch: 0, body: fragment.bytes), outgoing.peer)
     }
 
     func receive(acknowledgement: Fragment) {
         let id = acknowledgement.message
         state.withLock { state in
-            guard var outgoing = state.outgoing[id], let sentAt = outgoing.open.removeValue(forKey: acknowledgement.offset) else { return }
+            guard var outgoing = state.outgoing[id], let sentAt = outgoing.open.removeValue(forKey: acknowledgement.offset) else {
+                return
+            }
             outgoing.movedAt = now
             outgoing.window.answered(fragmentSize, after: outgoing.movedAt - sentAt)
             outgoing.window.release(fragmentSize)
@@ -96,7 +105,9 @@ final class Fragments: Sendable {
         network.send(InternodeMessage(.fragmentAnswer, request: request, epoch: 0, body: body).bytes, to: peer)
         let parts = state.withLock { state -> [Int: [UInt8]]? in
             var incoming = state.incoming.removeValue(forKey: fragment.message) ?? Incoming()
-            if incoming.parts.updateValue(fragment.content, forKey: fragment.offset) == nil { incoming.count += fragment.content.count }
+            if incoming.parts.updateValue(fragment.content, forKey: fragment.offset) == nil {
+                incoming.count += fragment.content.count
+            }
             guard incoming.count < fragment.size else { return incoming.parts }
             incoming.movedAt = now
             state.incoming[fragment.message] = incoming

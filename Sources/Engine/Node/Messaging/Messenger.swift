@@ -243,7 +243,9 @@ package final class Messenger: Sendable {
                 var writer = ByteWriter(capacity: 256 + (reply.data?.mutation.count ?? 0))
                 clockHeader(.readAnswer, request: header.request).append(to: &writer)
                 reply.append(to: &writer)
-                guard writer.count > options.answerSizeMax else { return transmit(writer.view, request: header.request, to: address) }
+                guard writer.count > options.answerSizeMax else {
+                    return transmit(writer.view, request: header.request, to: address)
+                }
                 // The refusal names the request's table.
                 let whole = InternodeMessage(.read, request: header.request, epoch: header.epoch, body: read.bytes)
                 answer(whole, from: address, under: header.epoch, .readAnswer, reply.bytes)

@@ -18,7 +18,9 @@ extension ReplicaService {
                 return done(RequestFailure(.timeout, "the digest has taken too long"))
             }
             shard.store.read { () throws(RequestFailure) in
-                guard let table = shard.store.table(storageID: scan.storageID) else { throw RequestFailure.unknownTable(scan.storageID) }
+                guard let table = shard.store.table(storageID: scan.storageID) else {
+                    throw RequestFailure.unknownTable(scan.storageID)
+                }
                 do throws(StorageError) { try scan.step(table, in: shard.store) } catch { throw RequestFailure(error) }
             } done: { [self] (result: Result<Void, RequestFailure>) in
                 if case .failure(let failure) = result { return done(failure) }

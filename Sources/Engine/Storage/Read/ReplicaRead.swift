@@ -215,6 +215,12 @@ package struct ReplicaRead: ~Copyable {
         return try reader.finish(cursor)
     }
 
+    /// Reads a run of the keys of files that are not live, with all their tombstones.
+    static func read(_ run: Run, of sources: [SourceCursor], _ table: TableSchema) throws(StorageError) -> Result {
+        let cursor = MergeCursor(sources: sources, lower: run.bounds.lower, upper: run.bounds.upper, emitsDeletions: true)
+        return try ReplicaRead(run, table, .never).finish(cursor)
+    }
+
     // MARK: Entries
 
     private consuming func finish(_ cursor: MergeCursor) throws(StorageError) -> Result {

@@ -201,6 +201,10 @@ package final class DigestScan: @unchecked Sendable {  // Owner: the shard that 
         let (high, low) = Checksum.xxh3Words(entry.view)
         digest = (digest.high &+ high, digest.low &+ low)
         let token = Key.token(of: key)
-        if tokens.last?.token == token { tokens[tokens.count - 1].hash &+= low } else { tokens.append(TokenDigest(token, hash: low)) }
+        if tokens.last?.token == token {
+            tokens[tokens.count - 1].hash &+= low
+        } else {
+            tokens.append(TokenDigest(token, hash: low))
+        }
     }
 }

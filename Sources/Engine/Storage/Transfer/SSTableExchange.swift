@@ -20,7 +20,7 @@ package struct SharedSSTable: Sendable {
     private(set) var reader: SSTableReader?
 
     /// A file that is live for some tokens; nil if none of them are `wanted`.
-    fileprivate init?(
+    init?(
         _ number: UInt64,
         _ reader: SSTableReader?,
         live: [TokenRange],

@@ -86,7 +86,9 @@ import Testing
             let ranges = map.ranges(of: shard).common(with: wanted)
             let files = (0..<5).map { _ in
                 let ends = [random.next(), random.next()].map { Token(Int64(bitPattern: $0)) }.sorted()
-                return ranges.common(with: [TokenRange(ends[0], ends[1])]).map { UnitPlan.Extent($0, size: Int($0.fraction * 1e10)) }
+                return ranges.common(with: [TokenRange(ends[0], ends[1])]).map {
+                    UnitPlan.Extent($0, size: Int($0.fraction * 1e10))
+                }
             }
             return UnitPlan.Share(ranges: ranges, files: files.filter { !$0.isEmpty })
         }
@@ -130,7 +132,8 @@ import Testing
         let future = RepairAnswer.Marks(proof: 7, fullAt: Self.now + 1)
         let none = RepairAnswer.Marks(proof: nil, fullAt: 0)
         let doubts = [
-            scope(proven, RepairAnswer.Marks(proof: 9, fullAt: Self.now - 5)), scope(proven, none), scope(none, none), scope(old, old),
+            scope(proven, RepairAnswer.Marks(proof: 9, fullAt: Self.now - 5)), scope(proven, none), scope(none, none),
+            scope(old, old),
             scope(future, future), scope(proven, proven, isFull: true), scope(proven, proven, unproven: 600),
         ]
         for doubt in doubts { #expect(doubt.ranges == [.all] && doubt.proof == nil && doubt.fullAt == Self.now) }

@@ -21,7 +21,10 @@ import Testing
         var mutation = TestMutation(partition)
         var random = SplitMix64(seed: UInt64(number))
         mutation.begin(Self.table)
-        mutation.add(TestTables.row(partition, number), TestValue.insert((0..<200).map { _ in UInt8(random.next() & 255) }, at: timestamp))
+        mutation.add(
+            TestTables.row(partition, number),
+            TestValue.insert((0..<200).map { _ in UInt8(random.next() & 255) }, at: timestamp)
+        )
         return mutation
     }
 
@@ -76,7 +79,9 @@ import Testing
         let before = cluster.network.counts[.readAnswer, default: 0]
         let result = Box<String??>(nil)
         // The steps that follow the comparison wait.
-        cluster.network.isHeld = { [network = cluster.network] kind, _ in kind == .repair && network.counts[.readAnswer, default: 0] > before }
+        cluster.network.isHeld = { [network = cluster.network] kind, _ in
+            kind == .repair && network.counts[.readAnswer, default: 0] > before
+        }
         cluster.members[0].member.repair(keyspace: "k", tables: [], primaryOnly: false, isFull: true) { result.value = .some($1) }
         cluster.run(seconds: 1)
         #expect(result.value == nil)

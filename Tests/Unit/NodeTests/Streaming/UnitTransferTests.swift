@@ -17,12 +17,20 @@ import Testing
     private static let rowCount = 400
     private static let rowSize = 1000
 
-    private func insert(_ number: Int, into table: TableSchema = table, size: Int = rowSize, at timestamp: Int64 = 10) -> TestMutation {
+    private func insert(
+        _ number: Int,
+        into table: TableSchema = table,
+        size: Int = rowSize,
+        at timestamp: Int64 = 10
+    ) -> TestMutation {
         let partition = TestTables.partition("partition \(number)")
         var mutation = TestMutation(partition)
         var random = SplitMix64(seed: UInt64(number))
         mutation.begin(table)
-        mutation.add(TestTables.row(partition, number), TestValue.insert((0..<size).map { _ in UInt8(random.next() & 255) }, at: timestamp))
+        mutation.add(
+            TestTables.row(partition, number),
+            TestValue.insert((0..<size).map { _ in UInt8(random.next() & 255) }, at: timestamp)
+        )
         return mutation
     }
 
@@ -129,13 +137,17 @@ import Testing
 
     @Test func timeWindowsStayApart() throws {
         var options = Self.table.options
-        options.compaction = ["class": "TimeWindowCompactionStrategy", "compaction_window_unit": "DAYS", "compaction_window_size": "1"]
+        options.compaction = [
+            "class": "TimeWindowCompactionStrategy", "compaction_window_unit": "DAYS", "compaction_window_size": "1",
+        ]
         let table = Self.table.changing(options: options)
         let cluster = try TestCluster(count: 1, replicas: 1)
         try cluster.change(.putTable(table))
         let day: Int64 = 86_400_000_000
         for window in 1...3 as ClosedRange<Int64> {
-            for number in 0..<100 { try cluster.members[0].node.write(insert(Int(window) * 100 + number, into: table, at: window * day)) }
+            for number in 0..<100 {
+                try cluster.members[0].node.write(insert(Int(window) * 100 + number, into: table, at: window * day))
+            }
             try cluster.members[0].node.flush()
         }
         _ = try join(cluster)
@@ -167,7 +179,9 @@ import Testing
         let outcome = Box<(count: Int, failure: RequestFailure?)?>(nil)
         let flow = BulkFlow(in: coordinator.messenger.bulk, windowMin: 1)
         let mutation = (0..<400).flatMap { insert($0, size: 10_000).bytes }
-        coordinator.deliver(mutation, to: [second.member.id], owner: first.node.node.shards[0], flow: flow) { outcome.value = ($0, $1) }
+        coordinator.deliver(mutation, to: [second.member.id], owner: first.node.node.shards[0], flow: flow) {
+            outcome.value = ($0, $1)
+        }
         try cluster.run("the write") { outcome.value != nil }
         #expect(outcome.value?.failure?.text == nil)
         #expect(outcome.value?.count == 1)

@@ -10,8 +10,11 @@ package import Model
 ///          | 3 session (8)                                       nothing more of it is asked for
 ///          | 4 table (16) ranges timeout (varint)                answered by a `UnitList`
 ///          | 5 table (16) ranges timeout (varint) rewrite (1)    answered by a `StreamOffer`
+///          | 6 id (8) source (16) table (16) ranges timeout      answered by 1 once the unit is live, and else by nothing
+///          | 7 id (8) ranges                                     answered by a `StreamOffer`
 ///
-/// `timeout` is how long the answer is waited for, in microseconds. The last two need `ClusterFeature.transferUnits`.
+/// `timeout` is how long the answer is waited for, in microseconds. 4 and 5 need `ClusterFeature.transferUnits`, and 6 and 7
+/// `ClusterFeature.unitLoads`.
 package enum StreamRequest: MessageBody, Hashable {
     /// Which files have something of these tokens, which are in order?
     case offer(table: UUID, ranges: [TokenRange], timeout: UInt64)
@@ -21,6 +24,10 @@ package enum StreamRequest: MessageBody, Hashable {
     case plan(table: UUID, ranges: [TokenRange], timeout: UInt64)
     /// As `offer`, for a unit. Files that have much else come as parts, or all of them if `rewritesAll`.
     case open(table: UUID, ranges: [TokenRange], timeout: UInt64, rewritesAll: Bool)
+    /// Fetch your tokens of a unit that I have staged.
+    case load(UnitLoad, timeout: UInt64)
+    /// As `open`, for some tokens of a staged unit.
+    case openStaged(id: UInt64, ranges: [TokenRange])
 
     /// The most bytes that are asked for at once.
     package static let countMax = 1 << 20
@@ -51,6 +58,17 @@ package enum StreamRequest: MessageBody, Hashable {
             writer.append(ranges: ranges)
             writer.appendVarint(timeout)
             writer.append(rewritesAll ? 1 : 0)
+        case .load(let load, let timeout):
+            writer.append(6)
+            writer.appendBigEndian(load.id)
+            writer.appendUUID(load.source.uuid)
+            writer.appendUUID(load.table)
+            writer.append(ranges: load.ranges)
+            writer.appendVarint(timeout)
+        case .openStaged(let id, let ranges):
+            writer.append(7)
+            writer.appendBigEndian(id)
+            writer.append(ranges: ranges)
         }
     }
 
@@ -74,6 +92,11 @@ package enum StreamRequest: MessageBody, Hashable {
             let timeout = try reader.readVarint()
             self = .read(session: session, file: file, offset: offset, count: count, timeout: timeout)
         case 3: self = .end(session: try reader.readBigEndian())
+        case 6:
+            let id: UInt64 = try reader.readBigEndian()
+            let load = UnitLoad(id: id, source: NodeID(try reader.readUUID()), table: try reader.readUUID(), ranges: try reader.readRanges())
+            self = .load(load, timeout: try reader.readVarint())
+        case 7: self = .openStaged(id: try reader.readBigEndian(), ranges: try reader.readRanges())
         default: throw MalformedBytes(offset: 0, expected: "a known request for SSTables")
         }
     }
@@ -167,5 +190,26 @@ package struct UnitList: MessageBody, Hashable {
             units.append(TransferUnit(ranges: try reader.readRanges(), size: size))
         }
         self.units = units
+    }
+}
+
+/// One replica's share of a unit that a restore or an import has staged on another node.
+package struct UnitLoad: Hashable, Sendable {
+    /// The answer of a replica that has the unit live.
+    package static let liveAnswer: [UInt8] = [1]
+
+    /// A random number that names the unit on its source.
+    package let id: UInt64
+    package let source: NodeID
+    /// The storage id.
+    package let table: UUID
+    /// In order and apart.
+    package let ranges: [TokenRange]
+
+    package init(id: UInt64, source: NodeID, table: UUID, ranges: [TokenRange]) {
+        self.id = id
+        self.source = source
+        self.table = table
+        self.ranges = ranges
     }
 }

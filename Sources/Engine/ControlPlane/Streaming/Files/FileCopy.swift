@@ -153,7 +153,13 @@ final class FileCopy: @unchecked Sendable {  // Owner: the first shard's executo
             case .success(let list?):
                 let planned = list.units.flatMap(\.ranges).sorted { $0.first < $1.first }
                 note(copied: part.ranges.flatMap { $0.without(planned) }, table)
-                for unit in list.units { fetch(TransferUnit(ranges: unit.ranges.common(with: part.ranges), size: unit.size), of: table, from: part.source) }
+                for unit in list.units {
+                    fetch(
+                        TransferUnit(ranges: unit.ranges.common(with: part.ranges), size: unit.size),
+                        of: table,
+                        from: part.source
+                    )
+                }
             }
             endStep(of: table)
         }
@@ -225,7 +231,9 @@ final class FileCopy: @unchecked Sendable {  // Owner: the first shard's executo
     private func finish(_ table: Table) {
         let (job, missing) = (table.job, table.missing)
         if !delegate.isStopping, failure == nil { tell(table) }
-        node.mapShards { $0.store.take([], of: job.table) } done: { [self] _ in
+        node.mapShards {
+            $0.store.take([], of: job.table)
+        } done: { [self] _ in
             executor.execute { [self] in
                 if failure == nil { delegate.release(missing, of: job, areCopied: false) }
                 openCount -= 1
@@ -239,7 +247,9 @@ final class FileCopy: @unchecked Sendable {  // Owner: the first shard's executo
 
     private func tell(_ table: Table) {
         let name = "\(table.job.keyspace).\(table.job.table.name)"
-        if let (source, text) = table.failure, !table.missing.isEmpty, node.schema.table(storageID: table.job.table.storageID) != nil {
+        if let (source, text) = table.failure, !table.missing.isEmpty,
+            node.schema.table(storageID: table.job.table.storageID) != nil
+        {
             notice("The SSTables of \(name) cannot be copied from node \(source), so its rows are streamed instead: \(text)")
         }
         for (source, files) in table.damaged.sorted(by: { $0.key < $1.key }) {

@@ -27,7 +27,8 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
         var lacksRoom: Bool = false
     }
 
-    private final class Download: @unchecked Sendable {  // Owner: the first shard's executor; `incoming`: the job while it `isBusy`.
+    /// Its `incoming` belongs to the job while it `isBusy`.
+    private final class Download: @unchecked Sendable {  // Owner: the first shard's executor.
         let place: Int
         let file: StreamOffer.File
         var pieces: FilePieces
@@ -51,6 +52,8 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
     private let table: TableSchema
     private let unit: TransferUnit
     private let rewritesAll: Bool
+    /// The id of the unit on its source, if that has staged it for a restore or an import.
+    private let staged: UInt64?
     private let link: SourceLink
     private let isInUnits: Bool
     /// Told by how much the bytes that are expected, and those that have come, have changed.
@@ -75,6 +78,7 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
         of table: TableSchema,
         over link: SourceLink,
         rewritesAll: Bool = false,
+        staged: UInt64? = nil,
         progress: @escaping @Sendable (_ expected: Int, _ received: Int) -> Void,
         done: @escaping @Sendable (Outcome) -> Void
     ) {
@@ -82,6 +86,7 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
         self.table = table
         self.link = link
         self.rewritesAll = rewritesAll
+        self.staged = staged
         self.progress = progress
         self.done = done
         isInUnits = link.node.isEnabled(.transferUnits)
@@ -105,7 +110,7 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
                     isInUnits
                     ? .open(table: table.storageID, ranges: unit.ranges, timeout: link.timeout, rewritesAll: rewritesAll)
                     : .offer(table: table.storageID, ranges: unit.ranges, timeout: link.timeout)
-                link.ask(request) { [self] in take(offer: $0) }
+                link.ask(staged.map { .openStaged(id: $0, ranges: unit.ranges) } ?? request) { [self] in take(offer: $0) }
             }
         }
     }
@@ -120,8 +125,10 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
         session = offer.session
         let size = offer.files.reduce(0) { $0 + $1.size }
         expect(size)
-        // Whole files can take four times the space of the wanted rows, which may still fit.
-        guard isInUnits || size <= link.room else { return fail("the files have \(size) bytes, and the disk has room for \(max(link.room, 0))") }
+        // Whole files can take four times the space of the wanted rows, which may still fit. A load has a client that must not wait.
+        guard isInUnits && staged == nil || size <= link.room else {
+            return fail("the files have \(size) bytes, and the disk has room for \(max(link.room, 0))")
+        }
         downloads = offer.files.enumerated().map { Download($0, $1) }
         for download in downloads where download.file.size == 0 { leaveOut(download.file.ranges, of: download.file) }
         if !downloads.isEmpty { remindLater() }
@@ -153,7 +160,13 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
     func requestNextPiece(_ ticket: BulkFlow.Ticket) {
         guard let (download, piece) = nextPiece, let session else { return link.flow.release(ticket) }
         download.pieces.noteRequested(piece)
-        let request = StreamRequest.read(session: session, file: download.place, offset: piece.lowerBound, count: piece.count, timeout: link.timeout)
+        let request = StreamRequest.read(
+            session: session,
+            file: download.place,
+            offset: piece.lowerBound,
+            count: piece.count,
+            timeout: link.timeout
+        )
         link.ask(request, while: { !download.isOver }) { [self] answer in
             if case .success(let bytes) = answer, !bytes.isEmpty, !download.isOver {
                 link.flow.noteAnswer(to: ticket)
@@ -200,7 +213,9 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
         download.isOver = true
         work(on: download) { [self] () throws(StorageError) -> ArrivedSSTable? in
             let incoming = download.incoming.take()
-            return try incoming?.finish(for: file.ranges, isDamaged: file.isDamaged, salvages: !isInUnits, room: room) { !link.isCancelled() }
+            return try incoming?.finish(for: file.ranges, isDamaged: file.isDamaged, salvages: !isInUnits, room: room) {
+                !link.isCancelled()
+            }
         } then: { [self] arrived in
             if let sstable = arrived?.sstable { received.append(sstable) }
             if let arrived, arrived.isDamaged { leaveOut(arrived.lost, of: file) }
@@ -261,10 +276,12 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
         node.environment.background.execute { [self] in
             node.files.discard(all.filter { sstable in !live.contains { $0.number == sstable.number } })
             var failure: StorageError?
+            // Restored files may have older totals of this node than other replicas have.
+            let eras = staged == nil || live.isEmpty ? CounterEras() : node.files.nextEra(of: table, in: unit.ranges)
             // After a failure the files stay, since they may be live after a restart.
-            do throws(StorageError) { try node.files.publish(live, of: table) } catch { failure = error }
-            node.mapShards { [table, taken = failure == nil ? live : []] in
-                $0.store.take(taken, of: table)
+            do throws(StorageError) { try node.files.publish(live, of: table, beginning: eras) } catch { failure = error }
+            node.mapShards { [table, isLive = failure == nil] in
+                $0.store.take(isLive ? live : [], of: table, beginning: isLive ? eras : CounterEras())
             } done: { [self, failure] _ in
                 link.executor.execute { [self] in report(failure) }
             }

@@ -23,6 +23,7 @@ final class SSTableSource: Sendable {
 
     private struct State {
         var sessions: [UInt64: Session] = [:]
+        var staged: [UInt64: StagedUnit] = [:]
         /// Whether there is a timer for those that nobody asks for any more.
         var isLookDue = false
     }
@@ -32,6 +33,7 @@ final class SSTableSource: Sendable {
 
     private let node: Node
     private let state = Mutex(State())
+    private let loads = UnitLoads()
 
     init(_ node: Node) { self.node = node }
 
@@ -47,6 +49,14 @@ final class SSTableSource: Sendable {
             case .plan(let table, let ranges, let timeout): plan(table, ranges, until: deadline(timeout), answer)
             case .open(let table, let ranges, let timeout, let rewritesAll):
                 open(table, ranges, rewritesAll: rewritesAll, until: deadline(timeout), answer)
+            case .load(let load, let timeout):
+                guard let coordinator = node.coordinator else { return }
+                node.shards[0].run { [loads] _ in loads.handle(load, timeout: timeout, epoch: message.epoch, coordinator, answer: answer) }
+            case .openStaged(let id, let ranges):
+                guard let unit = state.withLock({ $0.staged[id] }) else {
+                    return answer(.failure, RequestFailure(.invalid, "the load has ended").bytes)
+                }
+                node.environment.reading.execute { [self] in offer(unit.outgoing(for: ranges), answer) }
             case .end(let session):
                 state.withLock { $0.sessions[session] = nil }
                 answer(.streamAnswer, [])
@@ -55,6 +65,15 @@ final class SSTableSource: Sendable {
             answer(.failure, RequestFailure(.unknown, error.description).bytes)
         }
     }
+
+    /// Lets the replicas of a unit fetch it, until `unstage`.
+    func stage(_ unit: StagedUnit) -> UInt64 {
+        let id = node.environment.random.next()
+        state.withLock { $0.staged[id] = unit }
+        return id
+    }
+
+    func unstage(_ id: UInt64) { state.withLock { $0.staged[id] = nil } }
 
     /// When the answer to what has come now isn't waited for any more.
     private func deadline(_ timeout: UInt64) -> UInt64 { now + min(timeout, 1 << 50) * 1000 }

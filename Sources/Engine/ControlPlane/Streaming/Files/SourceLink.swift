@@ -61,14 +61,22 @@ final class SourceLink: @unchecked Sendable {  // Owner: the first shard's execu
     // MARK: Requests
 
     /// Asks the source, some times if need be.
-    func ask(_ request: StreamRequest, tries: Int = 1, while isWanted: @escaping @Sendable () -> Bool = { true }, _ reply: @escaping Reply) {
+    func ask(
+        _ request: StreamRequest,
+        tries: Int = 1,
+        while isWanted: @escaping @Sendable () -> Bool = { true },
+        _ reply: @escaping Reply
+    ) {
         let refuse = { [self] (failure: RequestFailure) in executor.execute { reply(.failure(failure)) } }
         guard !isCancelled() else { return refuse(RequestFailure(.unknown, "it was aborted")) }
         // Otherwise each of the remaining units would wait for all its attempts.
         guard coordinator.peers.isReachable(source) else { return refuse(RequestFailure(.nodeDown, "it is down")) }
         let kinds: (MessageKind, MessageKind) = (.stream, .streamAnswer)
-        coordinator.messenger.ask(source, kinds, request.bytes, in: coordinator.view, flow: flow, timeout: timeout * 1000) { [self] result in
-            guard case .failure(let failure) = result, !failure.isLasting, tries < Self.triesMax, isWanted() else { return reply(result) }
+        coordinator.messenger.ask(source, kinds, request.bytes, in: coordinator.view, flow: flow, timeout: timeout * 1000) {
+            [self] result in
+            guard case .failure(let failure) = result, !failure.isLasting, tries < Self.triesMax, isWanted() else {
+                return reply(result)
+            }
             executor.schedule(after: Self.retryDelay) { [self] in ask(request, tries: tries + 1, while: isWanted, reply) }
         }
     }

@@ -50,7 +50,9 @@ final class TransferWorkload: Workload {
 
     private func flush(_ name: String, _ done: @escaping () -> Void) {
         for machine in context.members {
-            guard let node = (machine.process as? DatabaseProcess)?.node, let table = node.schema.table("simulation", name) else { continue }
+            guard let node = (machine.process as? DatabaseProcess)?.node, let table = node.schema.table("simulation", name) else {
+                continue
+            }
             node.flush([table.storageID]) { _ in }
             machine.jobEnded()
         }
@@ -92,7 +94,8 @@ final class TransferWorkload: Workload {
         ValueCoding.int64(Int64(context.random.pick(0...999))).withView { Key.appendPartition($0, to: &key) }
         key.append(Key.partitionDeletion)
         let view = coordinator.view
-        guard view.placement(of: table.keyspace)?.map.replicas(of: Key.token(of: key.view)).natural.contains(view.local) == true else { return }
+        guard view.placement(of: table.keyspace)?.map.replicas(of: Key.token(of: key.view)).natural.contains(view.local) == true
+        else { return }
         let timestamp = context.timestamp()
         var value = ByteWriter()
         EntryHeader.appendPartitionDeletion(Deletion(timestamp: timestamp, localTime: timestamp / 1_000_000), to: &value)
