@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 package import Model
 
 /// The proposer of Paxos for many writes at once, as a state machine without I/O.
@@ -98,7 +99,7 @@ package struct BatchProposer: Hashable, Sendable {
 
     /// Takes the votes for each request, or nil after a failure or a timeout, and returns the writes that end.
     package mutating func take(_ answers: [[ItemVote]?]) -> [(position: Int, outcome: Outcome)] {
-        assert(answers.count == requests.count, "invariants 1 and 2: a step waits for all its replicas")
+        invariant(answers.count == requests.count, "invariants 1 and 2: a step waits for all its replicas")
         var outcomes = [Outcome?](repeating: isCompleting ? .applied : nil, count: chains.count)
         for (request, votes) in zip(requests, answers) {
             let votes = votes?.count == request.positions.count ? votes : nil

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
+
 /// The two-phase commit of a group, for its coordinator and for any node that resolves its locks.
 ///
 /// Paxos changes only one partition atomically, but a *group* must change several, its *parts*. So each part's mutation is first stored in
@@ -54,7 +56,7 @@ package struct GroupMachine: Hashable, Sendable {
     /// Takes a reply for each of `steps`, in their order.
     package mutating func take(_ replies: [GroupReply]) {
         guard let first = steps.first else { return }
-        assert(replies.count == steps.count, "invariants 1 and 3: a round waits for all its steps")
+        invariant(replies.count == steps.count, "invariants 1 and 3: a round waits for all its steps")
         for case .locked(let time) in replies { floor = max(floor, time) }
         if replies.contains(.failed) { failures += 1 }
         if case .lock = first {
@@ -87,7 +89,7 @@ package struct GroupMachine: Hashable, Sendable {
     }
 
     private mutating func unlock(_ outcome: Outcome) {
-        assert(self.outcome == .unknown || self.outcome == outcome, "invariant 4: an outcome never changes")
+        invariant(self.outcome == .unknown || self.outcome == outcome, "invariant 4: an outcome never changes")
         self.outcome = outcome
         begin(locked.map(GroupStep.unlock))
     }

@@ -241,8 +241,8 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     private func openFile() throws(FileError) -> RecordLogWriter {
         if let writer { return writer }
         let number = lastNumber + 1
-        assert(definitions.isEmpty, "invariant 2: a new file must define its tables again")
-        assert(!files.contains(number), "invariant 4: a file's number is in use")
+        invariant(definitions.isEmpty, "invariant 2: a new file must define its tables again")
+        invariant(!files.contains(number), "invariant 4: a file's number is in use")
         // An earlier attempt may have failed.
         try? environment.fileSystem.remove(path(number) + ".tmp")
         let log = try RecordLogWriter.create(path(number), .hints, number: number, environment) { _ in }
@@ -351,8 +351,8 @@ extension WriteJournal {
 
     private func replace(_ old: [UInt64], with new: [UInt64]) {
         assert(activity != .idle, "invariant 3: only a replay or a compaction removes files")
-        assert(writer == nil || !old.contains { $0 == files.last }, "invariant 3: the open file must stay")
-        assert(!new.contains(where: files.contains), "invariant 4: a file's number is in use")
+        invariant(writer == nil || !old.contains { $0 == files.last }, "invariant 3: the open file must stay")
+        invariant(!new.contains(where: files.contains), "invariant 4: a file's number is in use")
         let change = new.map(size(of:)).reduce(0, +) - old.map(size(of:)).reduce(0, +)
         closedSize += change
         compactedSize = max(compactedSize + change, 0)

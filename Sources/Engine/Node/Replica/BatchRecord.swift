@@ -54,7 +54,7 @@ final class BatchRecord: Sendable {
     ///
     /// - Parameter interim: what reads see until it is durable; nil for the mutation itself.
     func write(_ mutation: [UInt8], interim: [UInt8]?, of run: BatchRun, done: @escaping Completion) {
-        assert(openShareCount.load(ordering: .relaxed) > 0, "invariant 2: no part follows the record")
+        invariant(openShareCount.load(ordering: .relaxed) > 0, "invariant 2: no part follows the record")
         assert((interim != nil) == (round == .conclude), "invariant 3: exactly the concluding commits are hidden")
         let shard = run.shard
         if let record,

@@ -131,7 +131,7 @@ final class BatchRun: @unchecked Sendable {  // Owner: the shard's executor.
             }
         }
         if let failure { throw failure }
-        assert(votes.count == indices.count, "invariant 3: each item gets one vote")
+        invariant(votes.count == indices.count, "invariant 3: each item gets one vote")
         output.opened = opening.map { ($0, table.schema.keyspace, opened) }
         assembleOutput(bytes, buffers)
     }
@@ -145,7 +145,7 @@ final class BatchRun: @unchecked Sendable {  // Owner: the shard's executor.
             for (index, vote) in zip(indices, votes) where vote == .accepted { mutation += bytes[items[index].payload].buffer }
         }
         mutation += buffers.states.bytes.view.buffer
-        assert(mutation.isEmpty || votes.contains { $0 != .refused && $0 != .declined }, "invariant 3: refusals write nothing")
+        invariant(mutation.isEmpty || votes.contains { $0 != .refused && $0 != .declined }, "invariant 3: refusals write nothing")
         output.mutation = mutation
         if round == .conclude { output.interim = buffers.interim.bytes.array }
         if round == .read { output.rows = buffers.found.bytes.array }

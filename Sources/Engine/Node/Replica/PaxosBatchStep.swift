@@ -135,7 +135,7 @@ final class PaxosBatchStep: Sendable {
             shard.openWrites.noteRows(of: write, in: partitions, node)
         }
         guard !output.mutation.isEmpty, let record else {
-            assert(output.mutation.isEmpty, "invariant 1: a round that changes states has a record")
+            invariant(output.mutation.isEmpty, "invariant 1: a round that changes states has a record")
             guard batch.round == .accept else { return count(run.indices, failure: nil, done) }
             // A value is declined for good only once the rival's promise is durable.
             return shard.store.whenDurable { [self] in count(run.indices, failure: $0.map { RequestFailure($0) }, done) }

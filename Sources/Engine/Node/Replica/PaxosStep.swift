@@ -191,7 +191,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
                 let write: OpenWrites.Write = node.newOpenWrite(ballot, of: coordinator)
                 promise.clock = write.clock
                 if transition.state != nil {
-                    assert(mutation.isEmpty, "invariant 2: only a commit writes rows")
+                    invariant(mutation.isEmpty, "invariant 2: only a commit writes rows")
                     opened = (write, table.schema.keyspace)
                     mutation = OpenWriteStore.opening(write, in: [partition])
                 }

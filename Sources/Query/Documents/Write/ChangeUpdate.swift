@@ -275,7 +275,7 @@ struct ChangeUpdate: Sendable {
         if let failure, failure.version == row.version { throw failure.error }
         if let prediction, prediction.document == row.document, prediction.document?.recordID == row.document?.recordID, plan == nil
         {
-            assert(prediction.plan.gained.isEmpty, "a prediction needs no claims")
+            invariant(prediction.plan.gained.isEmpty, "a prediction needs no claims")
             return .decided(prediction.plan)
         }
         var plan: PlannedChange?

@@ -220,7 +220,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         // The record and the log's copy of it are in memory at once.
         guard findings.size <= min(StoreOptions.documentMutationSizeMax, node.memory.size / 2) else { return abort(.declined) }
         if isSynced { record.reserveCapacity(findings.size) }
-        assert(shares.allSatisfy { $0.positions[$0.latchedCount...].allSatisfy { $0 >= writtenCount } }, "each write is latched")
+        invariant(shares.allSatisfy { $0.positions[$0.latchedCount...].allSatisfy { $0 >= writtenCount } }, "each write is latched")
         let logger = requiredLogger.load() ?? node.currentShard ?? last.shard
         pickTime(above: min(findings.latest, .max - 2 - Int64(writtenCount)), logger: logger)
     }

@@ -119,7 +119,7 @@ struct UpsertGuard {
         try await settle(running, waitCount: 3 + (round.first?.roundCount ?? 0))
         // These claims will have ended before the next round's queries, so that round may replace them (invariant 2).
         for (group, outcome) in zip(groups, outcomes) {
-            assert(outcome.rival == nil || group.positions.allSatisfy { $0 >= end }, "no insert goes on without its claim")
+            invariant(outcome.rival == nil || group.positions.allSatisfy { $0 >= end }, "no insert goes on without its claim")
             for position in group.positions { round[position].lastClaim = outcome.rival ?? group.claim }
         }
         return Array(round[..<end])

@@ -413,7 +413,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
         let missesWriteConcern = if case .writeConcernMissed = phase { true } else { false }
         source.results.finish(over.map { members.entries[$0.position].index }[...]) { offset in
             let (position, outcome) = over[offset]
-            assert(outcome != .applied || state.decisions[position] != nil, "invariant 3: an applied write has a value")
+            invariant(outcome != .applied || state.decisions[position] != nil, "invariant 3: an applied write has a value")
             let required = proposer.chains[position].majority.count
             guard outcome == .applied || missesWriteConcern, let decision = state.decisions[position] else {
                 return .failure(members[position].failure(.paxos(.unknown(received: required - 1, required: required))))

@@ -124,7 +124,7 @@ final class BatchedUpdates<Update: PartitionUpdate>: Sendable {
         }
         // A single write has nothing to share.
         if writes.count == 1 { alone.append(writes.removeFirst().index) }
-        assert(writes.count + followUps.count + alone.count == indices.count, "invariant 1: each update takes one route")
+        invariant(writes.count + followUps.count + alone.count == indices.count, "invariant 1: each update takes one route")
         runAlone(alone.sorted())
         let homeChain = home.flatMap { finder.chain(at: $0.token, of: $0.row.table) }
         run(writes, finder.view, on: shard, attempt: attempt, homeChain: homeChain)
@@ -163,7 +163,7 @@ final class BatchedUpdates<Update: PartitionUpdate>: Sendable {
         guard !indices.isEmpty else { return }
         guard let decidedHome else { return startSingles(indices) }
         decidedHome.afterLocksAreDurable { [self] isDurable in
-            assert(!isDurable || !decidedHome.hasUnsyncedLocks, "invariant 4: the locks are durable before the decision")
+            invariant(!isDurable || !decidedHome.hasUnsyncedLocks, "invariant 4: the locks are durable before the decision")
             if isDurable { return startSingles(indices) }
             let error = ProxyError.paxos(.timeout(received: 1, required: 2, contended: 0))
             results.finish(indices[...]) { _ in .failure(updates[0].failure(error)) }
