@@ -439,8 +439,8 @@
 # Values: a whole number from 0 to 100000, such as 64 or 64MiB/s.
 # compaction_throughput: 0
 
-# The rate in MiB per second at which a joining or rebuilding node receives SSTables; 0 for no
-# limit.
+# The rate in MiB per second at which this node streams SSTables and rows for joins, rebuilds and
+# repairs; 0 for no limit.
 # Values: a whole number from 0 to 100000, such as 64 or 64MiB/s.
 # stream_throughput: 0
 

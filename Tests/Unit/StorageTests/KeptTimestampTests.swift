@@ -36,8 +36,8 @@ struct KeptTimestampTests {
         try write(at: 5, segment: 1)
         try write(at: 100, segment: 3)
         #expect(store.minTimestamps(oldestSegment: 9).write == 5)
-        store.finishFlush(nil)
-        store.finishFlush(nil)
+        store.finishFlush([])
+        store.finishFlush([])
         #expect(store.minTimestamps(oldestSegment: 1).write == 5)
         #expect(store.minTimestamps(oldestSegment: 2).write == 100)
         #expect(store.minTimestamps(oldestSegment: 4).write == .max)
@@ -53,7 +53,7 @@ struct KeptTimestampTests {
         store.active?.note(CommitLogPosition(segment: 2, offset: 0))
         #expect(store.minTimestamps(oldestSegment: 1) == MinTimestamps(write: 100, liveness: 200))
         try write(at: 5, segment: 3)
-        store.finishFlush(nil)
+        store.finishFlush([])
         #expect(store.minTimestamps(oldestSegment: 3).liveness == 200)
         #expect(store.minTimestamps(oldestSegment: 4).liveness == .max)
     }
@@ -63,8 +63,8 @@ struct KeptTimestampTests {
     func appendedAgain() throws {
         try write(at: 5, segment: 1)
         try write(at: 100, segment: 3)
-        store.finishFlush(nil)
-        store.finishFlush(nil)
+        store.finishFlush([])
+        store.finishFlush([])
         store.noteReplay(upTo: CommitLogPosition(segment: 7, offset: 0))
         #expect(store.minTimestamps(oldestSegment: 7).write == 5)
         #expect(store.minTimestamps(oldestSegment: 8).write == .max)
@@ -74,7 +74,7 @@ struct KeptTimestampTests {
     func appendedBeforeItsFlush() throws {
         try write(at: 5, segment: 1)
         store.noteReplay(upTo: CommitLogPosition(segment: 7, offset: 0))
-        store.finishFlush(nil)
+        store.finishFlush([])
         #expect(store.minTimestamps(oldestSegment: 7).write == 5)
         #expect(store.minTimestamps(oldestSegment: 8).write == .max)
     }

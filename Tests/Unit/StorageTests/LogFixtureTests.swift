@@ -4,7 +4,7 @@ import Bytes
 import Environment
 import Foundation
 import Model
-import Storage
+@testable import Storage
 import Testing
 
 /// Logs of each version of their formats: they stay readable for good.
@@ -61,19 +61,30 @@ struct LogFixtureTests {
         #expect(writer.array == bytes)
     }
 
-    @Test("A manifest reads")
-    func manifest() throws {
+    private static func manifest(_ name: String) throws -> Manifest {
         let files = MemoryFileSystem()
         try files.createDirectory("/manifest")
-        try files.setContents("/manifest/CURRENT", try LogFixtureTests.bytes("manifest-1-current.txt"))
-        try files.setContents("/manifest/MANIFEST-4", try LogFixtureTests.bytes("manifest-1.log"))
+        try files.setContents("/manifest/CURRENT", try LogFixtureTests.bytes("\(name)-current.txt"))
+        try files.setContents("/manifest/MANIFEST-4", try LogFixtureTests.bytes("\(name).log"))
         let environment = Environment(
             fileSystem: files,
             clock: ManualClock(),
             random: SeededRandom(seed: 1),
             background: ManualExecutor()
         )
-        let manifest = try Manifest(directory: "/manifest", environment: environment)
+        return try Manifest(directory: "/manifest", environment: environment)
+    }
+
+    @Test("The marks of repairs read")
+    func repairMarks() throws {
+        let marks = try LogFixtureTests.manifest("repair-marks-1").marks(of: UUID(high: 1, low: 2))
+        #expect(marks.proofs == [RepairMarks.Proof(TokenRange(Token(5), Token(9)), repair: 73, watermark: 305, fullAt: 2000)])
+        #expect([300, 309].map(marks.vintage) == [300, 290])
+    }
+
+    @Test("A manifest reads")
+    func manifest() throws {
+        let manifest = try LogFixtureTests.manifest("manifest-1")
         let live = manifest.allLiveFiles.map { "\($0.number) of \($0.table.low): \($0.ranges)" }
         #expect(live == ["300 of 2: [[5, 9]]", "301 of 2: [[0, 4]]"])
         #expect(manifest.takeFileNumber() == 302)

@@ -87,7 +87,7 @@ struct OrderedIndexCursorTests {
         #expect(SSTableVerifier.verify(fileSystem: files, path: "1").problems == [])
         store.rotate()
         store.finishFlush(
-            LiveSSTable(number: number, reader: try SSTableReader.open(fileSystem: files, path: "1", fileNumber: number))
+            [LiveSSTable(number: number, reader: try SSTableReader.open(fileSystem: files, path: "1", fileNumber: number))]
         )
         return files
     }

@@ -39,7 +39,7 @@ import Testing
         store.rotate()
         try writeSSTable(files, "file", store.flushing[0])
         store.finishFlush(
-            LiveSSTable(number: number, reader: try SSTableReader.open(fileSystem: files, path: "file", fileNumber: number))
+            [LiveSSTable(number: number, reader: try SSTableReader.open(fileSystem: files, path: "file", fileNumber: number))]
         )
     }
 

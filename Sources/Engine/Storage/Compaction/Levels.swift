@@ -69,17 +69,18 @@ package struct Levels: Sendable {
                 )
             }
         }
-        // Files of a few partitions rarely overlap, so they would pile up. One slice ensures that their number falls.
+        return choices + (tiny(files, beside: choices).map { [CompactionChoice(reason: .level(0), inputs: $0, sliceCount: 1)] } ?? [])
+    }
+
+    /// Files of a few partitions rarely overlap, so they would pile up. Merging these into one slice ensures that their number falls.
+    func tiny(_ files: [SSTableFacts], beside choices: [CompactionChoice]) -> [UInt64]? {
         let chosen = Set(choices.flatMap(\.inputs))
         // A transfer brings only some dozen files of a MiB or more, and merging them would double what it writes.
         let tiny = files.filter {
             !$0.isBusy && $0.size < min(settings.minSize / 8, $0.isStreamed ? 1 << 20 : .max) && !chosen.contains($0.number)
         }
-        if tiny.count >= max(8, 2 * scaling(0).threshold) {
-            let inputs = tiny.sorted { ($0.size, $0.number) < ($1.size, $1.number) }.prefix(settings.runsMax)
-            choices.append(CompactionChoice(reason: .level(0), inputs: inputs.map(\.number), sliceCount: 1))
-        }
-        return choices
+        guard tiny.count >= max(8, 2 * scaling(0).threshold) else { return nil }
+        return tiny.sorted { ($0.size, $0.number) < ($1.size, $1.number) }.prefix(settings.runsMax).map(\.number)
     }
 
     /// Of the files of a level, the sets that overlap one another and are enough to be merged.

@@ -5,6 +5,11 @@ internal import Model
 /// Files by the time of their newest write: those of a window that is over become one, those of the
 /// newest are compacted by levels.
 struct TimeWindows {
+    /// The largest run of a past window is left alone while it has so many times the bytes of the other files.
+    private static let sizeRatioMax = 4
+    /// So few bytes are always merged.
+    private static let smallSize = 1 << 20
+
     private let settings: CompactionSettings
     private let levels: Levels
     /// The number of the window that it is now.
@@ -25,7 +30,7 @@ struct TimeWindows {
         // The latest windows first: they are the ones that are read.
         for window in byWindow.keys.sorted(by: >) where window != newest {
             let idle = (byWindow[window] ?? []).filter { !$0.isBusy }
-            for group in levels.overlapping(idle) where group.count > 1 {
+            for group in similar(idle) {
                 let inputs = levels.limited(group, levels.overlapMax(group))
                 choices.append(
                     CompactionChoice(
@@ -35,8 +40,23 @@ struct TimeWindows {
                     )
                 )
             }
+            if let tiny = levels.tiny(idle, beside: choices) {
+                choices.append(CompactionChoice(reason: .window(window &* settings.windowSeconds), inputs: tiny, sliceCount: 1))
+            }
         }
         return choices
+    }
+
+    /// The sets of overlapping files that are worth a merge. A few late rows must not rewrite all of their window each time.
+    private func similar(_ files: [SSTableFacts]) -> [[SSTableFacts]] {
+        levels.overlapping(files).filter { $0.count > 1 }.flatMap { group -> [[SSTableFacts]] in
+            var (run, rest): ([SSTableFacts], [SSTableFacts]) = ([], [])
+            for file in group.sorted(by: { ($0.size, $1.number) > ($1.size, $0.number) }) {
+                if run.contains(where: { $0.overlaps(file) }) { rest.append(file) } else { run.append(file) }
+            }
+            let size = run.reduce(0) { $0 + $1.size }
+            return size > max(Self.sizeRatioMax * rest.reduce(0) { $0 + $1.size }, Self.smallSize) ? similar(rest) : [group]
+        }
     }
 
     /// The most files of one window that have one token.

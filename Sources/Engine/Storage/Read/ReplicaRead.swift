@@ -216,9 +216,8 @@ package struct ReplicaRead: ~Copyable {
     }
 
     /// Reads a run of the keys of files that are not live, with all their tombstones.
-    static func read(_ run: Run, of sources: [SourceCursor], _ table: TableSchema) throws(StorageError) -> Result {
-        let cursor = MergeCursor(sources: sources, lower: run.bounds.lower, upper: run.bounds.upper, emitsDeletions: true)
-        return try ReplicaRead(run, table, .never).finish(cursor)
+    static func read(_ run: Run, from cursor: MergeCursor, _ table: TableSchema) throws(StorageError) -> Result {
+        try ReplicaRead(run, table, .never).finish(cursor)
     }
 
     // MARK: Entries

@@ -7,7 +7,7 @@ internal import Model
 ///
 /// The steps and their order are those of a single flush, but all files take a step before the sync that ends it.
 struct FlushGroup {
-    typealias Outcome = Result<LiveSSTable?, StorageError>
+    typealias Outcome = Result<[LiveSSTable], StorageError>
 
     /// A group is one step of background work, so its files and bytes are bounded.
     private static let filesMax: Int = 512
@@ -35,9 +35,9 @@ struct FlushGroup {
         var groups: [[TableStore]] = [[]]
         var bytes = 0
         for table in tables where !table.isFlushRunning {
-            guard let memtable = table.flushing.first, !memtable.isEmpty, memtable.byteCount <= ShardStore.stepSize else {
-                continue
-            }
+            guard let memtable = table.flushing.first, !memtable.isEmpty, memtable.byteCount <= ShardStore.stepSize,
+                !WindowSplit.isNeeded(for: memtable, of: table.schema)
+            else { continue }
             if groups.last?.count == filesMax || bytes >= bytesMax {
                 groups.append([])
                 bytes = 0
@@ -93,7 +93,7 @@ struct FlushGroup {
             var sstable = LiveSSTable(number: file.number, reader: try group.files.open(file.number, at: file.path))
             if job.schema.collection != nil { sstable.highestRank = file.highestRank }
             edits += job.ranges.map { .add(file: file.number, table: job.schema.storageID, range: $0) }
-            group.outcomes[index] = .success(sstable)
+            group.outcomes[index] = .success([sstable])
         }
         guard !running.isEmpty else { return }
         do throws(StorageError) {

@@ -152,11 +152,11 @@ extension ShardStore {
         runInSteps(.flush) { [files] in
             let job = flush.job
             do throws(StorageError) {
-                guard let sstable = try job.step(files, budget: ShardStore.stepSize) else {
+                guard let sstables = try job.step(files, budget: ShardStore.stepSize) else {
                     files.tasks.advance(flush.task.id, to: Int(job.progress * Double(flush.task.total)), written: job.writtenSize)
                     return ShardStore.stepSize
                 }
-                flush.finish(.success(sstable))
+                flush.finish(.success(sstables))
             } catch {
                 job.abandon()
                 flush.finish(.failure(error))
@@ -178,7 +178,7 @@ extension ShardStore {
     private func finishFlush(
         _ table: TableStore,
         _ memtable: Memtable,
-        _ result: Result<LiveSSTable?, StorageError>
+        _ result: FlushGroup.Outcome
     ) {
         defer { finishBackgroundJob() }
         table.isFlushRunning = false
@@ -187,15 +187,15 @@ extension ShardStore {
             return removeFiles(ofDropped: table.schema)
         }
         switch result {
-        case .success(let sstable):
+        case .success(let sstables):
             let bytes = memtable.byteCount
             table.flushFailures = 0
             lastBackgroundError = nil
             // Those that run know nothing of the new file.
             tellCompactions(ofWritesTo: table)
             if environment.planted.contains(.purgeDespiteRecord) { memtable.unpinSegments() }
-            table.finishFlush(sstable)
-            noteWritten(sstable?.reader.count ?? 0)
+            table.finishFlush(sstables)
+            noteWritten(sstables.reduce(0) { $0 + $1.reader.count })
             publishIndexes(table)
             release(bytes: bytes)
             tellFlushWaiters(table)
@@ -251,9 +251,9 @@ extension ShardStore {
         let jobs = batches.map { $0.map { FlushJob($0.flushing[0], of: $0, ranges: tokenRanges) } }
         let results = RecoveryFlush(jobs, files).run()
         // All new files are recorded before a failure is thrown, so that `takeBackFlushes` finds them.
-        for case (let table, .success(let sstable)?) in zip(batches.joined(), results) {
+        for case (let table, .success(let sstables)?) in zip(batches.joined(), results) {
             let bytes = table.flushing[0].byteCount
-            table.finishFlush(sstable)
+            table.finishFlush(sstables)
             release(bytes: bytes)
         }
         for case .failure(let error)? in results { throw error }
@@ -278,108 +278,6 @@ extension ShardStore {
             let flushed = table.sstables.filter { !before.contains($0.number) }
             let removals = flushed.map { TableFiles.Removal(sstable: $0, ranges: [.all]) }
             _ = try? files.publish(nil, schema: table.schema, ranges: [], removing: removals)
-        }
-    }
-}
-
-/// Writes one memtable to an SSTable and makes it live, in steps.
-final class FlushJob: @unchecked Sendable {  // Owner: the background step that runs.
-    private let memtable: Memtable
-    private let cursor: MemtableCursor
-    private let exactPostings: MemtablePostings?
-    let schema: TableSchema
-    private let replacedShare: Double?
-    let ranges: [TokenRange]
-    private var output: TableFiles.Output?
-    /// The bytes of keys and values that were written, and how many entries.
-    private var done = 0
-    private var entryCount = 0
-    private let arrivals: DeletionArrivals?
-
-    init(_ memtable: Memtable, of table: TableStore, ranges: [TokenRange]) {
-        self.memtable = memtable
-        arrivals = memtable.arrivals
-        cursor = MemtableCursor(memtable)
-        cursor.seek(atOrAfter: .empty)
-        schema = table.schema
-        exactPostings = memtable.postings?.isExact(for: schema) == true ? memtable.postings : nil
-        replacedShare = table.replacedShare
-        self.ranges = ranges
-    }
-
-    /// The part of the entries that is written, from 0 to 1. A memtable's bytes wouldn't tell: it has replaced values too.
-    var progress: Double {
-        Double(entryCount) / Double(max(1, memtable.rows.count + memtable.markers.count))
-    }
-
-    /// About how many bytes of the file are written.
-    var writtenSize: Int { output?.writer.estimatedCount ?? 0 }
-
-    /// Writes about `budget` bytes of keys and values. After an error only `abandon` may follow.
-    ///
-    /// - Returns: nil when there is more; else the new SSTable, which is nil when the memtable holds
-    ///   nothing.
-    func step(_ files: TableFiles, budget: Int) throws(StorageError) -> LiveSSTable?? {
-        let output = try begin(files, syncsFolder: true)
-        guard try write(to: output, budget: budget) else { return nil }
-        self.output = nil
-        return .some(try files.publish(output, schema: schema, ranges: ranges, removing: []))
-    }
-
-    /// Writes the whole file for a `FlushGroup`. After an error only `abandon` may follow.
-    func writeUnsynced(_ files: TableFiles) throws(StorageError) -> TableFiles.Output {
-        let output = try begin(files, syncsFolder: false)
-        _ = try write(to: output, budget: .max / 2)
-        try output.writer.finishUnsynced()
-        self.output = nil
-        return output
-    }
-
-    /// The output, which the first call creates.
-    private func begin(_ files: TableFiles, syncsFolder: Bool) throws(StorageError) -> TableFiles.Output {
-        if let output { return output }
-        if let arrivals, let error = files.beforeFlush.value(arrivals.earliestUntaken) { throw .file(error) }
-        let settings = CompressionSettings(schema.options.compression, level: 0)
-        let output = try files.makeWriter(
-            schema,
-            origin: .flush,
-            level: 0,
-            dictionary: DictionaryTrainer.train(from: memtable, settings),
-            replacedShare: replacedShare,
-            syncsFolder: syncsFolder
-        )
-        if let exactPostings { output.writer.adopt(exactPostings, rowCount: memtable.rows.count) }
-        self.output = output
-        return output
-    }
-
-    /// - Returns: whether all entries are written.
-    private func write(to output: TableFiles.Output, budget: Int) throws(StorageError) -> Bool {
-        let end = done + budget
-        while cursor.isValid {
-            guard done < end else { return false }
-            let (key, value) = (cursor.key, cursor.value)
-            try output.writer.add(key: key, value: value)
-            done += key.count + value.count
-            entryCount += 1
-            cursor.next(fetchesValues: true)
-        }
-        return true
-    }
-
-    /// Removes the output that isn't complete.
-    func abandon() {
-        output?.writer.abandon()
-        output = nil
-    }
-
-    /// Does all of it.
-    func run(_ files: TableFiles) throws(StorageError) -> LiveSSTable? {
-        do throws(StorageError) {
-            return try step(files, budget: .max / 2) ?? nil
-        } catch {
-            abandon()
-            throw error
         }
     }
 }

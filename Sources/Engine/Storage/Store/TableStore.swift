@@ -412,18 +412,18 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         active = nil
     }
 
-    /// Puts the SSTable in the place of the oldest rotated memtable, whose rows it has.
-    func finishFlush(_ sstable: LiveSSTable?) {
+    /// Puts SSTables, the newest first, in the place of the oldest rotated memtable, whose rows they have.
+    func finishFlush(_ written: [LiveSSTable]) {
         let memtable = flushing.removeFirst()
         rowVersions?.noteChangeOfAll()
-        for snapshot in frozenSnapshots?.all ?? [] { snapshot.noteFlush(of: memtable, to: sstable) }
+        for snapshot in frozenSnapshots?.all ?? [] { snapshot.noteFlush(of: memtable, to: written) }
         if let position = memtable.lastPosition {
             replayable.append((position.segment, memtable.minTimestamps))
         }
         if !memtable.sharedSegments.isEmpty { sharedReplayable.append((memtable.sharedSegments, memtable.minTimestamps)) }
         memtable.unpinSegments()
-        if let sstable { vectors?.inherit(from: memtable, to: sstable, of: schema) }
-        if let sstable { sstables.insert(sstable, at: 0) }
+        if written.count == 1 { vectors?.inherit(from: memtable, to: written[0], of: schema) }
+        if !written.isEmpty { sstables.insert(contentsOf: written, at: 0) }
         // Only a deferred row gives the file postings that the memtable lacked.
         if memtable.postings?.deferred.queue.isEmpty != true { deadTerms.removeAll() }
     }

@@ -79,13 +79,21 @@ package final class StagedUnit: Sendable {
 
     /// The entries behind a key as a mutation of about `size` bytes, for the ordinary write path. It waits for the disk.
     package func page(after key: [UInt8]?, size: Int) throws(StorageError) -> (mutation: [UInt8], last: [UInt8]?) {
+        let run = ReplicaRead.Run(bounds: Self.bounds(after: key), bytesMax: size, now: 0)
+        let result = try ReplicaRead.read(run, from: cursor(after: key), table)
+        return (result.mutation, result.horizon)
+    }
+
+    private static func bounds(after key: [UInt8]?) -> KeyBounds {
+        KeyBounds(lower: key.map { $0 + [0] } ?? KeyBounds(TokenRange.all).lower, upper: [])
+    }
+
+    fileprivate func cursor(after key: [UInt8]?) -> MergeCursor {
         let sources = sstables.compactMap { $0.live() }.map { sstable -> SourceCursor in
             let blocks = SequentialBlocks(windowCount: 64 << 10)
             return .partial(SSTableCursor(sstable.reader, source: blocks), blocks, sstable.ranges)
         }
-        let bounds = KeyBounds(lower: key.map { $0 + [0] } ?? KeyBounds(TokenRange.all).lower, upper: [])
-        let result = try ReplicaRead.read(ReplicaRead.Run(bounds: bounds, bytesMax: size, now: 0), of: sources, table)
-        return (result.mutation, result.horizon)
+        return MergeCursor(sources: sources, lower: Self.bounds(after: key).lower, upper: [], emitsDeletions: true)
     }
 }
 
@@ -96,6 +104,7 @@ package final class UnitWriter: @unchecked Sendable {  // Owner: the job that wr
     private let table: TableSchema
     private let files: TableFiles
     private var output: TableFiles.Output?
+    private var split: WindowSplit?
 
     package init(of table: TableSchema, _ files: TableFiles) {
         self.table = table
@@ -109,8 +118,16 @@ package final class UnitWriter: @unchecked Sendable {  // Owner: the job that wr
 
     /// Keys ascend strictly, and range deletions come as their markers. After an error, release the writer.
     package func add(key: ByteView, value: ByteView) throws(StorageError) {
-        if output == nil { output = try files.makeWriter(table, origin: .streaming, level: nil) }
+        if output == nil {
+            output = try makeOutput()
+            split = WindowSplit(table)
+        }
         try output?.writer.add(key: key, value: value)
+        try split?.count(value)
+    }
+
+    private func makeOutput() throws(StorageError) -> TableFiles.Output {
+        try files.makeWriter(table, origin: .streaming, level: nil)
     }
 
     /// Ends the unit; the next entry begins another. Nil if it has no entries.
@@ -118,6 +135,14 @@ package final class UnitWriter: @unchecked Sendable {  // Owner: the job that wr
         guard let output = output.take() else { return nil }
         _ = try files.finish(output)
         let reader = try files.open(output.number, at: output.path)
-        return StagedUnit([ReceivedSSTable(number: output.number, reader: reader, ranges: [.all])], of: table, files)
+        let whole = StagedUnit([ReceivedSSTable(number: output.number, reader: reader, ranges: [.all])], of: table, files)
+        guard let split = split.take(), split.isNeeded else { return whole }
+        // The windows are known only after the last entry, so the file is written once more.
+        let windows = WindowFiles(split, files, makeOutput: makeOutput)
+        let cursor = whole.cursor(after: nil)
+        while try cursor.next() { try windows.add(key: cursor.key, value: cursor.value) }
+        return try withExtendedLifetime(whole) { () throws(StorageError) in
+            StagedUnit(try windows.finish(for: [.all]), of: table, files)
+        }
     }
 }

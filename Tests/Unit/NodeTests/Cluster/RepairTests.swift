@@ -350,7 +350,7 @@ import Testing
 
     @Test func aSecondRepairPassesOverWhatHasNotChanged() throws {
         let table = Self.table(1, mode: "timeout")
-        let cluster = try TestCluster(count: 2)
+        let cluster = try TestCluster(count: 2, options: { $0.markedSizeMin = .max })
         try cluster.change(.putTable(table))
         for number in 0..<600 { try cluster.write(insert(number, into: table, bytes: 1500)) }
         let reads = { () throws -> Int in

@@ -11,13 +11,15 @@ import Testing
 
 /// Bad disks, broken links, restarts and skewed clocks, each as the only fault.
 @Suite struct OutageTests {
-    private static let plantedRuns: [(PlantedBug, WorkloadKind, nodes: Int, seconds: UInt64, Fault)] = [
+    fileprivate static let plantedRuns: [(PlantedBug, WorkloadKind, nodes: Int, seconds: UInt64, Fault)] = [
         (.serveDespiteBadDisk, .badDisk, 3, 20, Fault(time: 0, kind: .slowDisk, duration: 1, amount: 5)),
         (.trustHeartbeats, .brokenLink, 4, 21, Fault(time: 0, kind: .oneWay, duration: 1, amount: 1)),
         (.timeOfFirstDatabase, .twoDatabases, 6, 3, Fault(time: 0, kind: .clockJump, duration: 0, amount: 200)),
+        (.sendWithoutTombstones, .transfer, 3, 12, Fault(time: 4000, kind: .join, duration: 0, amount: 0)),
+        (.markUnrepairedFile, .transfer, 3, 12, Fault(time: 0, kind: .slowDisk, duration: 1, amount: 1)),
     ]
 
-    @Test(arguments: 0..<3) func aWorkloadFindsItsPlantedBugAndPassesWithoutIt(index: Int) throws {
+    @Test(arguments: plantedRuns.indices) func aWorkloadFindsItsPlantedBugAndPassesWithoutIt(index: Int) throws {
         let (bug, workload, nodes, seconds, fault) = Self.plantedRuns[index]
         func violations(seed: UInt64, _ planted: PlantedBugs) -> [Violation] {
             var options = SimulationOptions(seed: seed, nodeCount: nodes)
@@ -27,7 +29,9 @@ import Testing
             options.planted = planted
             return Simulation.run(options).violations
         }
-        let seed = try #require((1...10).first { violations(seed: $0, [bug]).contains { $0.workload == workload.rawValue } })
+        // A wrong mark shows in the last repairs, which belong to no workload.
+        let isOfBug = { (violation: Violation) in violation.workload == workload.rawValue || bug == .markUnrepairedFile }
+        let seed = try #require((1...10).first { violations(seed: $0, [bug]).contains(where: isOfBug) })
         #expect(violations(seed: seed, []) == [])
     }
 

@@ -88,8 +88,8 @@ package final class TableSnapshot: @unchecked Sendable {  // Owner: the shard's 
         active.undo?.serials.append(frozen.serial)
     }
 
-    /// Takes the SSTable of a memtable that no longer changed. The active one stays, since its file lacks the earlier postings.
-    func noteFlush(of memtable: Memtable, to sstable: LiveSSTable?) {
+    /// Takes the SSTables of a memtable that no longer changed. The active one stays, since its file lacks the earlier postings.
+    func noteFlush(of memtable: Memtable, to sstables: [LiveSSTable]) {
         guard let sources else { return }
         if sources.active === memtable {
             isFlushed = true
@@ -97,7 +97,7 @@ package final class TableSnapshot: @unchecked Sendable {  // Owner: the shard's 
             incomplete = Set(deferred?.map(\.row.index) ?? [])
         } else if sources.flushing.first === memtable {
             sources.flushing.removeFirst()
-            if let sstable { sources.sstables.append(sstable) }
+            sources.sstables += sstables
             view = nil
         }
     }
