@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Environment
+internal import Glibc
+
 extension ParsableCommand {
     /// The validated command that the arguments select: this one, or one below it.
     ///
@@ -25,7 +28,9 @@ extension ParsableCommand {
             let words = try arguments()
             var parser = Parser(root: self, arguments: words)
             do {
-                try await run(parser.parse())
+                let command = try parser.parse()
+                for warning in parser.warnings { _ = StandardOutput.write(Array("Warning: \(warning)\n".utf8), to: STDERR_FILENO) }
+                try await run(command)
             } catch is HelpRequest {
                 // A bare name asks for help. With options, as in `admin --host db1`, something was meant to run.
                 guard words.count == parser.path.parents.count else {

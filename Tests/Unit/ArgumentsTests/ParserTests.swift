@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Arguments
 import Testing
+
+@testable import Arguments
 
 @Suite struct ParserTests {
     private func parse<Command>(_ line: String, as _: Command.Type) throws -> Command {
@@ -82,9 +83,11 @@ import Testing
         #expect(end?.code == .success)
     }
 
-    @Test func anEmptyValueDoesNotTakeAPositionalArgument() throws {
+    @Test func anEmptyValueThatTakesTheNextWordGetsAWarning() throws {
         for line in ["copy-files --tag= a b c", "shell --keyspace= db1", "admin repair --user= k t"] {
-            #expect(refusal(line)?.hasPrefix("Error: Missing value after '--") == true)
+            var parser = Parser(root: Sample.self, arguments: line.words)
+            _ = try parser.parse()
+            #expect(parser.warnings.count == 1)
         }
         #expect(try repair("repair --port= 3 k").connection.port == 3)
         #expect(try shell("--quiet= db1").host == "db1")

@@ -72,13 +72,14 @@ struct CommandMatch {
 
     func hasOption(named name: String) -> Bool { signature.parameters.contains { $0.names.contains(name) } }
 
-    /// Refuses `--tag= shop` where `shop` may as well be a positional argument, as after `--tag=$UNSET`.
+    /// Warns of `--tag= shop` where `shop` may as well be a positional argument, as after `--tag=$UNSET`.
     ///
-    /// An option that cannot be empty, such as a number, keeps the word: no other reading is valid.
-    func refuseDetachedValues() throws(Mistake) {
-        for assignment in assignments where assignment.isDetached && assignment.parameter.kind != .flag {
-            guard let name = assignment.name, (try? assignment.parameter.rule.store("")) != nil else { continue }
-            throw .detachedValue(of: name)
+    /// An option that cannot be empty, such as a number, has no other valid reading. The word is left out, since it may be a password.
+    func warningsOfDetachedValues() -> [String] {
+        assignments.filter { $0.isDetached && $0.parameter.kind != .flag }.compactMap { assignment in
+            guard let name = assignment.name, (try? assignment.parameter.rule.store("")) != nil else { return nil }
+            return
+                "'\(name)=' takes the next word as its value. Write '\(name)=VALUE' without a space, or \(name) '' for an empty value."
         }
     }
 

@@ -30,10 +30,6 @@ struct Mistake: Error {
         return Mistake(message: "Missing value for '\(option.synopsis(as: name))'", hint: hint(for: option, named: name))
     }
 
-    static func detachedValue(of name: String) -> Mistake {
-        Mistake(message: "Missing value after '\(name)='. Write '\(name)=VALUE' without a space, or \(name) '' for an empty value.")
-    }
-
     /// It leaves out the value, which may be an address with a password.
     static func valueAfterRequest(_ name: String, suggestsHost: Bool) -> Mistake {
         let subject = name == "-h" ? "help" : "version"

@@ -7,6 +7,8 @@
 struct Parser {
     /// The command that is being read. An error shows its usage.
     private(set) var path: CommandPath
+    /// What is valid, but may not be meant.
+    private(set) var warnings: [String] = []
     /// The words that no command has taken.
     private var words: [Word]
     private let layout: TextLayout
@@ -37,7 +39,7 @@ struct Parser {
         let extra = last.takePositionals(from: words.filter { $0.form == .value }.map { $0.text })
         for match in parents + [last] {
             path = match.path
-            if last.hasPositionals, answer == nil { try match.refuseDetachedValues() }
+            if last.hasPositionals, answer == nil { warnings += match.warningsOfDetachedValues() }
             try match.storeValues()
         }
         if let answer { throw Termination(answer: answer) }

@@ -24,12 +24,16 @@ def run(line, folder):
         # These come of a variable that is not set.
         ("admin --port {admin} -h drain", "Missing expected subcommand"),
         ("admin --port {admin}", "Missing expected subcommand"),
-        ("admin --port {admin} snapshot --tag= shop", "Missing value after '--tag='"),
     ],
 )
 def test_a_mistake_is_no_success(node, tmp_path, line, advice):
     done = run(line.format(admin=node.admin_port, cql=node.cql_port), tmp_path)
     assert (done.returncode, done.stdout) == (2, "") and advice in done.stderr
+
+
+def test_an_empty_value_that_takes_the_next_word_gets_a_warning(node, tmp_path):
+    done = run(f"admin --port {node.admin_port} snapshot --tag= shop", tmp_path)
+    assert done.returncode == 0 and "'--tag=' takes the next word" in done.stderr
 
 
 @pytest.mark.parametrize("line", ["", "admin", "sstable", "-h admin", "admin -h", "admin backup -h", "admin backup saved -h"])
