@@ -9,6 +9,8 @@ extension Node {
     /// The node's part in its cluster; nil while there is none.
     package var member: ClusterMember? { control as? ClusterMember }
 
+    package var loader: UnitLoader { UnitLoader(node: self, sstables: member?.sstables) }
+
     /// The id of the cluster, if the node is in one, and the host ids of its members.
     package func clusterIDs() async -> [UUID] {
         guard let member else { return [hostID] }

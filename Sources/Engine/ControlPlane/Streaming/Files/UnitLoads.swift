@@ -7,7 +7,7 @@ internal import Node
 internal import Storage
 import Synchronization
 
-/// Fetches the units that other nodes have staged for this one (`Node.load`). Use it on the first shard.
+/// Fetches the units that other nodes have staged for this one (`UnitLoader`). Use it on the first shard.
 final class UnitLoads: @unchecked Sendable {  // Owner: the first shard's executor.
     private enum State {
         case running(waiting: [Once<Result<Bool, RequestFailure>>])

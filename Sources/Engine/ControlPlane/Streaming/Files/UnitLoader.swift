@@ -3,7 +3,7 @@
 internal import Cluster
 internal import Environment
 package import Model
-package import Node
+internal import Node
 package import Storage
 
 /// Gives the files of a restore or an import to their replicas, past the commit log. Each replica fetches its tokens as a unit,
@@ -13,12 +13,19 @@ package import Storage
 ///    and any consistency level is met. Otherwise the caller writes the rows, with the guarantees of ordinary writes.
 /// 2. A replica confirms only if rows have not moved by the time its files are live. So a later movement finds them there.
 /// 3. Loading a unit again changes nothing, since its entries keep their timestamps.
-extension Node {
+package struct UnitLoader: Sendable {
+    let node: Node
+    /// Nil on a lone node.
+    let sstables: SSTableSource?
+
+    private var coordinator: Coordinator? { node.coordinator }
+    private var executor: any Executor { node.shards[0].executor }
+
     /// Why the replicas of a table cannot take files now; nil if they can.
-    package func obstacleToLoading(into table: TableSchema) -> String? {
-        guard !schema.hasViews(of: table) else { return "the table has materialized views" }
+    package func obstacle(into table: TableSchema) -> String? {
+        guard !node.schema.hasViews(of: table) else { return "the table has materialized views" }
         guard let coordinator else { return nil }
-        guard isEnabled(.unitLoads) else {
+        guard node.isEnabled(.unitLoads) else {
             return "the cluster has not reached feature level \(ClusterFeature.unitLoads.level.rawValue)"
         }
         let view = coordinator.view
@@ -32,11 +39,11 @@ extension Node {
     package func load(_ unit: StagedUnit) async -> String? {
         var failure: RequestFailure?
         for _ in 0...Coordinator.restartsMax {
-            if let obstacle = obstacleToLoading(into: unit.table) { return obstacle }
-            guard let member else { return await loadHere(unit, unit.ranges, under: nil)?.text }
-            failure = await load(unit, by: member)
+            if let reason = obstacle(into: unit.table) { return reason }
+            guard let coordinator, let sstables else { return await loadHere(unit, unit.ranges, under: nil)?.text }
+            failure = await load(unit, by: coordinator, sstables)
             guard failure?.reason == .staleEpoch else { break }
-            await member.control.pause(nanoseconds: 1_000_000_000)
+            await executor.pause(nanoseconds: 1_000_000_000)
         }
         return failure?.text
     }
@@ -51,20 +58,20 @@ extension Node {
         return replicas
     }
 
-    private func load(_ unit: StagedUnit, by member: ClusterMember) async -> RequestFailure? {
-        let view = member.coordinator.view
+    private func load(_ unit: StagedUnit, by coordinator: Coordinator, _ sstables: SSTableSource) async -> RequestFailure? {
+        let view = coordinator.view
         let replicas = replicas(of: unit.ranges, unit.table, in: view).sorted { $0.key < $1.key }
         let covered = replicas.flatMap(\.value).reduce([], TokenRange.union)
         guard covered == unit.ranges else { return RequestFailure(.unknown, "the keyspace has no replicas for some rows") }
-        let id = member.sstables.stage(unit)
-        defer { member.sstables.unstage(id) }
+        let id = sstables.stage(unit)
+        defer { sstables.unstage(id) }
         return await completion { done in
             let gate = Countdown<RequestFailure>(replicas.count, done: done)
             for (replica, ranges) in replicas {
-                Task(executorPreference: shards[0].executor) { [self] in
+                Task(executorPreference: executor) {
                     guard replica != view.local else { return gate.finish(await loadHere(unit, ranges, under: view)) }
                     let load = UnitLoad(id: id, source: view.local, table: unit.table.storageID, ranges: ranges)
-                    gate.finish(await ask(replica, toFetch: load, under: view, member.coordinator))
+                    gate.finish(await ask(replica, toFetch: load, under: view, coordinator))
                 }
             }
         }
@@ -99,16 +106,16 @@ extension Node {
     private func loadHere(_ unit: StagedUnit, _ ranges: [TokenRange], under view: ClusterView?) async -> RequestFailure? {
         let table = unit.table
         while let coordinator, !coordinator.replica.clearing.ranges(of: table.keyspace).common(with: ranges).isEmpty {
-            await shards[0].executor.pause(nanoseconds: 100_000_000)
+            await executor.pause(nanoseconds: 100_000_000)
         }
-        _ = await mapShards { $0.store.awaitSSTables(of: table.storageID) }
+        _ = await node.mapShards { $0.store.awaitSSTables(of: table.storageID) }
         let result: Result<([ReceivedSSTable], CounterEras), StorageError> = await completion { done in
-            environment.reading.execute { [self] in done(Result { () throws(StorageError) in try publish(unit, ranges) }) }
+            node.environment.reading.execute { done(Result { () throws(StorageError) in try publish(unit, ranges) }) }
         }
         let (live, eras) = (try? result.get()) ?? ([], CounterEras())
-        _ = await mapShards { $0.store.take(live, of: table, beginning: eras) }
+        _ = await node.mapShards { $0.store.take(live, of: table, beginning: eras) }
         if case .failure(let error) = result { return RequestFailure(error) }
-        guard schema.table(storageID: table.storageID) != nil else {
+        guard node.schema.table(storageID: table.storageID) != nil else {
             return RequestFailure(.incompatibleSchema, "the table is gone")
         }
         guard coordinator?.view.placementEpoch == view?.placementEpoch else {
@@ -118,15 +125,15 @@ extension Node {
     }
 
     private func publish(_ unit: StagedUnit, _ ranges: [TokenRange]) throws(StorageError) -> ([ReceivedSSTable], CounterEras) {
-        let free = (try? environment.fileSystem.freeSpace(files.root)) ?? .max
-        guard free >= options.store.diskReserve else {
-            throw .file(FileError(operation: .create, path: files.root, reason: .diskFull))
+        let free = (try? node.environment.fileSystem.freeSpace(node.files.root)) ?? .max
+        guard free >= node.options.store.diskReserve else {
+            throw .file(FileError(operation: .create, path: node.files.root, reason: .diskFull))
         }
-        guard !schema.hasViews(of: unit.table) else { throw .stopped }
+        guard !node.schema.hasViews(of: unit.table) else { throw .stopped }
         let live = try unit.copy(for: ranges).compactMap { $0.live() }
         // The files may have older totals of this node than other replicas have.
-        let eras = files.nextEra(of: unit.table, in: ranges)
-        try files.publish(live, of: unit.table, beginning: eras)
+        let eras = node.files.nextEra(of: unit.table, in: ranges)
+        try node.files.publish(live, of: unit.table, beginning: eras)
         return (live, eras)
     }
 }
