@@ -53,7 +53,8 @@ def test_a_hold_is_shown_and_a_raise_outlasts_it(node, has_seeds):
     node.kill()
     node.start()
     assert facts(node) == {"level": LEVEL, "supported": LEVEL, "is_held": False, "held_by": []}
-    assert metrics(node) == [f"tholos_feature_level {LEVEL}", f"tholos_feature_level_supported {LEVEL}", "tholos_feature_level_held 0"]
+    levels = [f"tholos_feature_level {LEVEL}", f"tholos_feature_level_supported {LEVEL}"]
+    assert metrics(node) == [*levels, "tholos_feature_level_held 0"]
     assert "feature level" not in doctor(node).lower()
 
 
