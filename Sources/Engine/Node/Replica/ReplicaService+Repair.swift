@@ -88,8 +88,12 @@ extension ReplicaService {
         let watermark = node.files.manifest.takeFileNumber()
         let proof = node.files.manifest.marks(of: message.storageID).proof(of: message.range)
         let marks = Collected<RepairAnswer.Marks?>(RepairAnswer.Marks(proof: proof?.repair, fullAt: proof?.fullAt ?? 0))
+        let unchanged = Collected<[RepairedRange]>([])
         onShards(of: message, terms) { share, table, finish in
             let store = share.shard.store
+            // A write since the beginning may be in a file below the watermark, so the comparison must not skip it.
+            let own = store.unchanged(in: share.ranges, of: table)
+            unchanged.change { $0 += own }
             // A file that is on its way may have a number below the watermark, and become live after the comparison.
             if store.isDamaged(table) || store.awaitsSSTables(of: message.storageID) {
                 marks.change { $0 = nil }
@@ -102,6 +106,7 @@ extension ReplicaService {
         } done: { failure in
             var answer = answer
             answer.marks = marks.value
+            answer.unchanged = unchanged.value.sorted { $0.range.first < $1.range.first }
             done(failure.map { .failure($0) } ?? .success(answer))
         }
     }

@@ -95,6 +95,31 @@ import Testing
         #expect(try cluster.members[1].node.scan(Self.table).count == Self.rowCount + 1)
     }
 
+    @Test func aWriteBetweenTheBeginningAndTheWatermarkIsCompared() throws {
+        let (cluster, _) = try repairedCluster()
+        let (member, mutation) = (cluster.members[0], insert(1000))
+        let token = TestTables.partition("partition 1000").withView { Key.token(of: $0) }
+        let isSkipped = { (repair: UInt64, writes: Bool) throws -> Bool in
+            var message = RepairMessage(
+                .begin,
+                repair: repair,
+                timeout: 1 << 24,
+                table: Self.table,
+                range: .all,
+                begun: 1,
+                settled: 1
+            )
+            message.fullAt = 0
+            let answer = Box<RepairAnswer?>(nil)
+            member.member.coordinator.replica.repair(message, .own) { answer.value = try? $0.get() }
+            if writes { try member.node.write(mutation) }
+            try cluster.run("the beginning") { answer.value != nil }
+            return answer.value?.unchanged.contains { $0.range.contains(token) } == true
+        }
+        #expect(try isSkipped(1, false))
+        #expect(try !isSkipped(3, true))
+    }
+
     @Test func rowsThatAScrubHasLostComeBack() throws {
         let (cluster, _) = try repairedCluster()
         let member = cluster.members[1]
