@@ -46,11 +46,16 @@ package enum UnitPlan {
 
     private static let unitCount: Int = 24
     private static let sizeMax: Int = 1 << 30
+    /// About so many files share a token in a table with levels.
+    private static let ordinaryOverlap: Int = 12
 
     /// Tokens that are in no unit have no rows.
     package static func units(of shares: [Share], sizeMin: Int) -> [TransferUnit] {
         let total = shares.reduce(0) { $0 + $1.files.joined().reduce(0) { $0 + $1.size } }
-        let size = max(min(total / unitCount, sizeMax), sizeMin, 1)
+        // Each time window gives a file in each unit, so hundreds of windows need larger units, or their files would be tiny.
+        let overlap = shares.flatMap { segments(of: Array($0.files.joined())).map(\.fileCount) }.max() ?? 0
+        let scale = max(overlap / ordinaryOverlap, 1)
+        let size = max(min(total / unitCount, sizeMax * scale), sizeMin * scale, 1)
         var units: [TransferUnit] = []
         for share in shares where !share.files.isEmpty {
             for unit in cut(share, size: size) {
@@ -104,10 +109,10 @@ package enum UnitPlan {
     }
 
     /// Runs of tokens in which no extent begins or ends, in order, with the bytes of all files there.
-    private static func segments(of extents: [Extent]) -> [(range: TokenRange, size: Double)] {
+    private static func segments(of extents: [Extent]) -> [(range: TokenRange, size: Double, fileCount: Int)] {
         var waiting = extents.sorted { $0.range.first > $1.range.first }
         var open: [Extent] = []
-        var segments: [(range: TokenRange, size: Double)] = []
+        var segments: [(range: TokenRange, size: Double, fileCount: Int)] = []
         var first = Token.min
         while !open.isEmpty || !waiting.isEmpty {
             if open.isEmpty, let next = waiting.last { first = next.range.first }
@@ -115,7 +120,7 @@ package enum UnitPlan {
             var last = open.map(\.range.last).min() ?? .max
             if let next = waiting.last { last = min(last, Token(next.range.first.value - 1)) }
             let range = TokenRange(first, last)
-            segments.append((range, open.reduce(0) { $0 + Double($1.size) * range.fraction / $1.range.fraction }))
+            segments.append((range, open.reduce(0) { $0 + Double($1.size) * range.fraction / $1.range.fraction }, open.count))
             guard last < .max else { break }
             open.removeAll { $0.range.last == last }
             first = Token(last.value + 1)

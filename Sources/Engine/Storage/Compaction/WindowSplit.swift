@@ -11,6 +11,8 @@ struct WindowSplit: ~Copyable {
     private static let groupsMax: Int = 32
 
     private let settings: CompactionSettings
+    /// Later timestamps count as of this window, as they do for compaction.
+    private let present: Int64
     private var shift: Int64 = 0
     /// The groups of the entries that were counted.
     private var groups: Set<Int64> = []
@@ -18,10 +20,11 @@ struct WindowSplit: ~Copyable {
     private var found: [Int64] = []
     private var piece: ByteWriter = ByteWriter(capacity: 0)
 
-    /// Nil unless the table is compacted by time windows. Documents and counters are never cut.
-    init?(_ schema: TableSchema) {
+    /// Nil unless the table is compacted by time windows. Documents and counters are never cut. `now` is in seconds since 1970.
+    init?(_ schema: TableSchema, now: Int64) {
         guard let settings = Self.settings(of: schema) else { return nil }
         self.settings = settings
+        present = now.dividedDown(by: settings.windowSeconds)
     }
 
     private static func settings(of schema: TableSchema) -> CompactionSettings? {
@@ -38,9 +41,11 @@ struct WindowSplit: ~Copyable {
     }
 
     /// Whether the counted entries need more than one file.
-    var isNeeded: Bool { groups.count > 1 }
+    var isNeeded: Bool { fileCount > 1 }
 
-    private func group(of timestamp: Int64) -> Int64 { settings.window(of: timestamp) >> shift }
+    var fileCount: Int { max(groups.count, 1) }
+
+    private func group(of timestamp: Int64) -> Int64 { min(settings.window(of: timestamp), present) >> shift }
 
     /// Call it for all entries before the first `split`.
     mutating func count(_ value: ByteView) throws(StorageError) {

@@ -35,6 +35,8 @@ package final class DigestScan: @unchecked Sendable {  // Owner: the shard that 
     package private(set) var size: Int = 0
     /// Whether it has ended without a digest: at `Limit.atMost`, or because the table lacks the proof.
     package private(set) var hasGivenUp: Bool = false
+    /// Each turn seeks in all files. Where those are hundreds, as with time windows, turns and leaves are so many times as long.
+    private var scale: Int = 1
     private var isAtStart: Bool = true
     private var openDeletion: Deletion?
     private var lastKey: ByteWriter = ByteWriter(capacity: 64)
@@ -57,7 +59,7 @@ package final class DigestScan: @unchecked Sendable {  // Owner: the shard that 
     /// The size at which it ends even inside a partition.
     private var sizeMax: Int {
         switch limit {
-        case .leaf(let size): 2 * size
+        case .leaf(let size): 2 * size * scale
         case .atMost(let size): size
         }
     }
@@ -107,13 +109,14 @@ package final class DigestScan: @unchecked Sendable {  // Owner: the shard that 
         var token = position.withView { Key.token(of: $0) }
         var purge = RowPurge(graceHorizon: horizon.time(of: token), table: table.schema)
         purge.now = now
-        cursor.workMax = Self.turnWork
-        let turnEnd = size + Self.turnSize
+        scale = min(max(cursor.sources.count / 16, scale), 16)
+        cursor.workMax = Self.turnWork * scale
+        let turnEnd = size + Self.turnSize * scale
         lastKey.removeAll()
         while try next(cursor, purge) {
             if Key.token(of: cursor.key) != token {
                 token = Key.token(of: cursor.key)
-                if case .leaf(let leafSize) = limit, size >= leafSize {
+                if case .leaf(let leafSize) = limit, size >= leafSize * scale {
                     covered = KeyBounds(lower: bounds.lower, upper: KeyBounds(TokenRange(token, token)).lower)
                     return false
                 }

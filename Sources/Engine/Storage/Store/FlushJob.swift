@@ -13,6 +13,7 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
     private let replacedShare: Double?
     let ranges: [TokenRange]
     private var output: TableFiles.Output?
+    private let hasWindows: Bool
     /// Set while the entries are counted, and `windows` afterwards.
     private var split: WindowSplit?
     private var windows: WindowFiles?
@@ -29,7 +30,7 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
         exactPostings = memtable.postings?.isExact(for: schema) == true ? memtable.postings : nil
         replacedShare = table.replacedShare
         self.ranges = ranges
-        split = WindowSplit.isNeeded(for: memtable, of: table.schema) ? WindowSplit(table.schema) : nil
+        hasWindows = WindowSplit.isNeeded(for: memtable, of: table.schema)
     }
 
     /// The part of the entries that is written, from 0 to 1. A memtable's bytes wouldn't tell: it has replaced values too.
@@ -68,6 +69,8 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
 
     /// Returns whether the writing can begin.
     private func countWindows(_ files: TableFiles, budget: Int) throws(StorageError) -> Bool {
+        guard hasWindows, windows == nil else { return true }
+        if split == nil { split = WindowSplit(schema, now: files.environment.clock.secondsSinceEpoch()) }
         guard var split = split.take() else { return true }
         guard try advance(budget: budget, { (_, value) throws(StorageError) in try split.count(value) }) else {
             self.split = consume split
@@ -75,8 +78,15 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
         }
         cursor.seek(atOrAfter: .empty)
         let dictionary = try prepare(files)
-        windows = WindowFiles(split, files) { [schema, replacedShare] () throws(StorageError) in
-            try files.makeWriter(schema, origin: .flush, level: 0, dictionary: dictionary, replacedShare: replacedShare)
+        windows = WindowFiles(split, files) { [schema, replacedShare] (count) throws(StorageError) in
+            try files.makeWriter(
+                schema,
+                origin: .flush,
+                level: 0,
+                dictionary: dictionary,
+                replacedShare: replacedShare,
+                among: count
+            )
         }
         return true
     }

@@ -104,10 +104,12 @@ package final class TableFiles: Sendable {
         level: Int?,
         dictionary: TrainedDictionary? = nil,
         replacedShare: Double? = nil,
-        syncsFolder: Bool = true
+        syncsFolder: Bool = true,
+        among writerCount: Int = 1
     ) throws(StorageError) -> Output {
         let (number, path) = try makeRoom(schema, syncsFolder: syncsFolder)
         var options = writerOptions(schema, origin: origin, level: level, dictionary: dictionary)
+        options.postingMemory /= writerCount
         options.replacedPercentage = replacedShare.map { Int($0 * 100) }
         let writer = try SSTableWriter(
             fileSystem: environment.fileSystem,

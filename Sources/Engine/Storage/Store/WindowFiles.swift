@@ -6,7 +6,8 @@ internal import Model
 /// Writes sorted entries into one new SSTable for each group of a `WindowSplit`. What is not finished is removed with it.
 final class WindowFiles {
     private let files: TableFiles
-    private let makeOutput: () throws(StorageError) -> TableFiles.Output
+    private let fileCount: Int
+    private let makeOutput: (_ fileCount: Int) throws(StorageError) -> TableFiles.Output
     private var split: WindowSplit
     private var outputs: [Int64: TableFiles.Output] = [:]
 
@@ -14,8 +15,9 @@ final class WindowFiles {
     init(
         _ split: consuming WindowSplit,
         _ files: TableFiles,
-        makeOutput: @escaping () throws(StorageError) -> TableFiles.Output
+        makeOutput: @escaping (_ fileCount: Int) throws(StorageError) -> TableFiles.Output
     ) {
+        fileCount = split.fileCount
         self.split = split
         self.files = files
         self.makeOutput = makeOutput
@@ -27,7 +29,7 @@ final class WindowFiles {
 
     func add(key: ByteView, value: ByteView) throws(StorageError) {
         try split.split(value) { (group, piece) throws(StorageError) in
-            if outputs[group] == nil { outputs[group] = try makeOutput() }
+            if outputs[group] == nil { outputs[group] = try makeOutput(fileCount) }
             try outputs[group]?.writer.add(key: key, value: piece)
         }
     }

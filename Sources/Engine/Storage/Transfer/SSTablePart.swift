@@ -35,8 +35,9 @@ package final class SSTablePart: @unchecked Sendable {  // Owner: the job that r
     /// The tokens for which it is to be live, in order.
     package let ranges: [TokenRange]
     package let estimatedSize: Int
-    private var output: (writer: SSTableWriter, pipe: Pipe)?
-    /// Nil before the first entry and after the last.
+    private var pipe: Pipe?
+    /// Both are nil before the first entry and after the last, since a unit can have hundreds of parts.
+    private var writer: SSTableWriter?
     private var cursor: MergeCursor?
     private var isComplete: Bool = false
     private var failure: StorageError?
@@ -51,7 +52,7 @@ package final class SSTablePart: @unchecked Sendable {  // Owner: the job that r
         estimatedSize = max(size, 1)
     }
 
-    deinit { output?.writer.abandon() }
+    deinit { writer?.abandon() }
 
     /// Some bytes of the file, and fewer at its end; nil if they were read before. A file without entries has no bytes.
     func bytes(at offset: Int, count: Int) throws(StorageError) -> [UInt8]? {
@@ -62,7 +63,7 @@ package final class SSTablePart: @unchecked Sendable {  // Owner: the job that r
             failure = error
             throw error
         }
-        guard let pipe = output?.pipe, offset < pipe.size else { return [] }
+        guard let pipe, offset < pipe.size else { return [] }
         let base = pipe.size - pipe.buffer.count
         guard offset >= base else { return nil }
         let end = min(offset + count, pipe.size)
@@ -71,23 +72,24 @@ package final class SSTablePart: @unchecked Sendable {  // Owner: the job that r
         var read = base
         while let next = readAheadOfOthers.removeValue(forKey: read) { read = next }
         pipe.buffer.removeFirst(read - base)
+        if isComplete, pipe.buffer.isEmpty { pipe.buffer = [] }
         return bytes
     }
 
     private func write(upTo end: Int) throws(StorageError) {
-        while !isComplete, output?.pipe.size ?? 0 < end {
-            if output == nil { cursor = makeCursor() }
+        while !isComplete, pipe?.size ?? 0 < end {
+            if pipe == nil { cursor = makeCursor() }
             if let cursor, try cursor.next() {
-                if output == nil { output = try makeOutput() }
-                try output?.writer.add(key: cursor.key, value: cursor.value)
+                if pipe == nil { try beginFile() }
+                try writer?.add(key: cursor.key, value: cursor.value)
                 continue
             }
             cursor = nil
-            if let writer = output?.writer {
+            if let writer {
                 guard try writer.writePostings(budget: ShardStore.stepSize) else { continue }
                 try writer.finishUnsynced()
             }
-            isComplete = true
+            (writer, isComplete) = (nil, true)
         }
     }
 
@@ -101,7 +103,7 @@ package final class SSTablePart: @unchecked Sendable {  // Owner: the job that r
         return MergeCursor(sources: sources, lower: bounds.lower, upper: bounds.upper, emitsDeletions: true)
     }
 
-    private func makeOutput() throws(StorageError) -> (writer: SSTableWriter, pipe: Pipe) {
+    private func beginFile() throws(StorageError) {
         let readers = inputs.compactMap(\.reader)
         let level = readers.map(\.statistics.level).max()
         // A dictionary must pay for itself within this part, not within the whole inputs.
@@ -110,7 +112,8 @@ package final class SSTablePart: @unchecked Sendable {  // Owner: the job that r
         // Postings that exceed their memory are sorted in temporary files beside this path.
         let pipe = Pipe(path: try files.makeRoom(schema).path)
         let options = files.writerOptions(schema, origin: .streaming, level: level, dictionary: dictionary)
-        return (SSTableWriter(to: pipe, fileSystem: files.environment.fileSystem, path: pipe.path, options: options), pipe)
+        writer = SSTableWriter(to: pipe, fileSystem: files.environment.fileSystem, path: pipe.path, options: options)
+        self.pipe = pipe
     }
 }
 

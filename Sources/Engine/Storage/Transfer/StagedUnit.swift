@@ -119,15 +119,15 @@ package final class UnitWriter: @unchecked Sendable {  // Owner: the job that wr
     /// Keys ascend strictly, and range deletions come as their markers. After an error, release the writer.
     package func add(key: ByteView, value: ByteView) throws(StorageError) {
         if output == nil {
-            output = try makeOutput()
-            split = WindowSplit(table)
+            output = try makeOutput(among: 1)
+            split = WindowSplit(table, now: files.environment.clock.secondsSinceEpoch())
         }
         try output?.writer.add(key: key, value: value)
         try split?.count(value)
     }
 
-    private func makeOutput() throws(StorageError) -> TableFiles.Output {
-        try files.makeWriter(table, origin: .streaming, level: nil)
+    private func makeOutput(among count: Int) throws(StorageError) -> TableFiles.Output {
+        try files.makeWriter(table, origin: .streaming, level: nil, among: count)
     }
 
     /// Ends the unit; the next entry begins another. Nil if it has no entries.

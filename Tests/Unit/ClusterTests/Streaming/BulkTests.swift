@@ -102,6 +102,12 @@ import Testing
         #expect(units.allSatisfy { $0.size <= total / 2 })
     }
 
+    @Test(arguments: [(100 << 10, 1), (3 << 30, 40)]) func aYearOfWindowsIsCutIntoFewUnits(windowSize: Int, countMax: Int) {
+        let files = (0..<365).map { _ in [UnitPlan.Extent(.all, size: windowSize)] }
+        let units = UnitPlan.units(of: [UnitPlan.Share(ranges: [.all], files: files)], sizeMin: 4 << 20)
+        #expect((1...countMax).contains(units.count))
+    }
+
     @Test func filesOfAUnitsSizeAreNotCut() {
         let spans = (0..<32).map { TokenRange(Token(biased: $0 << 59), Token(biased: $0 << 59 | (1 << 59 - 1))) }
         let files = spans.map { [UnitPlan.Extent($0, size: 1 << 20)] } + [[UnitPlan.Extent(.all, size: 100_000)]]

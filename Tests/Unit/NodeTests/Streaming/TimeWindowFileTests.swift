@@ -69,6 +69,18 @@ import Testing
         }
     }
 
+    @Test func timestampsOfTheFutureShareOneFile() throws {
+        let (node, partition) = (try open(), TestTables.partition("one"))
+        for row in 0..<10 {
+            var mutation = TestMutation(partition)
+            mutation.begin(Self.windowed)
+            mutation.add(TestTables.row(partition, row), TestValue.insert([1], at: Int64(100_000 + row) * Self.day))
+            try node.write(mutation)
+        }
+        try node.flush()
+        #expect(days(node) == [100_000...100_009])
+    }
+
     @Test func aLoadKeepsThemApart() throws {
         let node = try open()
         let writer = UnitWriter(of: Self.windowed, node.node.files)
