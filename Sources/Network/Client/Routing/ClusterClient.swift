@@ -130,7 +130,7 @@ package final class ClusterClient: Sendable {
                 throw error
             }
             await first.close()
-            let found = topology.nodes.first { $0.host == first.host }?.location.dataCenter
+            let found = topology.nodes.first { $0.host == first.host && $0.port == first.port }?.location.dataCenter
             let dataCenter = routing.dataCenter ?? found ?? ""
             guard topology.nodes.contains(where: { $0.location.dataCenter == dataCenter }) else {
                 let known = Set(topology.nodes.map(\.location.dataCenter)).sorted().joined(separator: ", ")
