@@ -235,7 +235,7 @@ extension AnswerText {
     }
 
     /// `1h02m03s`.
-    private static func duration(_ seconds: Int) -> String {
+    static func duration(_ seconds: Int) -> String {
         func two(_ number: Int) -> String { (number < 10 ? "0" : "") + String(number) }
         return "\(seconds / 3600)h\(two(seconds / 60 % 60))m\(two(seconds % 60))s"
     }

@@ -28,6 +28,11 @@ enum AnswerText {
         for node in answer.dataCenters.flatMap(\.nodes) {
             if let reason = node.outOfService { text += "Out of service: \(node.address) (\(reason))\n" }
         }
+        for stream in answer.streams ?? [] {
+            let pace = "\(size(stream.bytesPerSecond))/s" + (stream.secondsLeft.map { ", about \(duration($0)) left" } ?? "")
+            text += "Streaming to \(stream.receiver) (\(stream.purpose)): \(size(stream.bytes)) of"
+            text += " \(size(stream.bytes + stream.remainingBytes)), \(stream.isPaused ? "paused until its disk has room" : pace)\n"
+        }
         if let level = answer.featureLevel { text += level.summary + "\n" }
         return text + (answer.warnings ?? []).map { "Warning: \($0)\n" }.joined()
     }

@@ -248,8 +248,16 @@ package struct ClusterStatus: Codable, Sendable, Equatable {
     package var warnings: [String]?
     /// Absent before release 0.3.0.
     package var featureLevel: FeatureLevelFacts?
+    /// Absent if no node receives any.
+    package var streams: [StreamFacts]?
 
-    package init(dataCenters: [DataCenter], warnings: [String] = [], featureLevel: FeatureLevelFacts? = nil) {
+    package init(
+        dataCenters: [DataCenter],
+        warnings: [String] = [],
+        featureLevel: FeatureLevelFacts? = nil,
+        streams: [StreamFacts] = []
+    ) {
+        self.streams = streams.isEmpty ? nil : streams
         self.dataCenters = dataCenters
         self.featureLevel = featureLevel
         self.warnings = warnings.isEmpty ? nil : warnings

@@ -202,6 +202,25 @@ package struct CertificateFacts: Codable, Sendable, Equatable {
     package init(areNew: Bool) { self.areNew = areNew }
 }
 
+/// Of `status`: the data that one node receives for a join, a removal, a move, a rebuild or a change of replication.
+package struct StreamFacts: Codable, Sendable, Equatable {
+    package var purpose: String
+    /// Its address.
+    package var receiver: String
+    package var bytes: Int = 0
+    package var remainingBytes: Int = 0
+    package var bytesPerSecond: Int = 0
+    /// Absent until there is an estimate.
+    package var secondsLeft: Int?
+    /// Whether it waits for room on the receiver's disk.
+    package var isPaused: Bool = false
+
+    package init(purpose: String, receiver: String) {
+        self.purpose = purpose
+        self.receiver = receiver
+    }
+}
+
 /// Of `netstats`.
 package struct NetworkFacts: Codable, Sendable, Equatable {
     /// Data on its way for a purpose: `join`, `decommission`, `repair` …

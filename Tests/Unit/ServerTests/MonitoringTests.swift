@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Cluster
+import Model
 import Storage
 import Testing
 
+@testable import ControlPlane
 @testable import Server
 
 @Suite struct MonitoringTests {
@@ -34,6 +37,23 @@ import Testing
         state.admissions[0].isDiskFull = true
         state.repairs.overdue = 2
         #expect(Doctor(state).problems.map(\.kind) == ["repair_overdue", "disk_full"])
+    }
+
+    @Test(arguments: [true, false]) func theDoctorWarnsOfHintsThatALiveNodeDoesNotGet(isUp: Bool) {
+        let (id, address) = (NodeID(UUID(high: 1, low: 2)), NodeAddress(ip: [127, 0, 0, 2], port: 7000))
+        let record = NodeRecord(
+            id: id,
+            address: address,
+            clientAddress: address,
+            location: NodeLocation(dataCenter: "a", rack: "b")
+        )
+        var state = NodeCondition()
+        state.peers = [NodeCondition.Peer(record: record, isUp: isUp, otherSchema: nil, hintBytes: 3 << 20)]
+        state.hints = HintCounts()
+        state.hints?.stuck = [(id, "it has timed out")]
+        let problems = Doctor(state).problems
+        #expect(problems.map(\.kind) == [isUp ? "hints_not_shrinking" : "node_down"])
+        #expect(problems[0].advice.hasSuffix("it has timed out") == isUp)
     }
 
     @Test func aClockIsNamedWhenItIsOffByMoreThanTheLimit() {

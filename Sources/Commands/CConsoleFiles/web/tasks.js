@@ -28,10 +28,11 @@ function item(task, first) {
   const left = task.seconds_left ?? (advance > 0 ? (((total - completed) / advance) * (Date.now() - first.time)) / 1000 : null);
   const amount = { bytes: `${bytes(completed)} of ${bytes(total)}`, ranges: `${count(completed)} of ${plural(total, "range")}` }[unit];
   const figures = [total > 0 && amount, task.bytes_per_second > 0 && `${bytes(task.bytes_per_second)}/s`].filter(Boolean);
+  const estimate = left == null ? "estimating time left" : `${duration(left)} left`;
   return h("li.task",
     h("div", h("span.name", h("b", task.kind), " ", task.subject), h("b.nowrap", total > 0 && `${Math.floor((completed / total) * 100)}%`)),
     h("progress", total > 0 ? { value: completed, max: total } : {}),
-    h("div.note", h("span", figures.join(" · ")), h("span.nowrap", left == null ? "estimating time left" : `${duration(left)} left`)));
+    h("div.note", h("span", figures.join(" · ")), h("span.nowrap", task.is_paused ? "paused: the disk is full" : estimate)));
 }
 
 function summaries(compactions, network) {

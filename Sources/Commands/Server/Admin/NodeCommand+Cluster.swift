@@ -212,7 +212,7 @@ extension NodeCommand {
         }
         let ownership = map.map { Ownership(effective: $0) }
             ?? Ownership(primary: TokenRing(view.nodes))
-        let (endpoints, featureLevel, warnings) = await gossipedStatus(member, context)
+        let (endpoints, featureLevel, streams, warnings) = await gossipedStatus(member, context)
         var centers: [String: [ClusterStatus.Node]] = [:]
         for record in view.nodes.sorted(by: { $0.address < $1.address }) where record.state != .left {
             var node = ClusterStatus.Node()
@@ -234,7 +234,8 @@ extension NodeCommand {
         return ClusterStatus(
             dataCenters: centers.sorted { $0.key < $1.key }.map { .init(name: $0.key, nodes: $0.value) },
             warnings: warnings + context.documents.replicationWarnings,
-            featureLevel: featureLevel
+            featureLevel: featureLevel,
+            streams: streams
         )
     }
 
@@ -242,14 +243,17 @@ extension NodeCommand {
     private static func gossipedStatus(
         _ member: ClusterMember,
         _ context: AdminContext
-    ) async -> ([ClusterMember.Endpoint], FeatureLevelFacts, warnings: [String]) {
+    ) async -> ([ClusterMember.Endpoint], FeatureLevelFacts, [StreamFacts], warnings: [String]) {
         let node = context.node
         let supported = Int(FeatureLevel.current.rawValue)
         let level = FeatureLevelFacts(level: Int(node.featureLevel.rawValue), supported: supported, isHeld: false, heldBy: [])
         let warning = "this node's gossip is stalled, so this status is incomplete and may be old; ask another node"
-        let partial = ([ClusterMember.Endpoint](), level, warnings: [warning])
+        let partial = ([ClusterMember.Endpoint](), level, [StreamFacts](), warnings: [warning])
         if node.diskWatch.isControlStalled { return partial }
-        return await context.unlessHanging(partial) { $0 = (await endpoints(member), await FeatureLevelFacts(node), []) } ?? partial
+        return await context.unlessHanging(partial) { status in
+            let streams = await member.clusterStreams().map { StreamFacts(to: $0.receiver, $0.report) }
+            status = (await endpoints(member), await FeatureLevelFacts(node), streams, [])
+        } ?? partial
     }
 
     private static func endpoints(_ member: ClusterMember) async -> [ClusterMember.Endpoint] {
@@ -372,8 +376,8 @@ extension NodeCommand {
         let view = member.coordinator.view
         await withCheckedContinuation { continuation in member.pollReplicationChanges { continuation.resume() } }
         let reason = await completion { done in member.reasonToWait { done($0) } }
-        facts.waitsFor = reason.map { view.withAddresses($0) }
         let transfers = await completion { done in member.transfers { done($0) } }
+        facts.waitsFor = reason.map { view.withAddresses($0) } ?? transfers.compactMap(\.progress.pause).first
         facts.transfers = transfers.map { NetworkFacts.Transfer($0.purpose, $0.progress) }
         let hints = await completion { done in member.hints.report { done($0) } }
         facts.hints = hints.waiting.map { .init(hostId: $0.node.description, bytes: $0.bytes) }
@@ -476,8 +480,15 @@ extension NetworkFacts.Transfer {
         )
         (tablesDone, tablesTotal) = (progress.tablesDone, progress.tablesTotal)
         (fileBytes, fileBytesTotal) = (progress.fileBytes, progress.fileBytesTotal)
-        let seconds = max(Double(progress.duration) / 1e9, 0.001)
-        bytesPerSecond = Int(min(Double(bytes + fileBytes) / seconds, 1e18))
-        secondsLeft = progress.secondsLeft.map { Int($0.rounded(.up)) }
+        let report = TransferReport(purpose, progress)
+        (bytesPerSecond, secondsLeft) = (report.bytesPerSecond, report.secondsLeft)
+    }
+}
+
+extension StreamFacts {
+    fileprivate init(to receiver: NodeRecord, _ report: TransferReport) {
+        self.init(purpose: report.purpose, receiver: receiver.address.description)
+        (bytes, remainingBytes, bytesPerSecond) = (report.bytes, report.remainingBytes, report.bytesPerSecond)
+        (secondsLeft, isPaused) = (report.secondsLeft, report.isPaused)
     }
 }

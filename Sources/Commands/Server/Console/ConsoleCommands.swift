@@ -41,6 +41,7 @@ enum ConsoleCommands {
         let unit: String
         var bytesPerSecond: Int?
         var secondsLeft: Int?
+        var isPaused: Bool?
     }
 
     private static let sstablesMax: Int = 2000
@@ -148,11 +149,11 @@ enum ConsoleCommands {
     private static func transfers(_ node: Node) async -> [RunningTask] {
         guard let member = node.member else { return [] }
         let running: [(purpose: String, progress: TransferProgress)] = await completion { done in member.transfers { done($0) } }
-        return running.enumerated().map { index, transfer in
+        let own = running.enumerated().map { index, transfer in
             let (purpose, progress) = transfer
             // Whole SSTables come first, and then the rows of each range.
             let copiesFiles: Bool = progress.fileBytes < progress.fileBytesTotal
-            let bytes: Double = Double(progress.fileBytes) + Double(progress.bytes) + Double(progress.repairedBytes)
+            let report = TransferReport(purpose, progress)
             return RunningTask(
                 id: "\(purpose) \(index)",
                 group: purpose.hasSuffix("repair") ? "repair" : "stream",
@@ -161,9 +162,25 @@ enum ConsoleCommands {
                 completed: copiesFiles ? progress.fileBytes : progress.rangesDone,
                 total: copiesFiles ? progress.fileBytesTotal : progress.rangesTotal,
                 unit: copiesFiles ? "bytes" : "ranges",
-                bytesPerSecond: whole(bytes / max(Double(progress.duration) / 1e9, 0.001)),
-                secondsLeft: progress.secondsLeft.map(whole)
+                bytesPerSecond: report.bytesPerSecond,
+                secondsLeft: report.secondsLeft,
+                isPaused: report.isPaused
             )
         }
+        let others = await member.clusterStreams().filter { $0.receiver.id != member.coordinator.local }.map { receiver, report in
+            RunningTask(
+                id: "\(report.purpose) \(receiver.id)",
+                group: "stream",
+                kind: report.purpose,
+                subject: "received by \(receiver.address)",
+                completed: report.bytes,
+                total: report.bytes + report.remainingBytes,
+                unit: "bytes",
+                bytesPerSecond: report.bytesPerSecond,
+                secondsLeft: report.secondsLeft,
+                isPaused: report.isPaused
+            )
+        }
+        return own + others
     }
 }

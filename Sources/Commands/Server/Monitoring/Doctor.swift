@@ -28,6 +28,8 @@ struct Doctor {
     /// The problems that follow from the figures alone.
     init(_ state: NodeCondition, repairsBySchedule: Bool = true) {
         checkPeers(state)
+        checkHintBacklogs(state)
+        checkPausedStreams(state)
         checkHeldTombstones(state, repairsBySchedule: repairsBySchedule)
         for finding in state.leftovers { check(finding) }
         checkClock(of: "this node", offset: state.clockOffset)

@@ -44,6 +44,8 @@ struct NodeCondition: Sendable {
     var leftovers: [LeftoverFinding] = []
     var repairs: RepairCounts = RepairCounts()
     var transfers: [(purpose: String, progress: TransferProgress)] = []
+    /// Those of all nodes.
+    var streams: [(receiver: NodeRecord, report: TransferReport)] = []
     /// Whether the figures of the cluster are missing, because their executor waits for the disk.
     var isStalled: Bool = false
 
@@ -68,6 +70,7 @@ struct NodeCondition: Sendable {
         hints = await completion { done in member.hints.report { done($0) } }
         repairs = await completion { done in member.repairCounts { done($0) } }
         transfers = await completion { done in member.transfers { done($0) } }
+        streams = await member.clusterStreams()
         leftovers = await member.leftoverFindings()
         peers = Self.peers(of: member.coordinator, hints: hints)
         peerClockOffsets = member.clockOffsets

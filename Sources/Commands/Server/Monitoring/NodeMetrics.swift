@@ -288,6 +288,26 @@ struct NodeMetrics {
             streams.sum { max(0, $0.rangesTotal - $0.rangesDone) },
             "Ranges left to running streams."
         )
+        addTransferReports()
+    }
+
+    private mutating func addTransferReports() {
+        // Two repairs have the same purpose, and a series must not appear twice.
+        let sums = Dictionary(state.transfers.map { ($0.purpose, $0.progress) }) { $0.joined(with: $1) }
+        let reports = sums.map { TransferReport($0, $1) }.sorted { $0.purpose < $1.purpose }
+        let gauges: [(name: String, help: String, value: (TransferReport) -> Int?)] = [
+            ("tholos_transfer_bytes", "Files and rows that the stream or repair has moved.", { $0.bytes }),
+            ("tholos_transfer_remaining_bytes", "Files that are still to come.", { $0.remainingBytes }),
+            ("tholos_transfer_bytes_per_second", "The mean rate of the stream or repair.", { $0.bytesPerSecond }),
+            ("tholos_transfer_remaining_seconds", "Its estimated time left, once that is known.", { $0.secondsLeft }),
+            ("tholos_transfer_paused", "1 while it waits for room on this node's disk.", { $0.isPaused ? 1 : 0 }),
+        ]
+        for gauge in gauges {
+            text.begin(gauge.name, .gauge, gauge.help)
+            for report in reports {
+                if let value = gauge.value(report) { text.sample(value, Labels(["transfer": report.purpose])) }
+            }
+        }
     }
 
     private mutating func addHistory(_ history: HistoryStatistics) {

@@ -62,6 +62,8 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
     package static let replayedAfter: StateKey = StateKey(rawValue: 26)
     /// The replicas that have missed the node's recent writes, as `MissedWrites.gossipText` gives them.
     package static let missedWrites: StateKey = StateKey(rawValue: 27)
+    /// The streams that the node receives, as `TransferReport.gossipText` gives them.
+    package static let streams: StateKey = StateKey(rawValue: 28)
 
     /// The value of `status` after a clean stop.
     package static let shutdownStatus = "shutdown"
@@ -72,7 +74,7 @@ package struct StateKey: Hashable, Comparable, Sendable, CustomStringConvertible
         "STATUS", "LOAD", "SCHEMA", "DC", "RACK", "RELEASE_VERSION", "HOST_ID", "RPC_ADDRESS",
         "METADATA_EPOCH", "SHARDS", "SEVERITY", "SETTLED", "BUILT_VIEWS", "RPC_READY", "READ_USAGE",
         "FEATURE_LEVEL", "CLUSTER_LEVEL", "REPLICA_SET", "SUPPORTED_LEVEL", "UNREPAIRED_SINCE", "MISSED_PURGES", "LEFTOVERS",
-        "LOST_ROWS_AT", "DROPPED_HINTS", "DISK_FAILING", "COLOCATED_SIZES", "REPLAYED_AFTER", "MISSED_WRITES",
+        "LOST_ROWS_AT", "DROPPED_HINTS", "DISK_FAILING", "COLOCATED_SIZES", "REPLAYED_AFTER", "MISSED_WRITES", "STREAMS",
     ]
 
     /// The name that users of `nodetool gossipinfo` know.

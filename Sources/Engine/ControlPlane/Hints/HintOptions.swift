@@ -35,4 +35,7 @@ package struct HintCounts: Sendable {
     package var deliveredFiles = 0
     /// The bytes that wait for each node, and in how many files.
     package var waiting: [(node: NodeID, bytes: Int, files: Int)] = []
+    /// The live nodes whose hints do not shrink, with the last failure of their delivery.
+    package var stuck: [(node: NodeID, failure: String?)] = []
+    package var isPaused: Bool = false
 }

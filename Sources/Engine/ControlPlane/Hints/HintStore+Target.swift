@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Cluster
 internal import Storage
 
 extension HintStore {
@@ -34,6 +35,10 @@ extension HintStore {
         var passed: [UInt64] = []
         /// How often the next hint has failed.
         var failureCount = 0
+        /// Why a delivery has failed last, unless a whole file has been delivered since.
+        var failure: String?
+        /// Of `bytes`, while the node is up.
+        var trend = BacklogTrend()
 
         var bytes: Int { files.reduce(0) { $0 + $1.size } }
     }

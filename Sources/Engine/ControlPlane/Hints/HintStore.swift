@@ -372,6 +372,11 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
     private func look() {
         guard !isClosed else { return }
         if !delivered.isEmpty { removeDelivered() }
+        let now = environment.clock.monotonicNanoseconds()
+        for (node, target) in targets {
+            if !canDeliver(to: node) { targets[node]?.trend = BacklogTrend() }
+            targets[node]?.trend.note(size: target.bytes, at: now)
+        }
         lookForAll()
         executor.schedule(after: HintStore.retryDelay) { [self] in look() }
     }
@@ -473,6 +478,7 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
         targets[node]?.delivering = nil
         guard !isClosed else { return }
         counts.delivered += progress.count
+        targets[node]?.failure = progress.failure
         // It has just taken some, or said why it can't.
         if progress.count > 0 || progress.isThrough { targets[node]?.since = environment.clock.monotonicNanoseconds() }
         // What failed is tried again when it is looked for hints next, and nothing else: or one in many that fails would keep
@@ -529,6 +535,8 @@ package final class HintStore: HintSink, @unchecked Sendable {  // Owner: `execu
             counts.waiting = targets.sorted { $0.key < $1.key }.map { node, target in
                 (node, target.bytes, target.files.count)
             }
+            counts.stuck = targets.filter(\.value.trend.isStuck).map { ($0, $1.failure ?? $1.files.compactMap(\.damage).first) }
+            counts.isPaused = options.isPaused
             counts.filesInWork = targets.values.count { $0.delivering != nil }
             done(counts)
         }

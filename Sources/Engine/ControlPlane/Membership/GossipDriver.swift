@@ -66,6 +66,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
         if rounds % Self.loadRounds == 0 { measureLoad(member) }
         sayBuiltViews(member)
         member.announcePurges()
+        if member.node.isEnabled(.transferUnits) { say(.streams, TransferReport.gossipText(member.receivedStreams)) }
         rounds += 1
         // After a restart the metadata tells where others are: one's seed may be oneself.
         let isAlone = gossiper.live.count <= 1

@@ -362,6 +362,38 @@ extension ClusterMember {
         }
     }
 
+    /// The streams that this node receives now.
+    var receivedStreams: [TransferReport] {
+        guard !membership.fetches.isEmpty else { return [] }
+        var purposes: [TransferRecord.Task: String] = [:]
+        for movement in coordinator.view.movements {
+            switch movement {
+            case .node(let mover): purposes[.movement(movement.number)] = name(of: mover)
+            case .replication(let change): purposes[.movement(movement.number)] = "replication change of \(change.keyspace)"
+            }
+        }
+        return membership.fetches.compactMap { task, fetch in
+            let purpose: String? = if case .rebuild = task { "rebuild" } else { purposes[task] }
+            guard let purpose, !fetch.isDone, let transfer = fetch.transfer else { return nil }
+            return TransferReport(purpose, transfer.progress)
+        }.sorted { ($0.purpose, $0.bytes) < ($1.purpose, $1.bytes) }
+    }
+
+    /// The streams that any live node receives. Those of other nodes are a few seconds old.
+    package func clusterStreams() async -> [(receiver: NodeRecord, report: TransferReport)] {
+        await completion { done in
+            control.execute { [self] in
+                let live = coordinator.view.nodes.filter { $0.id == id || gossip.gossiper.isAlive($0.id) }
+                done(
+                    live.sorted { $0.address < $1.address }.flatMap { node in
+                        let told = gossip.gossiper.state(of: node.id)?[.streams] ?? ""
+                        return (node.id == id ? receivedStreams : TransferReport.reports(in: told)).map { (node, $0) }
+                    }
+                )
+            }
+        }
+    }
+
     /// Asks the new replicas of the replication changes for their progress, so that `transfers` on any node shows all of it.
     package func pollReplicationChanges(done: @escaping @Sendable () -> Void) {
         control.execute { [self] in

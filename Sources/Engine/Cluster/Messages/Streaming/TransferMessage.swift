@@ -24,7 +24,7 @@ package struct TransferProgress: Sendable, Hashable, CustomStringConvertible {
     package var duration = 0
     /// The bytes of this node's rows that were compared by digests. Other nodes are not told.
     package var scanBytes: Int = 0
-    /// Why it is waiting, if an operator must act. Other nodes are not told.
+    /// Why it is waiting, if an operator must act. Other nodes learn of it by a `TransferReport`.
     package var pause: String?
 
     package init() {}
@@ -37,8 +37,9 @@ package struct TransferProgress: Sendable, Hashable, CustomStringConvertible {
     /// How long the rest takes if it goes on as up to now, in seconds; nil as long as nothing tells that.
     package var secondsLeft: Double? {
         let ranges = (rangesDone - rangesBefore, max(rangesTotal - rangesDone, 0))
-        // Before the first range is done, only the files of the first tables may be known.
-        let (done, left) = ranges.0 > 0 && fileBytes < fileBytesTotal ? (fileBytes, fileBytesTotal - fileBytes) : ranges
+        // In the first seconds, only the files of the first tables may be known.
+        let knowsFiles = ranges.0 > 0 || duration > 3_000_000_000
+        let (done, left) = knowsFiles && fileBytes < fileBytesTotal ? (fileBytes, fileBytesTotal - fileBytes) : ranges
         // Other nodes say how far they are, and a number of seconds is made of it.
         return done <= 0 ? nil : min(Double(duration) / 1e9 * Double(left) / Double(done), 1e9)
     }
