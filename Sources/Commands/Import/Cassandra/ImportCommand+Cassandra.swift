@@ -110,6 +110,12 @@ extension ImportCommand {
         migration.comparison.undoFolder ?? (migration.comparison.saveKeys ?? resume).flatMap(FilePath.parent) ?? "."
     }
 
+    /// Lets a repair run in a read-only folder, as that of a container, unless the user has chosen the place.
+    var spareUndoFolder: String? {
+        guard migration.comparison.undoFolder == nil else { return nil }
+        return ProcessVariables.value(of: "TMPDIR").flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
+    }
+
     /// The line with the command that undoes a repair of this target.
     func undoAdvice(for path: String) -> String {
         let place: KeyValuePairs<String, String?> = [
@@ -139,6 +145,16 @@ extension ImportCommand {
         do { return ClientSettings(hosts: [node.host], port: node.port, security: try security.load()) } catch {
             throw .usage(error.message)
         }
+    }
+}
+
+extension Migration {
+    /// Names the values of `--exclude` that leave out none of the tables; nil if there is no such value.
+    func unmatchedExclusion(among tables: [TableName], of owner: String) -> String? {
+        let unmatched = Set(arguments.exclude).subtracting(tables.flatMap { [$0.keyspace, $0.description] })
+        guard !unmatched.isEmpty else { return nil }
+        return
+            "--exclude \(unmatched.sorted().joined(separator: ", ")) matches nothing in \(owner); write KEYSPACE or KEYSPACE.TABLE"
     }
 }
 

@@ -81,11 +81,16 @@ final class Verification {
             let texts: [String] = [definition, present].map { ExtendedJSON.text(.document($0.options)) }
             note(name, "the options are \(texts[0]) in the source, and \(texts[1]) in the target")
         }
-        for index in definition.indexes(notIn: present) {
-            note(name, "the index \(ExtendedJSON.text(.document(index))) is missing in the target")
-        }
-        for index in present.indexes(notIn: definition) {
-            note(name, "the index \(ExtendedJSON.text(.document(index))) is only in the target")
+        for (own, other, state) in [(definition, present, "missing"), (present, definition, "only")] {
+            for index in own.indexes(notIn: other) {
+                let text = "the index \(ExtendedJSON.text(.document(index))) is \(state) in the target"
+                // Below feature level 8, a time series accepts this index without keeping it.
+                if own.isTimeSeries, index["key"]?.compare(["_id": 1]) == 0 {
+                    migration.say("warning: \(name): \(text); lookups by _id do not need it")
+                } else {
+                    note(name, text)
+                }
+            }
         }
         if !definition.isView, !present.isView { try await compareDocuments(of: name, inAnyFieldOrder: definition.isTimeSeries) }
         guard definition.isCapped, report.counts[name.description] == nil else { return }

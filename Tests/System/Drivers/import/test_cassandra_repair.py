@@ -316,6 +316,8 @@ def test_keys_of_another_source_stop_a_repair(move, tmp_path_factory):
         session.execute("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
         session.execute(table)
         move.address = f"127.0.0.1:{rehearsal.port}"
+        keys = (move.folder / "keys").read_text()
+        assert "leaves keys as it is" in move.run(*LAST_RUN, "--dry-run", code=1) and (move.folder / "keys").read_text() == keys
         assert "keys has the keys of another source" in move.run(*LAST_RUN, code=2)
         assert "k.t: comparing all rows" in move.run("--keys", "keys", code=1)
         assert "has found no row in the source" in move.run(*REPAIR, code=3)

@@ -9,6 +9,7 @@ import shutil
 import signal
 import subprocess
 import time
+from pathlib import Path
 
 import pytest
 from cassandra_fixtures import FIXTURES
@@ -226,6 +227,87 @@ def test_an_undo_waits_for_its_repair(move):
         process.communicate()
     move.run(*LAST_RUN)
     assert "restored 1 row in 1 table" in move.undo(*move.undo_files())
+
+
+def test_an_undo_outdates_the_keys_of_its_tables(move):
+    move.both("CREATE TABLE t (p int PRIMARY KEY, v int)", "CREATE TABLE u (p int PRIMARY KEY, v int)")
+    move.source.execute("UPDATE t SET v = 1 WHERE p = 1")
+    move.run(*REPAIR, "--writes-stopped")
+    (file,) = move.undo_files()
+    assert "without --keys" in move.undo(file)
+    assert re.findall("(.*): comparing all rows, since an undo", move.run(*LAST_RUN)) == ["k.t"]
+    move.assert_equal("SELECT * FROM t")
+    assert "an earlier undo has finished" in move.undo(file)
+    assert "comparing all rows" not in move.run(*LAST_RUN)
+
+
+def test_a_stopped_repair_starts_over_after_its_undo(move):
+    move.both("CREATE TABLE t (p int PRIMARY KEY, v int)", "CREATE TABLE u (p int PRIMARY KEY, v int)")
+    move.source.execute("UPDATE t SET v = 1 WHERE p = 1")
+    move.target.execute(f"UPDATE u SET v = 1 WHERE p IN {tuple(range(11))}")
+    assert "stopped at k.u" in move.run(*AT_ONCE[:-1], code=3)
+    move.undo(*move.undo_files())
+    assert "starting over" in move.run(*AT_ONCE)
+    move.assert_equal("SELECT * FROM t")
+
+
+def test_the_later_repair_of_a_table_is_undone_first(move):
+    move.both("CREATE TABLE t (p int PRIMARY KEY, v int)")
+    for statement in ("UPDATE t SET v = 1 WHERE p = 1", "DELETE FROM t WHERE p = 1"):
+        move.source.execute(statement)
+        move.run(*AT_ONCE)
+    first, second = move.undo_files()
+    assert f"{second.name} first" in move.undo(first, code=2)
+    assert "warning: a later repair" in move.undo(first, "--force")
+    move.undo(second)
+    assert "--force repeats it" in move.undo(first) and move.rows("SELECT * FROM t")[1] == [(1, 1)]
+    move.undo(first, "--force")
+    assert not move.rows("SELECT * FROM t")[1]
+
+
+def test_an_undo_in_another_cluster_does_not_count_for_the_repaired_one(move):
+    move.both("CREATE TABLE t (p int PRIMARY KEY, v int)", "CREATE TABLE u (p int PRIMARY KEY, n counter)")
+    move.target.execute("UPDATE t SET v = 5 WHERE p = 1")
+    move.target.execute("UPDATE u SET n = n + 5 WHERE p = 1")
+    move.run(*AT_ONCE)
+    for host, options in [(move.address, ["--force"]), (move.host, [])] * 2:
+        move.host = host
+        move.undo(*move.undo_files(), *options)
+    assert move.rows("SELECT * FROM t") == move.rows("SELECT * FROM u") == [[(1, 5)], [(1, 5)]]
+
+
+def test_a_type_may_gain_a_field_before_the_undo(move):
+    move.both("CREATE TABLE t (p int PRIMARY KEY, s set<frozen<point>>, m map<frozen<point>, int>)")
+    for side, own in [(move.target, 1), (move.source, 2)]:
+        side.execute(f"INSERT INTO t (p, s, m) VALUES (1, {{{{x: {own}}}}}, {{{{x: 0}}: {own}}})")
+    ((before,),) = move.rows("SELECT JSON * FROM t")[1]
+    move.run(*AT_ONCE)
+    move.target.execute("ALTER TYPE point ADD z int")
+    move.undo(*move.undo_files())
+    ((after,),) = move.rows("SELECT JSON * FROM t")[1]
+    assert re.sub(r', \\?"z\\?": null', "", after) == before
+
+
+def test_an_exclusion_that_matches_nothing_is_reported(move):
+    move.both("CREATE TABLE t (p int PRIMARY KEY, v int)")
+    move.source.execute("UPDATE t SET v = 1 WHERE p = 1")
+    assert "warning: --exclude t matches nothing" in move.run(*AT_ONCE, "--exclude", "t")
+    assert "--exclude t matches nothing" in move.undo(*move.undo_files(), "--exclude", "t", code=2)
+    move.assert_equal("SELECT * FROM t")
+
+
+def test_a_repair_in_a_read_only_folder_saves_its_changes_in_the_temporary_one(move, tmp_path, monkeypatch):
+    move.both("CREATE TABLE t (p int PRIMARY KEY, v int)")
+    move.source.execute("UPDATE t SET v = 1 WHERE p = 1")
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    # Not even root can create a file in a removed folder.
+    (tmp_path / "removed").mkdir()
+    monkeypatch.chdir(tmp_path / "removed")
+    (tmp_path / "removed").rmdir()
+    move.folder = Path()
+    assert "cannot save what it changes" in move.run(*AT_ONCE, "--undo-folder", ".", code=3)
+    assert f"saving the changes in {tmp_path}" in move.run(*AT_ONCE)
+    assert "restored 1 row" in move.undo(*tmp_path.glob("*.undo"))
 
 
 def test_files_of_version_1_are_read(move):

@@ -106,6 +106,8 @@ struct KeyFile {
     /// The nodes of the compared clusters; empty if the file does not tell.
     private(set) var sourceIDs: Set<NodeID> = []
     private(set) var targetIDs: Set<NodeID> = []
+    /// Those of the `PastUndos` when the keys were saved.
+    private(set) var undoTimes: Set<Int64> = []
 
     init(_ path: String, _ fileSystem: any FileSystem) throws {
         guard case .file? = try fileSystem.kind(path) else { throw ImportError.usage("--keys: there is no file \(path)") }
@@ -123,6 +125,8 @@ struct KeyFile {
                 sourceIDs.formUnion(try lines.nodeIDs(in: words.dropFirst()))
             } else if words[0] == "target" {
                 targetIDs.formUnion(try lines.nodeIDs(in: words.dropFirst()))
+            } else if words[0] == PastUndos.word {
+                undoTimes.formUnion(words.dropFirst().compactMap { Int64($0) })
             } else if words[0] == DeletedKeys.word {
                 _ = try lines.key(in: Array(words.dropFirst(2)))
             } else if start == nil {

@@ -36,9 +36,9 @@ final class KeyFileWriter {
 
     deinit { file?.close() }
 
-    func begin(runOf startTime: Int64, keeping deleted: DeletedKeys) throws {
+    func begin(runOf startTime: Int64, after undos: PastUndos, keeping deleted: DeletedKeys) throws {
         try replacePartial {
-            try append([Self.runLine(startTime)] + clusterLines)
+            try append([Self.runLine(startTime)] + clusterLines + undos.lines)
             try deleted.forEachLine { try append([$0]) }
         }
     }

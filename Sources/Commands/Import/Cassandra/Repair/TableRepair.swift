@@ -74,6 +74,7 @@ struct TableRepair {
         let saved = SavedTable(table, try await BulkConnection.schema(of: table.name, job.target.connection))
         // The command comes before the first change, since a killed run prints nothing at its end.
         if let created = try await job.undo.begin(saved) { job.migration.say(job.migration.command.undoAdvice(for: created)) }
+        if let warning = await job.undo.warning { job.migration.remark(warning) }
         isSaving = true
     }
 

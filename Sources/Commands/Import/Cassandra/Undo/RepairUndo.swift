@@ -13,6 +13,11 @@ final class RepairUndo {
         let section: UndoFile.Section
         let table: ComparedTable
         let schema: TableSchema
+
+        var place: UndoProgress.Place {
+            let substitute = schema.storageID == section.table.storageID ? nil : schema.storageID.description
+            return UndoProgress.Place(offset: section.range.lowerBound, substitute: substitute)
+        }
     }
 
     let file: UndoFile
@@ -24,6 +29,7 @@ final class RepairUndo {
 
     var pace: RowPace { RowPace(options, migration.environment) }
     private var isForced: Bool { migration.arguments.comparison.force }
+    private var folder: String { FilePath.parent(of: path) ?? "." }
 
     /// Returns the exit code.
     static func run(
@@ -69,22 +75,23 @@ final class RepairUndo {
         (self.target, self.options, self.migration) = (target, options, migration)
     }
 
-    func save(_ state: UndoProgress.Table, of section: UndoFile.Section) throws {
+    func save(_ state: UndoProgress.Table, at place: UndoProgress.Place) throws {
         guard !options.dryRun else { return }
-        progress.tables[section.range.lowerBound] = state
+        progress.tables[place] = state
+        progress.tables[place]?.time = target.clock.microsecondsSinceEpoch()
         try progress.save()
     }
 
     /// A table's records in the later repairs that are undone already, as far as their files are in the same folder.
-    func laterParts(of table: SavedTable) throws -> [RowHistories.Part] {
+    func laterParts(of table: SavedTable, substitute: String?) throws -> [RowHistories.Part] {
         let fileSystem = migration.environment.fileSystem
-        let folder = FilePath.parent(of: path) ?? "."
         var parts: [(time: Int64, part: RowHistories.Part)] = []
-        for name in try fileSystem.list(folder) where name.hasSuffix(UndoFile.suffix) {
-            let other = FilePath.join(folder, name)
-            guard let undone = try? UndoProgress(ofUndoFile: other, startTime: nil, fileSystem), undone.startTime > file.startTime
-            else { continue }
-            for (offset, state) in undone.tables where state.storageID == table.storageID.description && offset < state.reached {
+        for (other, undone) in UndoProgress.all(in: folder, fileSystem) where undone.startTime > file.startTime {
+            guard try fileSystem.kind(other) != nil else { continue }
+            for offset in Set(undone.tables.keys.map(\.offset)) {
+                guard let state = undone.state(at: UndoProgress.Place(offset: offset, substitute: substitute)),
+                    state.storageID == table.storageID.description, offset < state.reached
+                else { continue }
                 parts.append((undone.startTime, RowHistories.Part(file: try fileSystem.open(other), range: offset..<state.reached)))
             }
         }
@@ -93,22 +100,27 @@ final class RepairUndo {
 
     private func run() async throws -> Int32 {
         let matches = try await matchTables()
+        let work = matches.map { (match: $0, state: start(of: $0)) }
+        try checkOrder(of: work.filter { $0.state.position < $0.match.section.range.upperBound }.map(\.match))
         if !file.isComplete {
             migration.say("warning: \(path) has no end, so its repair was killed or this copy is cut; undoing the rows that it has")
         }
         var (restoredCount, skippedCount) = (0, 0)
-        for match in matches {
+        for (match, state) in work {
             let same = match.section.table.columns.filter { saved in
                 match.table.columns.contains { $0.column.name == saved.name && $0.column.definition == saved.definition }
                     && (match.schema.storageID != match.section.table.storageID || match.schema.column(saved.name)?.id == saved.id)
             }
-            let undo = TableUndo(match.section, match.table, columns: Set(same.map(\.name)), from: start(of: match), self)
-            try await undo.run()
+            let undo = TableUndo(match.section, match.table, columns: Set(same.map(\.name)), from: state, at: match.place, self)
+            if state.position < match.section.range.upperBound { try await undo.run() }
             restoredCount += undo.restoredCount
             skippedCount += undo.state.skippedCount
         }
         for part in file.damage {
             migration.say("\(path) is damaged: cannot read \(part); those rows stay as the repair left them")
+        }
+        if restoredCount > 0, !options.dryRun {
+            migration.say("warning: saved keys do not cover the restored rows, so run the next --repair or --verify without --keys")
         }
         migration.say(
             "\(options.dryRun ? "would restore" : "restored") \(Migration.count(restoredCount, "row")) in "
@@ -118,19 +130,40 @@ final class RepairUndo {
         return skippedCount == 0 && file.damage.isEmpty ? ImportExit.complete : ImportExit.someRejected
     }
 
+    /// The undo of a later repair would bring back what this repair has written, so it must come first.
+    private func checkOrder(of matches: [Match]) throws {
+        let fileSystem = migration.environment.fileSystem
+        for name in try fileSystem.list(folder).reversed() where name.hasSuffix(UndoFile.suffix) {
+            let other = FilePath.join(folder, name)
+            guard other != path, let later = try? UndoFile(other, fileSystem), later.startTime > file.startTime else { continue }
+            let undone = try? UndoProgress(ofUndoFile: other, startTime: later.startTime, fileSystem)
+            for section in later.sections {
+                guard let match = matches.first(where: { $0.section.table.storageID == section.table.storageID }) else { continue }
+                let place = UndoProgress.Place(offset: section.range.lowerBound, substitute: match.place.substitute)
+                if let state = undone?.state(at: place), state.position >= section.range.upperBound { continue }
+                let problem = "a later repair has changed \(section.table.name) too; undo \(other) first"
+                guard isForced || options.dryRun else { throw ImportError.usage("\(problem), or keep that repair with --force") }
+                migration.say("warning: \(problem), unless you keep that repair")
+            }
+        }
+    }
+
     /// Where a table's undo goes on.
     ///
     /// A finished one starts over if it has skipped rows, since the undo of a later repair may have cleared the way for them.
+    /// `--force` starts it over too, but never a table of counters, whose increments cannot be repeated.
     private func start(of match: Match) -> UndoProgress.Table {
         let (range, name) = (match.section.range, match.table.name)
         let storageID = match.section.table.storageID.description
         let fresh = UndoProgress.Table(storageID: storageID, position: range.lowerBound, reached: range.lowerBound)
-        var state = progress.tables[range.lowerBound] ?? fresh
+        var state = (match.table.hasCounters ? progress.state(at: match.place) : progress.tables[match.place]) ?? fresh
+        state.name = name.description
         let grace = Int(match.schema.options.gcGraceSeconds)
         let isPastGrace = Double(target.clock.microsecondsSinceEpoch()) - Double(file.startTime) > Double(grace) * 1e6
         if state.position >= range.upperBound {
-            guard state.skippedCount > 0, !match.table.hasCounters, !isPastGrace || isForced else {
-                migration.say("\(name): an earlier undo has finished this table")
+            guard !match.table.hasCounters, isForced || (state.skippedCount > 0 && !isPastGrace) else {
+                let advice = match.table.hasCounters ? "" : "; --force repeats it"
+                migration.say("\(name): an earlier undo has finished this table\(advice)")
                 return state
             }
             (state.position, state.skippedCount) = (range.lowerBound, 0)
@@ -145,6 +178,9 @@ final class RepairUndo {
 
     /// Checks all tables before anything is written.
     private func matchTables() async throws -> [Match] {
+        if let problem = migration.unmatchedExclusion(among: file.sections.map(\.table.name), of: path) {
+            throw ImportError.usage(problem)
+        }
         let excluded = Set(migration.arguments.exclude)
         let sections = file.sections.filter { excluded.isDisjoint(with: [$0.table.name.keyspace, $0.table.name.description]) }
         let names = Set(sections.map(\.table.name))

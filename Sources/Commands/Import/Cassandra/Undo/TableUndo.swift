@@ -22,6 +22,7 @@ final class TableUndo {
     private(set) var restoredCount: Int = 0
     private(set) var state: UndoProgress.Table
     private let section: UndoFile.Section
+    private let place: UndoProgress.Place
     private let table: ComparedTable
     /// The columns that are still as the repair knew them.
     private let columns: Set<String>
@@ -32,8 +33,10 @@ final class TableUndo {
         _ table: ComparedTable,
         columns: Set<String>,
         from state: UndoProgress.Table,
+        at place: UndoProgress.Place,
         _ job: RepairUndo
     ) {
+        self.place = place
         (self.section, self.table, self.columns, self.state, self.job) = (section, table, columns, state, job)
     }
 
@@ -48,7 +51,7 @@ final class TableUndo {
     }
 
     private func restoreRows() async throws {
-        let later = try job.laterParts(of: section.table)
+        let later = try job.laterParts(of: section.table, substitute: place.substitute)
         var histories = RowHistories(of: section, in: job.file, from: state.position, later: later)
         while true {
             var batch: [RowHistory] = []
@@ -186,5 +189,5 @@ final class TableUndo {
         job.migration.show("restored \(Migration.count(restoredCount, "row")) of \(table.name)")
     }
 
-    private func save() throws { try job.save(state, of: section) }
+    private func save() throws { try job.save(state, at: place) }
 }

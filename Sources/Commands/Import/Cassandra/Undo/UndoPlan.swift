@@ -62,7 +62,7 @@ struct UndoPlan {
             for cell in cells { present[SlotName(column: column.name, slot: column.slot(of: cell)), default: []].append(cell) }
         }
         let definitions = Dictionary(current.columns.map { ($0.column.name, $0.column) }) { $1 }
-        let slots = Self.slots(of: history, second: second)
+        let slots = Self.slots(of: history, definitions.filter { columns.contains($0.key) }, second: second)
         for (name, slot) in slots where !name.column.isEmpty {
             guard let column = definitions[name.column], columns.contains(name.column) else {
                 kept.insert(name.column)
@@ -121,12 +121,13 @@ struct UndoPlan {
         }
     }
 
-    private static func slots(of history: RowHistory, second: Int64) -> [SlotName: Slot] {
+    private static func slots(of history: RowHistory, _ columns: [String: ClusterCatalog.Column], second: Int64) -> [SlotName: Slot]
+    {
         var slots: [SlotName: Slot] = [:]
         // A deletion of the row also covers the slots that were empty then.
         var rowCeiling = Int64.min
         for (row, isConfirmed) in history.own {
-            for change in row.changes {
+            for change in changes(of: row, columns) {
                 let name = SlotName(column: change.column, slot: change.slot)
                 let before = aged(change.before, from: row.second, to: second)
                 var slot = slots[name] ?? Slot(saved: before)
@@ -142,7 +143,7 @@ struct UndoPlan {
             }
         }
         for row in history.later.joined() {
-            for change in row.changes {
+            for change in changes(of: row, columns) {
                 if change.column.isEmpty { rowCeiling = max(rowCeiling, change.time) }
                 let name = SlotName(column: change.column, slot: change.slot)
                 guard var slot = slots[name] else { continue }
@@ -156,6 +157,18 @@ struct UndoPlan {
             // Each undo writes one microsecond after the timestamps that it knows.
             slot.ceiling = history.later.reduce(max(slot.ceiling, rowCeiling)) { ceiling, _ in after(ceiling) }
             return slot
+        }
+    }
+
+    /// Gives the elements of sets and the keys of maps the fields that their types have gained since, as the target does.
+    private static func changes(of row: SavedRow, _ columns: [String: ClusterCatalog.Column]) -> [SavedRow.Change] {
+        row.changes.map { saved in
+            guard let column = columns[saved.column], column.hasElements, let type = column.type.pathType else { return saved }
+            var change = saved
+            for index in saved.before.indices { change.before[index].path = type.asKey(saved.before[index].path) }
+            for index in saved.after.indices { change.after[index].path = type.asKey(saved.after[index].path) }
+            if let cell = change.before.first ?? change.after.first { change.slot = column.slot(of: cell) }
+            return change
         }
     }
 

@@ -6,7 +6,10 @@ internal import Environment
 /// Appends to the undo file of one repair. A run that changes nothing leaves no file.
 actor UndoWriter {
     private(set) var path: String?
+    /// Why the file is in the spare folder.
+    private(set) var warning: String?
     private let folder: String
+    private let spareFolder: String?
     private let fileSystem: any FileSystem
     private let clock: any Clock
     private var file: (any AppendableFile)?
@@ -17,7 +20,9 @@ actor UndoWriter {
     /// After one, the file's tail is undefined, so nothing more may be saved or changed.
     private var failure: RepairStop?
 
-    init(in folder: String, _ environment: Environment) {
+    /// - Parameter spareFolder: takes the file if it cannot be created in `folder`.
+    init(in folder: String, or spareFolder: String?, _ environment: Environment) {
+        self.spareFolder = spareFolder
         (self.folder, fileSystem, clock) = (folder, environment.fileSystem, environment.clock)
     }
 
@@ -49,6 +54,14 @@ actor UndoWriter {
     }
 
     private func create() throws {
+        do { try createFile(in: folder) } catch {
+            guard file == nil, let spareFolder else { throw error }
+            try createFile(in: spareFolder)
+            warning = "warning: \(error); saving the changes in \(spareFolder), so move that file to a lasting folder after the run"
+        }
+    }
+
+    private func createFile(in folder: String) throws {
         var time = clock.microsecondsSinceEpoch()
         while try fileSystem.kind(FilePath.join(folder, UndoFile.name(ofRunAt: time))) != nil { time += 1000 }
         let created = FilePath.join(folder, UndoFile.name(ofRunAt: time))

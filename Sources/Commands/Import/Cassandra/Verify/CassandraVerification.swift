@@ -19,8 +19,9 @@ struct CassandraVerification {
     let options: ImportOptions
     let migration: Migration
     let report: DifferenceReport
-    let savedKeys: KeyFileWriter?
+    var savedKeys: KeyFileWriter?
     let undo: UndoWriter
+    let pastUndos: PastUndos
 
     var arguments: ComparisonArguments { migration.arguments.comparison }
     var pace: RowPace { RowPace(options, migration.environment) }
@@ -49,7 +50,7 @@ struct CassandraVerification {
             opened.append(source.connection)
             let target = try await ComparedCluster("the target", node, embedded: folder, consistency: consistency, clock: clock)
             opened.append(target.connection)
-            let verification = Self(
+            var verification = Self(
                 source: source,
                 target: target,
                 options: options,
@@ -58,7 +59,8 @@ struct CassandraVerification {
                 savedKeys: try migration.arguments.comparison.saveKeys.map {
                     try KeyFileWriter($0, source: source.nodeIDs, target: target.nodeIDs, migration.environment.fileSystem)
                 },
-                undo: UndoWriter(in: migration.command.undoFolder, migration.environment)
+                undo: UndoWriter(in: migration.command.undoFolder, or: migration.command.spareUndoFolder, migration.environment),
+                pastUndos: PastUndos(migration)
             )
             result = .success(try await verification.compare(address.selection))
         } catch {
@@ -69,13 +71,13 @@ struct CassandraVerification {
         return try result.get()
     }
 
-    private func compare(_ selection: String?) async throws -> Int32 {
+    private mutating func compare(_ selection: String?) async throws -> Int32 {
         // Both have the same default port, and a cluster always equals itself.
         guard source.nodeIDs.isDisjoint(with: target.nodeIDs) else {
             throw ImportError.usage("the source and the target are the same cluster; name a node of Tholos with --host")
         }
         if arguments.repair { try await requireTholos() }
-        let keys = try arguments.keys.map(keyFile)
+        let keys = try readKeys()
         let deleted = try DeletedKeys(
             in: [arguments.keys, arguments.saveKeys].compactMap(\.self),
             migration.environment.fileSystem
@@ -99,7 +101,7 @@ struct CassandraVerification {
             startTime: source.clock.microsecondsSinceEpoch()
         )
         if try keys != nil || !state.resume(report, migration, keys: savedKeys) {
-            try savedKeys?.begin(runOf: state.startTime, keeping: deleted)
+            try savedKeys?.begin(runOf: state.startTime, after: pastUndos, keeping: deleted)
             report.compare(original.schema, copy.schema)
             compareIndexClasses(original, copy)
             report.compare(original.roles, copy.roles.filter { original.roles[$0.key] != nil })
@@ -169,9 +171,8 @@ struct CassandraVerification {
             } else if arguments.repair {
                 migration.say("warning: \(name) is not repaired while its columns or types differ")
             }
-            let listed = keys?.tables[fingerprint].map { ListedKeys($0, deleted: deleted.cursors(of: table)) }
-            if let path = arguments.keys, listed == nil {
-                migration.say("\(name): comparing all rows, since \(path) has no complete keys of the table as it is defined now")
+            let listed = savedTable(name, fingerprint: fingerprint, in: keys).map {
+                ListedKeys($0, deleted: deleted.cursors(of: table))
             }
             do { state = try await verification.run(only: listed) } catch ImportError.failure(let message) {
                 migration.say(message)
@@ -182,8 +183,21 @@ struct CassandraVerification {
         return (failed + unreadable.keys).map(\.description).sorted()
     }
 
+    /// Returns nil if all rows of the table must be compared.
+    private func savedTable(_ name: TableName, fingerprint: Int64, in keys: KeyFile?) -> KeyFile.Table? {
+        guard let keys, let path = arguments.keys else { return nil }
+        guard let table = keys.tables[fingerprint] else {
+            migration.say("\(name): comparing all rows, since \(path) has no complete keys of the table as it is defined now")
+            return nil
+        }
+        guard pastUndos.haveChanged(name, since: keys) else { return table }
+        migration.say("\(name): comparing all rows, since an undo has changed the table after \(path) was saved")
+        return nil
+    }
+
     /// Reads the file of `--keys`. The keys of other clusters say nothing about these two, so it then has none.
-    private func keyFile(at path: String) throws -> KeyFile {
+    private mutating func readKeys() throws -> KeyFile? {
+        guard let path = arguments.keys else { return nil }
         var file = try KeyFile(path, migration.environment.fileSystem)
         // Nodes may be replaced during a move, so one in common suffices.
         let sides = [(file.sourceIDs, source), (file.targetIDs, target)]
@@ -195,6 +209,11 @@ struct CassandraVerification {
             )
         }
         for name in others { migration.say("warning: \(path) was saved with another cluster as \(name)") }
+        // Otherwise the file would name the wrong source, and the next run would take that for the right one.
+        if others.contains(source.name), options.dryRun, arguments.saveKeys.map(InputStore.resolved) == InputStore.resolved(path) {
+            migration.say("warning: this dry run leaves \(path) as it is")
+            savedKeys = nil
+        }
         if others.isEmpty { try warnOfUnlistedRows(in: path) } else { file.tables = [:] }
         return file
     }
@@ -236,6 +255,12 @@ struct CassandraVerification {
         let views = try await source.records(of: "system_schema.views").map { view in
             ["view_name", "base_table_name"].map { TableName(keyspace: view["keyspace_name"], table: view[$0]) }
         }
+        let tables = try await source.records(of: "system_schema.tables").map {
+            TableName(keyspace: $0["keyspace_name"], table: $0["table_name"])
+        }
+        if let problem = migration.unmatchedExclusion(among: tables + views.map { $0[0] }, of: source.name) {
+            migration.say("warning: \(problem)")
+        }
         let baseTables = Dictionary(views.map { ($0[0], $0[1]) }) { $1 }
         func includes(_ own: TableName) -> Bool {
             // A view is selected and excluded with its table.
@@ -276,6 +301,7 @@ struct CassandraVerification {
         }
         let modes = [arguments.repair, arguments.ignoreWriteTimes, arguments.writesStopped, options.dryRun, savedKeys != nil]
         if modes.contains(true) { parts.append(["\(modes)"]) }
+        if !pastUndos.lines.isEmpty { parts.append(pastUndos.lines) }
         return Self.hash(parts)
     }
 

@@ -94,7 +94,7 @@ extension CQLType {
     func sorted(_ value: [UInt8]) -> [UInt8] { sorter.map { value.withView($0) } ?? value }
 
     /// The value as Tholos returns it from a key. Only one with a decimal keeps its written form there.
-    fileprivate func asKey(_ value: [UInt8]) -> [UInt8] {
+    func asKey(_ value: [UInt8]) -> [UInt8] {
         let sorted = sorted(value)
         return hasDecimal || sorted.withView(validate) != nil ? sorted : sorted.withView(canonical)
     }

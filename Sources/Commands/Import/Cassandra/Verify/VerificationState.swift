@@ -8,7 +8,7 @@ struct VerificationState {
     private static let title: [UInt8] = Array("tholos-verify-cassandra-state 1\n".utf8)
 
     let file: SmallFile
-    /// Of both clusters, their definitions and the options.
+    /// Of both clusters, their definitions, the options and the `PastUndos`.
     let fingerprint: Int64
     /// When the first run began, in microseconds since 1970.
     var startTime: Int64
@@ -31,7 +31,9 @@ struct VerificationState {
         guard let saved = CopyState.document(in: bytes.dropFirst(Self.title.count)),
             saved["fingerprint"]?.asExactInt64 == fingerprint
         else {
-            migration.say("starting over: \(file.path) is damaged, or of other clusters, definitions or options")
+            migration.say(
+                "starting over: \(file.path) is damaged, or of other clusters, definitions or options, or older than an undo"
+            )
             return false
         }
         let savedTime = saved["startTime"]?.asExactInt64 ?? 0
