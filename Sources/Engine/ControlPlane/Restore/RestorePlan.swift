@@ -185,8 +185,9 @@ package struct RestorePlan {
         guard saved.collection == table.collection else {
             throw RestoreError("the collection \(table.qualifiedName) has other options than the saved one; drop it")
         }
-        let hasOtherIndexes: Bool = table.indexes.contains { own in !saved.indexes.contains { $0.definition == own.definition } }
-        for index in saved.indexes {
+        let indexes = translation.savedIndexes
+        let hasOtherIndexes: Bool = table.indexes.contains { own in !indexes.contains { $0.definition == own.definition } }
+        for index in indexes {
             guard let column = translation.columnIDs[index.column] else { continue }
             let similar = table.indexes.filter { $0.column == column && $0.part == index.part }
             if similar.contains(where: { $0.definition == index.definition }) { continue }

@@ -19,6 +19,7 @@ package struct RowTranslation: Sendable {
     ///
     /// Cells of other columns are of dropped ones.
     package private(set) var columnIDs: [UInt32: UInt32] = [:]
+    private var capped: CappedTranslation?
 
     /// Matches columns by name.
     ///
@@ -27,6 +28,7 @@ package struct RowTranslation: Sendable {
     package init(from source: TableSchema, to target: TableSchema, byID: Bool = false) throws(RestoreError) {
         self.source = source
         self.target = target
+        capped = CappedTranslation(from: source, to: target)
         let name: String = target.qualifiedName
         guard Self.kind(of: source) == Self.kind(of: target) else {
             throw RestoreError("\(name) is a \(Self.kind(of: target)), but was saved as a \(Self.kind(of: source)); drop it")
@@ -55,11 +57,15 @@ package struct RowTranslation: Sendable {
     package var reversed: RowTranslation {
         var back = self
         swap(&back.source, &back.target)
+        back.capped = CappedTranslation(from: target, to: source)
         back.columnIDs = [:]
         for column in target.columns { back.columnIDs[column.id] = source.nextColumnID + column.id }
         for (old, new) in columnIDs { back.columnIDs[new] = old }
         return back
     }
+
+    /// The saved indexes, defined as the target needs them.
+    package var savedIndexes: [IndexSchema] { source.indexes.map { capped?.translate($0) ?? $0 } }
 
     /// The saved columns whose values the target does not take.
     package var omittedColumns: [ColumnSchema] { source.columns.filter { columnIDs[$0.id] == nil } }
@@ -143,6 +149,7 @@ package struct RowTranslation: Sendable {
             var reader: ByteReader = ByteReader(paths)
             for index in cells.indices where !reader.isAtEnd { cells[index].path = (try? reader.readLengthPrefixed()) ?? .empty }
             cells.sort { $0.order($1) < 0 }
+            if let capped { return capped.append(cells, base: base, to: &row) }
             for cell in cells { RowEncoder.append(cell, base: base, to: &row) }
         }
     }

@@ -91,6 +91,26 @@ def test_one_from_an_earlier_level_keeps_the_order_of_ids_in_its_indexes(new_nod
     wait_for(lambda: "equal index keys" in node.read_log(), "the notice")
 
 
+@pytest.mark.parametrize("is_upgrade", [True, False])
+def test_a_backup_fits_into_a_collection_of_another_level(node, db, new_node, tmp_path, is_upgrade):
+    earlier = new_node(feature_level=7).start()
+    with earlier.connect() as client:
+        sides = [(earlier, capped(client[db.name])), (node, capped(db))]
+        (source, saved), (target, log) = sides if is_upgrade else sides[::-1]
+        for collection, field in (saved, "job"), (saved, "tags"), (log, "job"):
+            collection.create_index(field)
+        saved.insert_many({"_id": key, "job": 1, "tags": [1, 2]} for key in (9, 2, 8))
+        source.admin("flush", db.name)
+        saved.update_one({"_id": 8}, {"$set": {"seen": True}})
+        source.admin("backup", tmp_path / "backup", db.name)
+        target.admin("restore", tmp_path / "backup")
+        log.insert_one({"_id": 5, "job": 1, "tags": [1, 2]})
+        assert list(log.find())[:3] == list(saved.find())
+        for found in log.find({"job": 1}), log.find({"tags": 2}, hint="tags_1"), log.find().sort("absent"):
+            assert ids(found) == ([9, 2, 8, 5] if is_upgrade else [2, 5, 8, 9])
+        assert log.database.command("validate", "c", full=True)["valid"]
+
+
 def test_size_evicts_and_limits_change(db):
     c = capped(db, size=1024)
     c.insert_many([{"_id": -n, "s": "x" * 234} for n in range(6)])  # 256 bytes each

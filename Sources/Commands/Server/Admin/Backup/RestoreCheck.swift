@@ -67,7 +67,7 @@ struct RestoreCheck {
     }
 
     private mutating func compareDefinitions(_ translation: RowTranslation) {
-        let saved = CollectionTables.renewingCollations(of: translation.source)
+        let saved = CollectionTables.renewingCollations(of: translation.source.changing(indexes: translation.savedIndexes))
         let table = CollectionTables.renewingCollations(of: translation.target)
         let name = table.qualifiedName
         changes += translation.dropWarnings
