@@ -13,6 +13,12 @@ extension QueryPlan {
         if let sort {
             guard isSorted, !sort.isTotal, let origin = scans.first?.origin else { return ResultOrder(sort: sort) }
             let fields: FieldOrder? = FieldOrder(origin, after: origin.leadingFields, natural: naturalOrder)
+            // By a key that the scan does not meet, even this plan would have to sort its ties.
+            if let fields, !fields.parts.isEmpty, !origin.meetsAllKeys(of: fields),
+                let scan = ScanOrder(of: self, natural: naturalOrder)
+            {
+                return order(.scan(scan))
+            }
             return order(.fields(fields ?? FieldOrder(isReversed: origin.isReversed)))
         }
         if case .collection = access, naturalOrder == .position { return nil }
@@ -81,25 +87,33 @@ extension QueryPlan {
     /// Whether its one scan gives an order. It may come to rely on more fields holding no arrays for that.
     private func scanGives(_ wanted: ResultOrder) -> Bool {
         if case .scan(let scan) = wanted.ties { return scanGives(scan, natural: wanted.natural) }
-        return scanGives(wanted.fields, natural: wanted.natural)
+        return scanGives(wanted.fields, natural: wanted.natural, allowsArrays: sort != nil)
     }
 
     private func scanGives(_ wanted: ScanOrder, natural: NaturalOrder) -> Bool {
-        wanted.fieldsToVerify(in: self).map(assumeSingleValued) == true || scanGives(wanted.fields, natural: natural)
+        if wanted.fieldsToVerify(in: self).map(assumeSingleValued) == true { return true }
+        // With an array in the sort, the term that the wanted scan meets need not have the document's sort key.
+        return scanGives(wanted.fields, natural: natural, allowsArrays: false) && assumeSingleValued(sortedFields)
     }
 
-    private func scanGives(_ wanted: FieldOrder?, natural: NaturalOrder) -> Bool {
+    /// A bit for each field of its index that the sort names.
+    private var sortedFields: UInt32 {
+        guard let sort, let parts = origin?.index.definition.pattern.parts else { return 0 }
+        var fields: UInt32 = 0
+        for (number, part) in parts.enumerated() where sort.pattern.parts.contains(where: { $0.path == part.path }) {
+            fields |= 1 << number
+        }
+        return fields
+    }
+
+    /// - Parameter allowsArrays: whether a document with several keys counts by the first of all.
+    private func scanGives(_ wanted: FieldOrder?, natural: NaturalOrder, allowsArrays: Bool) -> Bool {
         if case .ids(let ids) = access, ids.count <= 1 { return true }
         guard let wanted, let origin, let own = FieldOrder(origin, after: origin.leadingFields, natural: natural),
             own.isSame(as: wanted)
         else { return false }
-        let definition: IndexDefinition = origin.index.definition
-        let leading: ArraySlice<KeyPattern.Part> = definition.pattern.parts.prefix(origin.leadingFields)
-        // A document ties by its first key of all. Bounds, sparseness or a shared array may hide that one from the scan.
-        let meetsAllKeys: Bool =
-            sort != nil && origin.boundedFields <= leading.count && !definition.isSparse
-            && !own.parts.contains { part in leading.contains { $0.path.components[0] == part.path.components[0] } }
-        return meetsAllKeys || assumeSingleValued(own.parts.indices.reduce(0) { $0 | 1 << (leading.count + $1) })
+        if allowsArrays, origin.meetsAllKeys(of: own) { return true }
+        return assumeSingleValued(own.parts.indices.reduce(0) { $0 | 1 << (origin.leadingFields + $1) })
     }
 
     /// Has the scan verify that some fields hold no arrays; false if one is known to.

@@ -90,7 +90,9 @@ package final class ResultOrder {
         case .fields(let fields):
             if !fields.isNatural { key.append(Self.tiesMarker) }
             try fields.appendKey(of: document, to: &key)
-        case .scan(let scan): try scan.appendKey(of: document, to: &key)
+        case .scan(let scan):
+            if sort != nil { key.append(Self.tiesMarker) }
+            try scan.appendKey(of: document, to: &key)
         case .branches(let branches):
             let number: Int = try branchNumber(of: document)
             key.append(UInt8(number))

@@ -15,7 +15,7 @@ struct ScanOrigin {
     let boundedFields: Int
 }
 
-/// The order of a forward scan of an index: each document counts by its first term in the ranges.
+/// The order of a scan of an index: each document counts by the first of its terms that the scan meets.
 ///
 /// The ranges may assume that some fields hold no arrays. A document that has one there counts in ranges that assume nothing.
 /// So its place does not depend on whether other documents have arrays.
@@ -51,13 +51,16 @@ final class ScanOrder {
             first = nil
             return index.unrestricted.extractTerms(from: document) { view in
                 let term: [UInt8] = view.array
-                if first.map(term.lexicographicallyPrecedes) ?? true, ranges.covers(term) { first = term }
+                let isEarlier = first.map { term.lexicographicallyPrecedes($0) != origin.isReversed } ?? true
+                if isEarlier, ranges.covers(term) { first = term }
             }
         }
         if findFirst(in: ranges) & singleValuedFields != 0 { _ = findFirst(in: try widenedRanges()) }
         try charge(0)
+        let start = key.count
         key += first ?? [0]
         SortStream.appendTieBreak(of: document, to: &key)
+        if origin.isReversed { OrderedKey.invert(&key, from: start) }
     }
 
     private func widenedRanges() throws(DocumentError) -> [TermRange] {
@@ -69,9 +72,10 @@ final class ScanOrder {
         return found
     }
 
-    /// The fields that must hold no arrays for another scan of the same index to have this order; nil for another index.
+    /// The fields that must hold no arrays for another scan of the same index to have this order; nil if none suffice.
     func fieldsToVerify(in plan: QueryPlan) -> UInt32? {
         guard let other = plan.origin, other.index.definition.isSameIndex(as: index) else { return nil }
+        guard other.isReversed == origin.isReversed else { return nil }
         guard let scan = plan.indexScan else { return 0 }
         if scan.ranges == ranges, singleValuedFields & other.index.multikeyFields == 0 { return singleValuedFields }
         let (own, theirs): ([IndexBounds], [IndexBounds]) = (origin.bounds(for: filter), other.bounds(for: plan.filter))
@@ -89,6 +93,13 @@ final class ScanOrder {
 }
 
 extension ScanOrigin {
+    /// Whether the scan meets all keys that a document has in the fields of its ties. Bounds, sparseness or a shared array hide some.
+    func meetsAllKeys(of ties: FieldOrder) -> Bool {
+        let leading = index.definition.pattern.parts.prefix(leadingFields)
+        return boundedFields <= leading.count && !index.definition.isSparse
+            && !ties.parts.contains { part in leading.contains { $0.path.components[0] == part.path.components[0] } }
+    }
+
     /// `bounds`, which are worked out now if there are none.
     func bounds(for filter: Filter) -> [IndexBounds] {
         bounds.isEmpty ? IndexCandidate(index, filter: AnalyzedFilter(filter), sort: nil).alternatives : bounds

@@ -55,6 +55,13 @@ struct Query: Sendable {
     /// Whether the order of its documents matters.
     var isOrdered: Bool { needsOrder || sort != nil }
 
+    /// For a sort that only a repeatable order needs. The client cannot foresee it, so `allowDiskUse: false` must not fail it.
+    var implicitSortContext: QueryContext {
+        var spilling = context
+        spilling.allowsDiskUse = true
+        return spilling
+    }
+
     /// 1 or -1 if its sort or hint asks for the natural order. The planner checks the hint.
     var naturalDirection: Int? { sort?.natural ?? hint?.asDocument?["$natural"]?.asExactInt64.map(Int.init) }
 

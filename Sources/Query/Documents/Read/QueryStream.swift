@@ -447,7 +447,8 @@ final class QueryStream: FoldableStream {
 
     private func sorted(_ input: any DocumentStream, by order: ResultOrder?) -> any DocumentStream {
         guard let order else { return input }
-        let sort = SortStream(input, order: order, limit: query.end, context: query.context)
+        let context = order.sort == nil && !hasAvoidableSort ? query.implicitSortContext : query.context
+        let sort = SortStream(input, order: order, limit: query.end, context: context)
         if query.end != nil { (input as? TokenScan)?.sort = sort }
         return sort
     }

@@ -11,6 +11,7 @@ import pytest
 from bson import encode
 from nodes import Node
 from pymongo import DeleteOne, IndexModel, InsertOne, UpdateOne
+from pymongo.errors import OperationFailure
 from random_queries import COLLATION, Generator
 from seeds import seeds
 
@@ -75,6 +76,9 @@ class Ties:
             ({"k": some} | other, {"k": way}),
             ({"$or": [{"k": one}, {"n": 1}]} | other, {"day": way}),
             ({"tags": between, "rank": above}, {"rank": way}),
+            ({"tags": between, "rank": some, "k": above}, {"rank": way}),
+            ({"tags": some, "rank": some} | other, {"rank": -way}),
+            ({"rare": above, "k": above}, {"rare": way}),
             ({"tags": some, "k": above}, {"day": way}),
             ({"traits.a": between, "n": above}, {"traits.a": way}),
             ({"k": one, "n": above, "size": some}, {}),
@@ -266,6 +270,30 @@ def test_a_sort_that_nobody_asked_for_does_not_fail_a_query(lab):
     for allows_disk in True, False:
         command = {"find": "c", "filter": {"k": 0, "n": {"$lte": 0}}, "allowDiskUse": allows_disk}
         assert all(ids == list(range(60)) for ids in ids_of_each_plan(lab, command))
+
+
+def test_such_a_sort_spills_if_no_plan_can_do_without_it(lab):
+    c = lab.create_collection("c", insertionOrder=True)
+    c.create_indexes([IndexModel([("k", 1), ("day", 1)]), IndexModel([("n", 1), ("day", -1)]), IndexModel([("tags", 1), ("n", 1)])])
+    keys = list(range(60))
+    c.insert_many({"_id": key, "k": 0, "n": key, "day": 0, "tags": [1, 2], "text": "x" * 10_000} for key in keys)
+    for query, sort in ({"$expr": {"$in": ["$_id", keys]}}, None), ({"$or": [{"k": 0}, {"n": 1}]}, [("day", 1)]):
+        assert [each["_id"] for each in c.find(query, sort=sort, allow_disk_use=False)] == keys
+    top = {"$top": {"sortBy": {"n": 1}, "output": "$n"}}
+    for query, first in ({}, {"$first": "$n"}), ({"tags": {"$gt": 0}}, top):
+        pipeline = [{"$match": query}, {"$group": {"_id": "$tags", "n": first}}]
+        assert list(c.aggregate(pipeline, allowDiskUse=False)) == [{"_id": [1, 2], "n": 0}]
+    with pytest.raises(OperationFailure, match="allowDiskUse"):
+        list(c.find(sort=[("text", 1)], allow_disk_use=False))
+
+
+@pytest.mark.parametrize(("way", "expected"), [(1, [0, 2, 4]), (-1, [399, 397, 395])])
+def test_an_index_need_not_sort_its_own_ties_for_an_array(lab, way, expected):
+    lab.c.create_index([("state", 1), ("tags", 1)])
+    lab.c.insert_many({"_id": key, "state": key % 2, "tags": [-key, 1, 1000 - key]} for key in range(400))
+    page = lab.c.find({"state": {"$in": [0, 1]}, "tags": 1}).sort("state", way).limit(3)
+    assert page.explain()["executionStats"]["totalDocsExamined"] < 30
+    assert [each["_id"] for each in page] == expected
 
 
 def test_a_list_in_an_expression_keeps_insertion_order(db):

@@ -41,12 +41,14 @@ final class Aggregate {
         ownInput = try pipeline.ownInput(of: hasCollection ? namespace.collection : nil, access: access)
         let all = try Query(filter: nil, hint: arguments.value("hint"), context: context)
         let source: Catalog.Source? = ownInput == nil ? try invocation.service.catalog.source(namespace) : nil
+        let hasOwnSort = pipeline.leading.sort != nil
         if all.hint == nil, case .collection(let collection)? = source {
             try pipeline.sortForFirstOfEach(by: collection.indexes.map(\.forPlanner))
         }
         var query = Query(pipeline.leading.filter ?? all.filter, context: context)
         query.hint = all.hint
         (query.sort, query.skip, query.limit) = (pipeline.leading.sort, pipeline.leading.skip, pipeline.leading.limit)
+        if query.sort != nil, !hasOwnSort { query.context = query.implicitSortContext }
         query.needsOrder = pipeline.needsOrder
         query.projected = pipeline.leadingProjection
         self.pipeline = pipeline

@@ -45,7 +45,8 @@ struct PlanOpener {
         let stream: any PlanStream = try await scans(for: plan, scan)
         guard plan.breaksTies, let order = plan.order else { return stream }
         // A snapshot may drop any stored match.
-        return TieBreakStream(stream, order: order, limit: operation.snapshot == nil ? query.end : nil, scan, query.context)
+        let limit = operation.snapshot == nil ? query.end : nil
+        return TieBreakStream(stream, order: order, limit: limit, scan, query.implicitSortContext)
     }
 
     @inline(__always)
