@@ -75,8 +75,10 @@ package struct BackupRows: Codable, Sendable, Equatable {
     package var blocks: [String]
     /// The number of live rows in them.
     package var rows: Int
-    /// The argument `from` of the next request; nil at the end of the table.
+    /// The argument `from` of the next request; nil at the end of the table or range.
     package var next: String?
+    /// Whether the node takes the argument `until`; nil before release 0.7.0.
+    package var readsRanges: Bool?
 
     package init(blocks: [String], rows: Int, next: String?) {
         self.blocks = blocks
@@ -127,6 +129,8 @@ package struct BackupTime: Codable, Sendable, Equatable {
     package var wallTime: Int64?
     /// The newest version of a follower's rounds that the feature level allows; nil before release 0.5.0.
     package var roundVersion: Int?
+    /// The node's `document_history_retention`; nil before release 0.7.0.
+    package var retentionNanoseconds: UInt64?
 
     package init(time: Int64, databases: [String]) { (self.time, self.databases) = (time, databases) }
 }

@@ -81,13 +81,11 @@ extension AdminClient {
 
     /// The present rows of a table, from a majority of the replicas. `afterPage` runs before a page's rows are returned.
     func rows(of table: TableSchema, afterPage: @escaping () async throws -> Void = {}) -> EntryReader {
-        var arguments: [String: AdminRequest.Value]? = ["table": .base64(.encoded(table.encode)), "consistency": .text("quorum")]
+        let pages = TablePages(table, at: "quorum", self)
         return EntryReader(blocks: {
-            guard let next = arguments else { return nil }
-            let page: BackupRows = try await call("backuprows", next)
+            guard let page = try await pages.next() else { return nil }
             try await afterPage()
-            arguments = page.next.map { next.merging(["from": .text($0)]) { $1 } }
-            return try page.blocks.flatMap(Self.bytes)
+            return page.blocks.reduce(into: [UInt8]()) { $0 += $1 }
         })
     }
 

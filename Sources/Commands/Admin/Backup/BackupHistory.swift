@@ -9,12 +9,16 @@ import Model
 ///
 /// Call `catchUp` before and after the copy. A copy has every write up to the first time, and none after the second. With the
 /// writes between them, a restore therefore yields all these databases as of the second time.
+/// Call `keepUp` during the copy, so that the writes are saved before the history is trimmed.
 struct BackupHistory {
+    /// In nanoseconds. A history that outgrows its space is trimmed once a minute.
+    private static let pauseMax: UInt64 = 30_000_000_000
+
     /// The databases whose saved writes have a gap.
     private(set) var incomplete: Set<String> = []
     /// The ids of the collections that were written before they were saved.
     private(set) var skipped: Set<Model.UUID> = []
-    /// The ids of the saved tables whose rows have changed without records.
+    /// The storage ids of the saved tables whose rows have changed without records.
     private(set) var broken: Set<Model.UUID> = []
     /// Whether writes of CQL tables are saved, which needs format 4.
     private(set) var hasRows: Bool = false
@@ -31,6 +35,10 @@ struct BackupHistory {
     private(set) var tables: [Model.UUID: TableSchema] = [:]
     /// Nil while nothing was written.
     private(set) var writer: BlockFile.Writer?
+    /// The databases whose history has started since the last `catchUp`.
+    private(set) var started: Set<String> = []
+    /// When `keepUp` saves the next writes, on the monotonic clock.
+    private(set) var due: UInt64 = 0
 
     /// Saves the writes since the `start` of an interrupted backup again.
     ///
@@ -42,7 +50,7 @@ struct BackupHistory {
             incomplete = []
             broken = []
         }
-        return started.union(incomplete).union(broken.compactMap { saved[$0]?.keyspace })
+        return started.union(incomplete).union(saved.values.filter { broken.contains($0.storageID) }.map(\.keyspace))
     }
 
     /// Saves the writes since the last call to the `saved` tables, which are given by id.
@@ -50,19 +58,31 @@ struct BackupHistory {
     /// Returns the databases whose history has started since the last call, so that it does not cover their copies.
     mutating func catchUp(_ saved: [Model.UUID: TableSchema]) async throws -> Set<String> {
         tables.merge(saved) { $1 }
+        try await saveWrites()
+        return exchange(&started, with: [])
+    }
+
+    /// Saves the latest writes if that is due. Call it after each page of a table.
+    mutating func keepUp(copying table: TableSchema) async throws {
+        tables[table.id] = table
+        if SystemClock().monotonicNanoseconds() >= due { try await saveWrites() }
+    }
+
+    private mutating func saveWrites() async throws {
         let now = try await client.closedTime(of: keyspaces)
         incomplete.formUnion(Set(last.databases).subtracting(now.databases))
         for database in now.databases where last.databases.contains(database) && !incomplete.contains(database) {
             let isWhole = try await client.readPages("backupchanges", (database, last.time, now.time)) { page in
                 for part in page.tables ?? [] { try append(part) }
                 for part in page.rows ?? [] where try append(part) { hasRows = true }
-                broken.formUnion((page.gaps ?? []).compactMap { Model.UUID($0) }.filter { saved[$0] != nil })
+                broken.formUnion((page.gaps ?? []).compactMap { Model.UUID($0) }.compactMap { tables[$0]?.storageID })
             }
             if !isWhole { incomplete.insert(database) }
         }
         start = start ?? now
-        defer { last = now }
-        return Set(now.databases).subtracting(last.databases)
+        started.formUnion(Set(now.databases).subtracting(last.databases))
+        last = now
+        due = SystemClock().monotonicNanoseconds() + min((now.retentionNanoseconds ?? .max) / 8, Self.pauseMax)
     }
 
     /// Returns false if the table is not saved yet.

@@ -154,7 +154,7 @@ struct BackupScan {
             databases.sorted().map { "the backup of \($0) is not atomic, and may hold parts of transactions: \(reason)" }
         }
         guard let history else { return warnings(latest.answer.histories ?? [], "use --consistency all or quorum") }
-        let broken = latest.schema.baseTables.filter { history.broken.contains($0.id) }.map(\.title)
+        let broken = latest.schema.baseTables.filter { history.broken.contains($0.storageID) }.map(\.title)
         return warnings(history.incomplete, "its history was trimmed or dropped meanwhile; see document_history_retention")
             + warnings(unfinished.subtracting(history.incomplete), "it got new collections each time it was read")
             + warnings(broken, "it was truncated or restored meanwhile, or got writes that its history lacks")
@@ -228,36 +228,40 @@ struct BackupScan {
         let delta = try baseFile.flatMap { try base?.entries(in: $0) }.map(Delta.Encoder.init)
         let resumed = try partial.flatMap { $0.table.fileName == table.fileName ? try self.writer(after: $0) : nil }
         var writer = try resumed ?? BlockFile.Writer(file: output.store.create(table.fileName))
-        var arguments: [String: AdminRequest.Value] = ["table": .base64(.encoded(table.encode))]
         var rows: Int = 0
-        if resumed != nil, let partial { (rows, arguments["from"]) = (partial.rows, partial.next.map { .text($0) }) }
-        repeat {
-            progress(rows)
-            let page: BackupRows = try await readPage(&arguments)
-            for block in try page.blocks.map(AdminClient.bytes) {
+        var position: [UInt8]?
+        if resumed != nil, let partial { (rows, position) = (partial.rows, try partial.next.map(AdminClient.bytes)) }
+        var pages = TablePages(table, from: position, at: run.consistency, client)
+        progress(rows)
+        while let page = try await read(&pages, of: table, from: position) {
+            for block in page.blocks {
                 if let bytes = delta == nil ? block : try await delta?.add(Entry.all(in: block)) { try writer.append(bytes) }
             }
             rows += page.rows
-            arguments["from"] = page.next.map { .text($0) }
-            if let next = page.next {
+            position = page.next
+            if let next = position.map({ Data($0).base64EncodedString() }) {
                 try writer.file.flushIfFull {
                     delta == nil ? checkpoint(with: Saved(table: table, rows: rows, data: writer.summary, next: next)) : nil
                 }
             }
-        } while arguments["from"] != nil
+            try await history?.keepUp(copying: table)
+            progress(rows)
+        }
         if let delta { try writer.append(await delta.finish()) }
         return Saved(table: table, rows: rows, data: try writer.finish(), base: baseFile)
     }
 
-    private mutating func readPage(_ arguments: inout AdminClient.Arguments) async throws -> BackupRows {
-        arguments["consistency"] = .text(run.consistency)
-        do throws(AdminError) {
-            return try await client.call("backuprows", arguments)
-        } catch {
-            guard case .refused = error, isLevelAutomatic, run.consistency == "all" else { throw error }
+    private mutating func read(
+        _ pages: inout TablePages,
+        of table: TableSchema,
+        from key: [UInt8]?
+    ) async throws -> TablePages.Page? {
+        do {
+            return try await pages.next()
+        } catch AdminError.refused where isLevelAutomatic && run.consistency == "all" {
             // A failure with another cause, such as a dropped table, repeats itself here and leaves the level as it is.
-            arguments["consistency"] = .text("quorum")
-            let page: BackupRows = try await client.call("backuprows", arguments)
+            pages = TablePages(table, from: key, at: "quorum", client)
+            let page = try await pages.next()
             run.consistency = "quorum"
             return page
         }

@@ -26,6 +26,8 @@ package struct RowExport: Sendable {
 
     /// Whether pages have the tombstones that may be purged, which still hide rows until they are.
     package var includesPurgeable: Bool = false
+    /// The pages end with this token.
+    package var lastToken: Token = .max
 
     private let node: Node
     private let table: TableSchema
@@ -42,7 +44,9 @@ package struct RowExport: Sendable {
     ///
     /// A page may be empty before the table ends.
     package func page(from key: [UInt8]) async throws(ProxyError) -> Page {
-        try await node.retrying { read(from: key, at: level, done: $0) }
+        var page: Page = try await node.retrying { read(from: key, at: level, done: $0) }
+        if page.next?.withView({ Key.token(of: $0) > lastToken }) == true { page.next = nil }
+        return page
     }
 
     /// Whether the table has neither rows nor tombstones, at a majority if `level` cannot be met.
@@ -61,7 +65,7 @@ package struct RowExport: Sendable {
         let shard = node.shard(of: token)
         let request = ReadRequest(
             storageID: table.storageID,
-            bounds: KeyBounds(lower: key, upper: []),
+            bounds: KeyBounds(lower: key, upper: KeyBounds(TokenRange(.min, lastToken)).upper),
             rowsMax: Self.workMax,
             bytesMax: Self.bytesMax,
             workMax: Self.workMax,

@@ -22,10 +22,11 @@ enum Delta {
         /// Takes the next entries, and returns a block if one is full.
         func add(_ entries: [Entry]) async throws -> [UInt8]? {
             for entry in entries {
-                while try await base.next(if: { $0 != entry && Entry.order($0.position, entry.position) < 0 }) != nil {
+                var isKept = try await base.next { $0 == entry } != nil
+                while !isKept, try await base.next(if: { Entry.order($0.position, entry.position) < 0 }) != nil {
                     step.skip += 1
+                    isKept = try await base.next { $0 == entry } != nil
                 }
-                let isKept = try await base.next { $0 == entry } != nil
                 if !isKept || step.skip > 0 { endStep(adding: isKept ? nil : entry) }
                 if isKept { step.keep += 1 }
             }

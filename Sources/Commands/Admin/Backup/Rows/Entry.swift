@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+import Glibc
 import Model
 
 /// Returns the next mutation of a table, in key order; nil after the last.
@@ -18,6 +19,11 @@ struct Entry: Equatable {
     var size: Int { key.count + value.count + 8 }
     var isRow: Bool { (value.first ?? 0) & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0 }
     var isStatic: Bool { key.last == Key.staticRow }
+
+    /// This module is not optimized, so the `==` of arrays would make a generic call for each byte.
+    static func == (first: Entry, second: Entry) -> Bool { first.hasKey(of: second) && order(first.value, second.value) == 0 }
+
+    func hasKey(of other: Entry) -> Bool { Self.order(key, other.key) == 0 }
 
     /// Where a scan returns it: a range deletion comes after the rows in it.
     var position: [UInt8] {
@@ -40,7 +46,7 @@ struct Entry: Equatable {
 
     /// Whether `part` continues this document. A write of a document begins with its liveness or its deletion.
     func precedes(part: Entry) throws(MalformedBytes) -> Bool {
-        guard key == part.key else { return false }
+        guard hasKey(of: part) else { return false }
         return try part.value.withView { (view) throws(MalformedBytes) in
             let row = try RowFragment(view)
             return row.liveness == nil && row.deletion == nil
@@ -55,7 +61,8 @@ struct Entry: Equatable {
 
     /// Negative, zero or positive, as in `memcmp`.
     static func order(_ first: [UInt8], _ second: [UInt8]) -> Int {
-        first.withView { view in second.withView { view.compare($0) } }
+        let order = memcmp(first, second, min(first.count, second.count))
+        return order != 0 ? Int(order) : first.count - second.count
     }
 
     static func all(in mutation: [UInt8]) throws(MalformedBytes) -> [Entry] {
@@ -128,7 +135,7 @@ final class EntryReader {
     /// The next row that exists at a time, with the parts of a large one joined; nil at the end.
     func nextRow(liveAt now: Int64) async throws -> Entry? {
         while var row = try await next() {
-            while row.isRow, let part = try await next(if: { $0.key == row.key }) { row = try row.merging(part) }
+            while row.isRow, let part = try await next(if: { $0.hasKey(of: row) }) { row = try row.merging(part) }
             if try row.isLive(at: now) { return row }
         }
         return nil

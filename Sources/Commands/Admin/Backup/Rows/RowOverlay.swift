@@ -86,7 +86,7 @@ final class RowOverlay {
         func next() async throws -> Entry? {
             if let own = try await base.next(if: { try !$0.isRow || changes.pass($0.key) }) { return own }
             guard var change = try changes.pop() else { return nil }
-            while let old = try await base.next(if: { $0.key == change.key }) {
+            while let old = try await base.next(if: { $0.hasKey(of: change) }) {
                 change.value = try Self.replacing(old.value, by: change.value, in: table)
             }
             // A document that has left its capped collection has lost its place in the order.

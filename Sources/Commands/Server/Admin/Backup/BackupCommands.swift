@@ -35,6 +35,7 @@ enum BackupCommands {
             "Return the next rows of a table for a backup.",
             [
                 table, Argument("from", .text, "The previous answer's next. Default: the start of the table."),
+                Argument("until", .text, "The last token to read. Default: the end of the table."),
                 Argument("consistency", .text, "The consistency level. Default: ALL."),
             ],
             needs: { (.select, [$0.encodedTable.map { .keyspace($0.keyspace) } ?? .allKeyspaces]) }
@@ -143,7 +144,13 @@ enum BackupCommands {
         guard next?.count ?? 0 >= RowExport.start.count else {
             throw AdminFailure(.badRequest, "from: expected the previous answer's next")
         }
-        let export: RowExport = RowExport(table, at: level, on: context.node)
+        var export = RowExport(table, at: level, on: context.node)
+        if let text = arguments.text("until") {
+            guard let last = Int64(text).map({ Token($0) }), next?.withView({ Key.token(of: $0) <= last }) == true else {
+                throw AdminFailure(.badRequest, "until: expected a token at or after from, got \(AdminService.quoted(text))")
+            }
+            export.lastToken = last
+        }
         var mutation: [UInt8] = []
         var rowCount: Int = 0
         for _ in 0..<pagesMax where mutation.count < answerSize {
@@ -166,7 +173,9 @@ enum BackupCommands {
         if table.collection != nil, TrackedKeyspace(table.keyspace, in: context.node.schema) != nil {
             context.node.clock.raise(to: TrackedKeyspace.latestTimestamp(in: mutation, of: table))
         }
-        return BackupRows(blocks: try blocks(of: mutation, table.qualifiedName), rows: rowCount, next: next?.base64)
+        var answer = BackupRows(blocks: try blocks(of: mutation, table.qualifiedName), rows: rowCount, next: next?.base64)
+        answer.readsRanges = true
+        return answer
     }
 
     /// Splits a mutation, since a row can be larger than a request of the restore.

@@ -53,6 +53,7 @@ enum HistoryCommands {
         }
         closed.cluster = await context.clusterIdentity()
         closed.roundVersion = context.node.featureLevel >= .exactAnswers ? 2 : 1
+        closed.retentionNanoseconds = context.documents.settings.historyRetention
         return closed
     }
 

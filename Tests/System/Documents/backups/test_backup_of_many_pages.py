@@ -1,0 +1,54 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A backup that takes many requests, which run in parallel and may outlast the history."""
+
+import json
+import time
+
+from recovery import admin, contents, intercepting
+
+
+def test_a_backup_that_outlasts_the_history_holds_whole_transactions(new_node, tmp_path):
+    node = new_node(document_history_retention="4s").start()
+    with node.connect() as client:
+        bank = client.bank
+        bank.accounts.insert_many({"_id": n, "note": "x" * 2000} for n in range(1200))
+        # Each is one more request that can be delayed.
+        for number in range(60):
+            bank.create_collection(f"empty{number}")
+        node.admin("enablehistory", "bank")
+        times = []
+
+        def is_start_trimmed():
+            return times and admin(node, "historystats")["databases"][0]["horizon"] > times[0]
+
+        def write_slowly():
+            if is_start_trimmed():
+                return
+            times.append(time.time() * 1e6)
+            with client.start_session() as session, session.start_transaction():
+                chosen = list(range(len(times), 1200, 100))
+                bank.accounts.update_many({"_id": {"$in": chosen}}, {"$set": {"paid": True}}, session=session)
+            time.sleep(0.4)
+
+        with intercepting(node, "backuprows", write_slowly) as port:
+            assert admin(None, "--port", port, "backup", tmp_path / "b")["warnings"] == []
+        assert is_start_trimmed()
+        admin(node, "restore", tmp_path / "b", "bank.accounts", "--as", "copy.accounts")
+        assert contents(client.copy)["accounts"] == list(bank.accounts.find().sort("_id"))
+
+
+def test_parallel_ranges_give_the_entries_of_one_scan(any_node, tmp_path):
+    def as_of_an_older_node(answer):
+        return json.dumps(json.loads(answer) | {"reads_ranges": None}).encode()
+
+    with any_node.connect() as client:
+        client.ranges.a.insert_many({"_id": n, "text": "x" * (20_000 if n else 1_500_000)} for n in range(300))
+        with intercepting(any_node, "backuprows", edit=as_of_an_older_node) as port:
+            admin(None, "--port", port, "backup", tmp_path / "serial", "ranges")
+        answers = []
+        with intercepting(any_node, "backuprows", edit=lambda answer: answers.append(json.loads(answer)) or answer) as port:
+            report = admin(None, "--port", port, "backup", "--incremental", tmp_path / "parallel", "ranges")
+        client.drop_database("ranges")
+    assert sum("next" not in answer for answer in answers) > 3
+    # The difference is one step that keeps all entries.
+    assert (report["base"], report["rows"]) == ("serial", 300) and report["bytes"] < 40
