@@ -105,6 +105,12 @@ package struct RestoreStep: Codable, Sendable, Equatable {
     package var revived: [String: Int]?
     /// The `ids` of the target's `ClusterIdentity`.
     package var clusterIds: [String]?
+    /// The size at which a `RestoreUnit` should end; nil from a node that takes none.
+    package var unitSize: Int?
+    /// By table: why its rows are written one by one, and not loaded as files.
+    package var obstacles: [String: String]?
+    /// By table: the digests of the blocks that an interrupted run has loaded, in base64.
+    package var loaded: [String: String]?
 
     package init(warnings: [String] = []) { self.warnings = warnings }
 

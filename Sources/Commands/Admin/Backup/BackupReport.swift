@@ -30,6 +30,10 @@ struct BackupReport: Encodable {
     var latest: String?
     /// How many restored rows are hidden by newer writes or deletions, after `--merge`.
     var hidden: Int?
+    /// The uncompressed bytes that a restore did not send, since an interrupted run had loaded them.
+    var skipped: Int?
+    /// By table: why a restore wrote rows instead of loading files.
+    var obstacles: [String: String]?
     /// What a dry run would change.
     var changes: [RowComparison]?
     var plan: [PlannedRestore]?
@@ -64,6 +68,7 @@ struct BackupReport: Encodable {
             AnswerText.count(rows, "row") + (hidden ?? 0 > 0 ? " (\(hidden ?? 0) hidden)" : ""), AnswerText.size(bytes),
         ]
         if !roles.isEmpty { counts.insert(AnswerText.count(roles.count, "role"), at: 2) }
+        if let skipped { counts.append("resumed after \(AnswerText.size(skipped)) of rows") }
         if let base { counts.append("based on \(base)") }
         if let earliest, let latest { counts.append("with the history from \(earliest) to \(latest)") }
         var subject: String = subject ?? (keyspaces.isEmpty ? "no keyspaces" : AnswerText.list(keyspaces))

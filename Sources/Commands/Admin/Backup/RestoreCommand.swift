@@ -15,7 +15,7 @@ struct RestoreCommand: ConnectedCommand {
             Run it once, against any node. It first verifies the backup's checksums and looks for conflicts, and changes nothing if it \
             finds a problem. Then it creates the missing keyspaces, types, tables, views, indexes and collections, and writes the data to \
             all replicas. A majority of them is enough; it then says what to repair. To choose another replication, create the \
-            keyspace first. If the restore is interrupted, run it again.
+            keyspace first. If the restore is interrupted, run it again; through the same node, it resumes.
 
             Unless keyspaces or tables are named, a superuser's restore also creates the users and roles that are missing, with their \
             passwords and grants. Existing ones stay as they are. The name system_auth restores them alone, and system_auth.NAME one of \
@@ -186,7 +186,7 @@ struct RestoreCommand: ConnectedCommand {
             if !isJSON { try Terminal.confirm(report.wholePlan, warnings: known) }
             step = try await begin(isDryRun: false)
             state = "The restore is incomplete\(replace ? ", and has replaced nothing" : ""). \(again) to complete it."
-            step.warnings += try await rows.load(common, into: &report)
+            step.warnings += try await rows.load(common, after: step, into: &report)
             // Loading can take hours, in which tables and roles may have changed. The last step reports new conflicts.
             let planned = report.wholePlan
             if replace, let latest = try? await begin(isDryRun: true) {

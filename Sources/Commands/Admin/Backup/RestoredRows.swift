@@ -13,18 +13,18 @@ struct RestoredRows {
     let progress: ProgressText
 
     /// Sends all rows, and returns warnings. They are counted only with `--at`, for which no manifest has their number.
-    func load(_ arguments: AdminClient.Arguments, into report: inout BackupReport) async throws -> [String] {
+    func load(
+        _ arguments: AdminClient.Arguments,
+        after start: RestoreStep,
+        into report: inout BackupReport
+    ) async throws -> [String] {
         if report.time != nil { (report.rows, report.bytes) = (0, 0) }
-        var warnings: [String] = []
+        let sender = UnitSender(arguments, after: start, client)
         var lastRow: (table: UUID, key: [UInt8])?
         let now = SystemClock().secondsSinceEpoch()
         let tables = selection.saved.baseTables
         try await source.forEachBlock(of: tables, progress: { progress.value = "Restoring \($0)" }) { table, block in
-            var arguments = arguments
-            arguments["table"] = .base64(.encoded(selection.source(of: table).encode))
-            arguments["block"] = .base64(block)
-            let step: RestoreStep = try await client.call("restorerows", arguments)
-            warnings += step.warnings.filter { !warnings.contains($0) }
+            try await sender.add(block, of: selection.source(of: table))
             guard report.time != nil else { return }
             report.bytes += block.count
             for entry in try Entry.all(in: block) where try !entry.isStatic && entry.isLive(at: now) {
@@ -32,7 +32,10 @@ struct RestoredRows {
                 lastRow = (table.id, entry.key)
             }
         }
-        return warnings
+        try await sender.finish()
+        if sender.skippedSize > 0 { report.skipped = sender.skippedSize }
+        if !sender.obstacles.isEmpty { report.obstacles = sender.obstacles }
+        return sender.warnings
     }
 
     /// Reads the tables of a backup that no comparison has read, which verifies their checksums.

@@ -34,6 +34,7 @@ final class AdminContext: Sendable {
     let lastBackup: LastBackup
     /// Up to when `backup --follow` has saved the history.
     let followedBackup: LastBackup
+    let loadedBlocks: LoadedBlocks
     let latencies: RequestLatencies
     let monitoring: MonitoringState
     let settings: LiveSettings
@@ -62,6 +63,7 @@ final class AdminContext: Sendable {
         self.monitoring = monitoring
         lastBackup = LastBackup(node, fileName: "last-backup")
         followedBackup = LastBackup(node, fileName: "followed-backup")
+        loadedBlocks = LoadedBlocks(node)
         latencies = RequestLatencies(node)
         startedAt = node.environment.clock.monotonicNanoseconds()
     }

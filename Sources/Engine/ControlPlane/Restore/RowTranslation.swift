@@ -100,10 +100,8 @@ package struct RowTranslation: Sendable {
 
     /// Checks a mutation of the source and splits it into writes of at most `sizeMax` bytes, unless a cell is larger.
     package func writes(of mutation: [UInt8], sizeMax: Int) throws(MalformedBytes) -> [Write] {
-        try mutation.withView { (view) throws(MalformedBytes) in try MutationReader.check(view) { _ in target } }
         var writes: [Write] = []
         var writer: MutationWriter = MutationWriter()
-        var row: ByteWriter = ByteWriter()
         var token: Token?
         func endToken() throws(MalformedBytes) {
             writer.dropEmptyGroup()
@@ -113,22 +111,29 @@ package struct RowTranslation: Sendable {
             writes += parts.map { (token, $0) }
             writer.removeAll()
         }
-        var cells: [Cell] = []
-        try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
+        try forEachEntry(of: mutation) { (key, value) throws(MalformedBytes) in
             if token != Key.token(of: key) {
                 try endToken()
                 token = Key.token(of: key)
                 writer.begin(table: target.storageID)
             }
-            guard value[0] & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0 else {
-                return writer.add(key: key, value: value)
-            }
-            row.removeAll()
-            try translate(value, cells: &cells, into: &row)
-            if !RowMerge.isEmpty(row.view) { writer.add(key: key, value: row.view) }
+            writer.add(key: key, value: value)
         }
         try endToken()
         return writes
+    }
+
+    /// Checks the form of a mutation of the source and the types of its keys, and then passes its entries as the target needs them.
+    func forEachEntry(of mutation: [UInt8], _ body: (ByteView, ByteView) throws(MalformedBytes) -> Void) throws(MalformedBytes) {
+        try mutation.withView { (view) throws(MalformedBytes) in try MutationReader.check(view) { _ in target } }
+        var row = ByteWriter()
+        var cells: [Cell] = []
+        try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
+            guard value[0] & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0 else { return try body(key, value) }
+            row.removeAll()
+            try translate(value, cells: &cells, into: &row)
+            if !RowMerge.isEmpty(row.view) { try body(key, row.view) }
+        }
     }
 
     /// Appends a row with the target's column ids.

@@ -65,12 +65,15 @@ def follow_until_now(node, db, folder):
 
 
 @contextlib.contextmanager
-def intercepting(node, path, step_in=lambda: None, edit=lambda answer: answer):
+def intercepting(node, path, step_in=lambda: None, edit=lambda answer: answer, edit_request=lambda body: body):
     """Yields the port of a proxy for the admin port, which calls `step_in` after the node has answered a request for `path`."""
 
     class Proxy(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             body = self.rfile.read(int(self.headers["Content-Length"]))
+            if self.path == f"/v1/{path}":
+                body = edit_request(body)
+                self.headers.replace_header("Content-Length", str(len(body)))
             with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.admin_port)) as connection:
                 connection.request("POST", self.path, body, dict(self.headers))
                 response = connection.getresponse()

@@ -12,13 +12,18 @@ import Storage
 
 /// The node's side of `tholos admin backup` and `restore`.
 ///
-/// The tool holds the files and the node keeps no state between requests, so one admin port serves for a whole cluster.
+/// The tool holds the files and no request depends on an earlier one to the same node, so one admin port serves for a whole cluster.
 enum BackupCommands {
     typealias Argument = AdminCommandDescription.Argument
 
     private static let table: Argument = Argument("table", .text, "The table's encoded schema, in base64.")
     static let keyspaces: Argument = Argument("keyspaces", .texts, "The keyspaces. Default: all.")
     private static let block: Argument = Argument("block", .text, "A mutation, in base64.")
+    private static let unit: Argument = Argument(
+        "unit",
+        .flag,
+        "The block is a unit of compressed mutations, to be loaded as files."
+    )
     private static let hidden: Argument =
         Argument("hidden", .flag, "Include temporary collections, and dropped ones that are kept for the history.")
     private static let dryRun: Argument = Argument("dry_run", .flag, "Only check.")
@@ -64,7 +69,9 @@ enum BackupCommands {
             if arguments.flag("renamed") { try restore.checkNames() }
             return try await restore.begin(RestoreCheck(isDryRun: arguments.flag("dry_run"), merges: arguments.flag("merge")))
         },
-        .restoreStep("restorerows", "Write a block of a backup.", [table, id, replace, block]) { try await Restore.load($0, $1) },
+        .restoreStep("restorerows", "Write a block of a backup.", [table, id, replace, block, unit]) {
+            try await Restore.load($0, $1)
+        },
         .restoreStep("restorefinish", "Check unique indexes, and mark a restore as complete.", [schema, id, replace]) {
             try await Restore($0, $1).finish()
         },

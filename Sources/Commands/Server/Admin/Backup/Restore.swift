@@ -6,6 +6,7 @@ import Bytes
 import CQL
 internal import ControlPlane
 internal import Documents
+internal import Environment
 import Model
 internal import Node
 import Storage
@@ -135,6 +136,7 @@ struct Restore: Sendable {
         step.warnings += replacement?.typeWarnings(in: schema) ?? []
         step.clusterIds = await node.clusterIDs().map(\.description)
         guard !check.isDryRun else { return step }
+        await context.loadedBlocks.removeOutdated()
         if mark != nil || !saved.keyspaceNames.allSatisfy(schema.hasKeyspace) { try await trackNewDatabases(of: plan) }
         // Also before the rows, since the restore may stop halfway.
         if mark != nil { try await context.noteMerge(into: merged.map(\.target)) }
@@ -143,7 +145,25 @@ struct Restore: Sendable {
             let roles = replacement == nil ? grants(in: schema).remainingRoles.filter { $0 != schema.roles[$0.name] } : []
             return try self.plan(into: schema).checkedEdits() + roles.map(SchemaEdit.putRole)
         }
+        if mark != nil { try await describeLoad(in: &step, resuming: schema) }
         return step
+    }
+
+    /// Tells the tool how to send the rows. `earlier` is the schema before this run marked its tables.
+    private func describeLoad(in step: inout RestoreStep, resuming earlier: Schema) async throws {
+        var obstacles: [String: String] = [:]
+        var resumed: [String: String] = [:]
+        for source in saved.baseTables {
+            let table = try filledTable(for: source, in: node.schema)
+            obstacles[source.qualifiedName] = node.loader.obstacle(into: table)
+            if earlier.table(id: table.id).map(isMarked) == true {
+                resumed[source.qualifiedName] = context.loadedBlocks.target(table)
+            }
+        }
+        let digests = await context.loadedBlocks.digests(of: Set(resumed.values))
+        step.unitSize = BulkLoader.unitSize(on: node, concurrency: RestoreUnit.concurrency)
+        step.obstacles = obstacles
+        step.loaded = resumed.compactMapValues { digests[$0]?.base64 }
     }
 
     private func grants(in schema: Schema) -> ViewGrants {
@@ -232,9 +252,40 @@ struct Restore: Sendable {
         let source: TableSchema = try arguments.savedTable()
         let block = try arguments.bytes("block")
         let table = try Self.table(for: source, mark(arguments), isStaged: arguments.flag("replace"), in: context.node.schema)
-        var loader = try RowLoader(RowTranslation(from: source, to: table), on: context.node)
+        let translation = try RowTranslation(from: source, to: table)
+        if arguments.flag("unit") { return try await load(unit: block, translation, context) }
+        var loader = RowLoader(translation, on: context.node)
         try await loader.load(block)
         return RestoreStep(warnings: loader.needsRepair ? [AdminContext.repairWarning(for: table.keyspace)] : [])
+    }
+
+    private static func load(
+        unit bytes: [UInt8],
+        _ translation: RowTranslation,
+        _ context: AdminContext
+    ) async throws -> RestoreStep {
+        let unit: RestoreUnit
+        // A block may be as large as the body of a request would let it be without compression.
+        do { unit = try RestoreUnit(decoding: bytes, blockSizeMax: context.node.options.writeSizeMax + (12 << 20)) } catch {
+            throw AdminFailure(.badRequest, "block: \(error)")
+        }
+        let target = context.loadedBlocks.target(translation.target)
+        let digests = Collected<[UUID]>([])
+        let outcome = try await BulkLoader(translation, on: context.node).load(count: unit.blocks.count, size: unit.size) { index in
+            guard let mutation = unit.blocks[index].mutation() else {
+                throw AdminFailure(.badRequest, "block: mutation \(index + 1) of the unit cannot be decompressed")
+            }
+            digests.change { $0.append(RestoreUnit.digest(of: mutation)) }
+            return mutation
+        }
+        var step = RestoreStep()
+        switch outcome {
+        case .files: await context.loadedBlocks.add(digests.value, to: target)
+        case .rows(let reason, let needsRepair):
+            step.obstacles = [translation.source.qualifiedName: reason]
+            if needsRepair { step.warnings = [AdminContext.repairWarning(for: translation.target.keyspace)] }
+        }
+        return step
     }
 
     private static func table(for source: TableSchema, _ mark: String?, isStaged: Bool, in schema: Schema) throws -> TableSchema {
@@ -263,6 +314,7 @@ struct Restore: Sendable {
             let events = tables.compactMap { RestoreEvent($0, $0.options.extensions[Self.createdMark] == nil ? .merged : .created) }
             return (finished.map(SchemaEdit.putTable), events)
         })
+        await context.loadedBlocks.removeOutdated()
         var step = RestoreStep(warnings: violations)
         let views = saved.tables.filter { $0.view != nil }.compactMap { node.schema.table($0.keyspace, $0.name) }
         step.unbuilt = await context.awaitBuilds(of: views).map(\.qualifiedName)

@@ -1,0 +1,145 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A restore loads files, gives the same data as by rows, and resumes."""
+
+import base64
+import json
+import random
+import time
+
+import pytest
+from command_line import Tools
+from nodes import Node, wait_for
+from recovery import admin, intercepting, kill_after
+
+
+@pytest.fixture(scope="module")
+def small(tmp_path_factory):
+    """A node whose units have about 2 MB, and a backup of 16 MB of `shop.t`."""
+    node = Node(tmp_path_factory.mktemp("small"), memory="128MiB", num_shards=1, auto_snapshot="false")
+    try:
+        node.query = Tools(node.folder, "shop", node.start()).query
+        with node.connect() as client:
+            client.shop.t.insert_many({"_id": n, "text": "x" * 40_000} for n in range(400))
+        node.backup = node.folder / "backup"
+        admin(node, "backup", node.backup)
+        yield node
+    finally:
+        node.kill()
+
+
+def restored_ids(node, name):
+    with node.connect() as client:
+        return sorted(client.shop[name].distinct("_id"))
+
+
+@pytest.mark.parametrize("options", [["--as", "shop.resumed"], ["--replace"], ["--merge"]])
+def test_a_restore_resumes_after_kills_of_the_command_and_the_node(small, options):
+    command = ["restore", small.backup, "shop.t", *options]
+    kill_after(small, "restorerows", *command)
+    small.kill()
+    (notes,) = small.data.glob("restores/*")
+    notes.write_bytes(notes.read_bytes() + b"a digest that was damaged")
+    report = admin(small.start(), *command)
+    assert 1_000_000 < report["skipped"] < 15_000_000 and "obstacles" not in report
+    assert restored_ids(small, "resumed" if "--as" in options else "t") == list(range(400))
+    assert not (small.data / "restores").exists()
+
+
+@pytest.mark.parametrize("change", ["TRUNCATE t", "DROP TABLE t"])
+def test_a_table_that_lost_its_loaded_rows_starts_over(node, db, table_tools, tmp_path, change):
+    db.create_collection("empty")
+    table_tools.query(f"CREATE TABLE t (k int PRIMARY KEY, v text); INSERT INTO t (k, v) VALUES (1, '{'x' * 10_000}')")
+    admin(node, "backup", tmp_path / "b", db.name)
+    table_tools.query("DROP TABLE t")
+    kill_after(node, "restorerows", "restore", tmp_path / "b")
+    table_tools.query(change)
+    assert "skipped" not in admin(node, "restore", tmp_path / "b")
+    assert table_tools.query("SELECT k FROM t") == [{"k": 1}]
+
+
+def test_rows_are_sent_again_since_a_crash_may_have_lost_them(node, db, table_tools, tmp_path):
+    db.create_collection("empty")
+    table_tools.query(f"""CREATE TABLE t (k int PRIMARY KEY, c text); INSERT INTO t (k, c) VALUES (1, '{"x" * 10_000}');
+        CREATE MATERIALIZED VIEW by_c AS SELECT * FROM t WHERE k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (c, k)""")
+    admin(node, "backup", tmp_path / "b", db.name)
+    kill_after(node, "restorerows", "restore", tmp_path / "b", "--replace")
+    report = admin(node, "restore", tmp_path / "b", "--replace")
+    assert "skipped" not in report and report["obstacles"] == {f"{db.name}.t": "the table has materialized views"}
+
+
+def random_writes(generator):
+    """Long partitions whose deletions reach across pages, and a row that is larger than a block."""
+    for _ in range(700):
+        p, c, using = generator.choice([0, 1, generator.randrange(50)]), generator.randrange(1000), generator.randrange(100, 200)
+        yield f"UPDATE t USING TIMESTAMP {using} SET s = {c}, n = {c % 5}, m[0] = '{'x' * 8000}' WHERE p = {p} AND c = {c}"
+        if c % 20 == 0:
+            yield f"DELETE FROM t USING TIMESTAMP {using - 70} WHERE p = {p} AND c > {c} AND c <= {c + 300}"
+    yield "DELETE FROM t USING TIMESTAMP 60 WHERE p = 0"
+    for key in range(6):
+        yield f"UPDATE t SET n = 1, m[{key}] = '{'y' * 400_000}' WHERE p = 1 AND c = 500"
+
+
+def test_files_and_rows_give_the_same_data_in_a_cluster_of_another_size(small, cluster, tmp_path):
+    def run(node, statements):
+        return Tools(tmp_path, "wide", node).shell("--format", "json", "-f", "-", input=";\n".join(statements) + ";").stdout
+
+    def answers(node, keyspace):
+        # These writes show which tombstones there are.
+        older = [f"INSERT INTO t (p, c) VALUES ({c % 2}, {c}) USING TIMESTAMP {40 + c % 70}" for c in range(0, 1000, 13)]
+        reads = ["SELECT p, c, s, n, writetime(n), map_keys(m) FROM t", "SELECT p, c FROM t WHERE n = 1"]
+        return run(node, [f"USE {keyspace}", *(["CONSISTENCY ALL"] if node in cluster else []), *older, *reads]).splitlines()
+
+    schema = """CREATE KEYSPACE wide WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}; USE wide;
+        CREATE TABLE t (p int, c int, s int static, n int, m map<int, text>, PRIMARY KEY (p, c));
+        CREATE INDEX ON t (n) USING 'sai'"""
+    run(small, [schema, *random_writes(random.Random(1))])
+    admin(small, "backup", tmp_path / "b", "wide")
+    expected = answers(small, "wide")
+    assert len(expected) > 500
+    # Without a size, the command sends rows as it does to an older node.
+    for node, size in (small, 1), (cluster[0], 1), (cluster[1], 64 << 20), (cluster[2], None):
+
+        def edit(answer, size=size):
+            return json.dumps(json.loads(answer) | {"unit_size": size}).encode()
+
+        with intercepting(node, "restoreschema", edit=edit) as port:
+            assert "obstacles" not in admin(None, "--port", port, "restore", tmp_path / "b", "wide", "--as", "wide_copy")
+        assert [line for line in answers(node, "wide_copy") if line.startswith("{")] == expected
+        run(node, ["DROP KEYSPACE wide_copy"])
+
+
+def test_each_time_window_gets_its_own_file(small, tmp_path):
+    windows = "{'class': 'TimeWindowCompactionStrategy', 'compaction_window_unit': 'DAYS', 'compaction_window_size': 1}"
+    times = [int(time.time() - day * 86400) * 1_000_000 for day in range(3)]
+    rows = "; ".join(f"INSERT INTO days (k, at) VALUES (1, {at}) USING TIMESTAMP {at}" for at in times)
+    small.query(f"CREATE TABLE days (k int, at bigint, PRIMARY KEY (k, at)) WITH compaction = {windows}; {rows}")
+    admin(small, "backup", tmp_path / "b", "shop")
+    admin(small, "restore", tmp_path / "b", "shop.days", "--as", "shop.windows")
+    wait_for(lambda: len(list(small.data.glob("data/shop/windows-*/*.sst"))) == 3, "three files")
+    assert small.query("SELECT * FROM windows") == small.query("SELECT * FROM days")
+
+
+def test_a_malformed_unit_changes_nothing(node, db, tmp_path):
+    db.a.insert_one({"_id": 1})
+    admin(node, "backup", tmp_path / "b", db.name)
+    db.a.drop()
+    # A zstd frame with one raw block of three bytes, which are no mutation.
+    frame = bytes.fromhex("28b52ffd2003190000") + b"abc"
+    for tail, message in {
+        b"\x03\x0c" + frame: "are invalid",
+        b"\x04\x0c" + frame: "cannot be decompressed",
+        b"\xff\xff\xff\xff\x7f\x0c" + frame: "a count of at most",
+        b"\x00\x00" * 5000: "at most 4096 blocks",
+    }.items():
+
+        def damage(body, tail=tail):
+            arguments = json.loads(body)
+            return json.dumps(
+                arguments | {"block": base64.b64encode(base64.b64decode(arguments["block"]) + tail).decode()}
+            ).encode()
+
+        with intercepting(node, "restorerows", edit_request=damage) as port:
+            assert message in admin(None, "--port", port, "restore", tmp_path / "b", code=1 if "invalid" in message else 2)
+        assert db.a.count_documents({}) == 0
+    admin(node, "restore", tmp_path / "b")
+    assert db.a.distinct("_id") == [1]
