@@ -53,6 +53,8 @@ package struct BackupSchema: Codable, Sendable, Equatable {
     package var histories: [String]?
     /// Nil before release 0.4.0.
     package var cluster: ClusterIdentity?
+    /// The bytes that the node has of each table, by id, if they were asked for.
+    package var sizes: [String: Int]?
 
     package init(schema: String, statements: String) {
         self.schema = schema

@@ -37,6 +37,14 @@ extension AdminClient {
         return (BackupSchema(schema: "", statements: statements), Schema(edits))
     }
 
+    /// The bytes that the node has of some tables, by id. Empty if no progress line needs them, or the node is too old.
+    func sizes(of tables: [TableSchema]) async -> [String: Int] {
+        guard Terminal.isSeen, tables.count > 1 else { return [:] }
+        let arguments: Arguments = ["keyspaces": .texts(Set(tables.map(\.keyspace)).sorted()), "sizes": .flag(true)]
+        let answer: BackupSchema? = try? await call("backupschema", arguments)
+        return answer?.sizes ?? [:]
+    }
+
     /// A time after all acknowledged writes, up to which the histories of some keyspaces, or of all, can be read.
     func closedTime(of keyspaces: [String], startingHistories: Bool = false) async throws -> BackupTime {
         var arguments: [String: AdminRequest.Value] = ["keyspaces": .texts(keyspaces)]

@@ -59,6 +59,13 @@ final class Backup: RestoreSource {
         return changes.applied(to: try entries(in: name), of: table).blocks(of: table)
     }
 
+    func size(of table: TableSchema) -> Int { schema.table(id: table.id).map { size(ofFile: $0.fileName) } ?? 0 }
+
+    private func size(ofFile name: String) -> Int {
+        guard let entry = manifest.tables[name] else { return 0 }
+        return entry.data.bytes &+ (entry.base.flatMap { base?.size(ofFile: $0) } ?? 0)
+    }
+
     /// Adds the writes that some of its tables got during the backup.
     func addChanges(of tables: [TableSchema], to overlay: RowOverlay) throws {
         let wanted = Dictionary(tables.map { ($0.storageID, $0) }) { $1 }

@@ -108,7 +108,7 @@ struct VerifyBackupCommand: ConnectedCommand {
         let report: BackupReport = try await inspect(folder) { backup, progress in
             let opened = try Backup(backup)
             try opened.prepare(opened.schema.baseTables)
-            try await opened.forEachBlock(of: opened.schema.baseTables, progress: { progress.value = "Verifying \($0)" })
+            try await opened.forEachBlock(of: opened.schema.baseTables, "Verifying", progress)
             var report = BackupReport(opened.manifest, opened.schema, folder: folder)
             if let history = try opened.history() {
                 progress.value = "Verifying the history"

@@ -110,13 +110,20 @@ struct BackupScan {
             if round > 1 { latest = try await currentSchema() }
             forgetCollections(of: try await history?.catchUp(saved.mapValues(\.table)) ?? [])
             let tables: [TableSchema] = latest.schema.baseTables.filter { copy(of: $0) == nil }
+            let sizes = await client.sizes(of: tables)
+            var pass = PassProgress("Backing up", tables.map { ($0.title, sizes[$0.id.description] ?? 0) })
             var isComplete: Bool = true
             for (index, table) in tables.enumerated() {
                 let partial: Saved? = saved.removeValue(forKey: table.id).flatMap { $0.fits(table) ? $0 : nil }
                 // No checkpoint may refer to a file that is being replaced.
                 try output.store.save(checkpoint(with: partial))
-                let show = { (rows: Int) in
-                    progress.value = "Backing up \(table.title), table \(index + 1) of \(tables.count): \(rows) rows"
+                let show = { (rows: Int, token: UInt64) in
+                    progress.value = pass.line(
+                        table: index,
+                        token: token,
+                        amount: "\(rows) rows",
+                        milliseconds: progress.milliseconds
+                    )
                 }
                 do {
                     do {
@@ -222,7 +229,7 @@ struct BackupScan {
         _ table: TableSchema,
         after partial: Saved?,
         base: Backup?,
-        _ progress: (Int) -> Void
+        _ progress: (_ rows: Int, _ token: UInt64) -> Void
     ) async throws -> Saved {
         let baseFile = (base?.schema.table(id: table.id) ?? base?.schema.table(table.keyspace, table.name))?.fileName
         let delta = try baseFile.flatMap { try base?.entries(in: $0) }.map(Delta.Encoder.init)
@@ -232,7 +239,7 @@ struct BackupScan {
         var position: [UInt8]?
         if resumed != nil, let partial { (rows, position) = (partial.rows, try partial.next.map(AdminClient.bytes)) }
         var pages = TablePages(table, from: position, at: run.consistency, client)
-        progress(rows)
+        progress(rows, position.map(TablePages.token) ?? 0)
         while let page = try await read(&pages, of: table, from: position) {
             for block in page.blocks {
                 if let bytes = delta == nil ? block : try await delta?.add(Entry.all(in: block)) { try writer.append(bytes) }
@@ -245,7 +252,7 @@ struct BackupScan {
                 }
             }
             try await history?.keepUp(copying: table)
-            progress(rows)
+            progress(rows, position.map(TablePages.token) ?? .max)
         }
         if let delta { try writer.append(await delta.finish()) }
         return Saved(table: table, rows: rows, data: try writer.finish(), base: baseFile)

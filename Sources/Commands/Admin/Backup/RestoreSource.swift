@@ -14,22 +14,42 @@ protocol RestoreSource: AnyObject {
     func prepare(_ tables: [TableSchema]) async throws
     /// Each call starts at the table's first row.
     func rows(of table: TableSchema) throws -> Blocks
+    /// About how large a table is beside the others, for the progress line.
+    func size(of table: TableSchema) -> Int
 }
 
 extension RestoreSource {
-    /// Reads and verifies the blocks of some tables.
+    /// Reads and verifies the blocks of some tables. The progress line begins with `verb`.
     func forEachBlock(
         of tables: [TableSchema],
-        progress: (String) -> Void,
+        _ verb: String,
+        _ progress: ProgressText,
         _ body: (TableSchema, [UInt8]) async throws -> Void = { _, _ in }
     ) async throws {
+        let open = pass(over: tables, verb, progress)
         for (index, table) in tables.enumerated() {
-            let blocks = try rows(of: table)
-            var size = 0
-            while let block = try await blocks() {
-                try await body(table, block)
-                size += block.count
-                progress("\(table.title), table \(index + 1) of \(tables.count): \(AnswerText.size(size))")
+            let blocks = try open(index)
+            while let block = try await blocks() { try await body(table, block) }
+        }
+    }
+
+    /// Returns a function from the index of a table to its rows. Reading these updates the progress line.
+    func pass(over tables: [TableSchema], _ verb: String, _ progress: ProgressText) -> (Int) throws -> Blocks {
+        var pass = PassProgress(verb, tables.map { ($0.title, size(of: $0)) })
+        return { index in
+            let blocks = try self.rows(of: tables[index])
+            var done = 0
+            return {
+                guard let block = try await blocks() else { return nil }
+                let token = PassProgress.token(of: block) ?? 0
+                progress.value = pass.line(
+                    table: index,
+                    token: token,
+                    amount: AnswerText.size(done),
+                    milliseconds: progress.milliseconds
+                )
+                done += block.count
+                return block
             }
         }
     }

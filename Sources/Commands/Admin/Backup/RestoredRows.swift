@@ -23,7 +23,7 @@ struct RestoredRows {
         var lastRow: (table: UUID, key: [UInt8])?
         let now = SystemClock().secondsSinceEpoch()
         let tables = selection.saved.baseTables
-        try await source.forEachBlock(of: tables, progress: { progress.value = "Restoring \($0)" }) { table, block in
+        try await source.forEachBlock(of: tables, "Restoring", progress) { table, block in
             try await sender.add(block, of: selection.source(of: table))
             guard report.time != nil else { return }
             report.bytes += block.count
@@ -41,28 +41,31 @@ struct RestoredRows {
     /// Reads the tables of a backup that no comparison has read, which verifies their checksums.
     func verify(except compared: Set<String>) async throws {
         let unread = selection.saved.baseTables.filter { !compared.contains(selection.source(of: $0).title) }
-        try await source.forEachBlock(of: unread, progress: { progress.value = "Verifying \($0)" })
+        try await source.forEachBlock(of: unread, "Verifying", progress)
     }
 
     /// Compares some tables with the present ones.
     func compare(_ tables: [TableSchema], isStrict: Bool) async throws -> [RowComparison] {
         var changes: [RowComparison] = []
-        for table in tables {
+        let open = source.pass(over: tables, "Comparing", progress)
+        for (index, table) in tables.enumerated() where !table.isDocumentView {
             progress.value = "Comparing the rows of \(table.title)"
             // A damaged table, or one that the user may not read, can still be replaced. The plan then says that it has no count.
-            do { if let found = try await compare(table) { changes.append(found) } } catch { if isStrict { throw error } }
+            do { if let found = try await compare(table, saved: open(index)) { changes.append(found) } } catch {
+                if isStrict { throw error }
+            }
         }
         return changes
     }
 
     /// Compares a saved table with the one that it is restored into, or with the namesake of `other`; nil for a view.
-    func compare(_ table: TableSchema, with other: TableSchema? = nil) async throws -> RowComparison? {
+    func compare(_ table: TableSchema, with other: TableSchema? = nil, saved: Blocks? = nil) async throws -> RowComparison? {
         guard !table.isDocumentView else { return nil }
         let target = other ?? selection.source(of: table)
         let present = try await client.existingSchema(of: [target.keyspace]).schema.table(target.keyspace, target.name)
         let now = SystemClock().secondsSinceEpoch()
         var comparison = RowComparison(saved: table, present: present ?? target, now: now)
-        let savedRows = EntryReader(blocks: try source.rows(of: table))
+        let savedRows = EntryReader(blocks: try saved ?? source.rows(of: table))
         let presentRows = present.map { client.rows(of: $0) }
         var old = try await savedRows.nextRow(liveAt: now)
         var new = try await presentRows?.nextRow(liveAt: now)

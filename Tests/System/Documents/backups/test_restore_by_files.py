@@ -3,12 +3,16 @@
 
 import base64
 import json
+import os
+import pty
 import random
+import re
+import subprocess
 import time
 
 import pytest
 from command_line import Tools
-from nodes import Node, wait_for
+from nodes import BINARY, Node, wait_for
 from recovery import admin, intercepting, kill_after
 
 
@@ -117,6 +121,19 @@ def test_each_time_window_gets_its_own_file(small, tmp_path):
     admin(small, "restore", tmp_path / "b", "shop.days", "--as", "shop.windows")
     wait_for(lambda: len(list(small.data.glob("data/shop/windows-*/*.sst"))) == 3, "three files")
     assert small.query("SELECT * FROM windows") == small.query("SELECT * FROM days")
+
+
+def test_a_terminal_shows_the_remaining_time(small, tmp_path):
+    for verb, path, delay, command in (
+        ("Backing up", "backuprows", 0.12, ["backup", tmp_path / "b", "shop"]),
+        ("Restoring", "restorerows", 0.5, ["restore", small.backup, "shop.t", "--as", "shown.t"]),
+    ):
+        screen, side = pty.openpty()
+        with open(screen, "rb", 0) as shown, open(side, "wb") as terminal:
+            with intercepting(small, path, lambda delay=delay: time.sleep(delay)) as port:
+                arguments = [BINARY, "admin", "--port", str(port), *command]
+                subprocess.run(arguments, stderr=terminal, env=os.environ | {"TERM": "xterm"}, check=True)
+            assert re.search(rf"{verb}, [1-9]\d? %, 0h\d\dm\d\ds left: shop\.", shown.read(65536).decode())
 
 
 def test_a_malformed_unit_changes_nothing(node, db, tmp_path):

@@ -21,6 +21,7 @@ final class PastCluster: RestoreSource {
     private var tables: [Model.UUID: TableSchema] = [:]
     /// By database: up to when the overlay has its writes.
     private var reached: [String: Int64] = [:]
+    private var sizes: [String: Int] = [:]
 
     /// - Parameters:
     ///   - keyspaces: empty for all that have a history.
@@ -74,6 +75,7 @@ final class PastCluster: RestoreSource {
 
     func prepare(_ tables: [TableSchema]) async throws {
         self.tables = Dictionary(tables.map { ($0.id, $0) }) { $1 }
+        sizes = await client.sizes(of: tables)
         for database in Set(tables.map(\.keyspace)) { try await catchUp(database) }
     }
 
@@ -83,6 +85,8 @@ final class PastCluster: RestoreSource {
         let stored = client.rows(of: present.table(id: table.id) ?? table) { [self] in try await catchUp(table.keyspace) }
         return overlay.applied(to: stored, of: table).blocks(of: table)
     }
+
+    func size(of table: TableSchema) -> Int { sizes[table.id.description] ?? 0 }
 
     /// A table with its definition of that time. The node adds the later masks, as it does for every source.
     private func redefining(_ table: TableSchema, by definitions: PastDefinitions) -> TableSchema {

@@ -86,6 +86,8 @@ final class ReplayedBackup: RestoreSource {
         return overlay.applied(to: base, of: table).blocks(of: table)
     }
 
+    func size(of table: TableSchema) -> Int { backup.size(of: table) }
+
     /// Follows the catalog up to the time, and returns the last schema from before it.
     private func readCatalog() throws -> Schema {
         var latest = backup.schema

@@ -96,7 +96,7 @@ final class TablePages {
         }
     }
 
-    private static func token(of key: [UInt8]) -> UInt64 { key.withView { $0.leadingWord() } }
+    static func token(of key: [UInt8]) -> UInt64 { key.withView { $0.leadingWord() } }
 
     private static func key(after token: UInt64) -> [UInt8]? {
         token == .max ? nil : [UInt8].encoded { $0.appendBigEndian(token + 1) }

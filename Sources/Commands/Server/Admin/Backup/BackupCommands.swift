@@ -26,6 +26,7 @@ enum BackupCommands {
     )
     private static let hidden: Argument =
         Argument("hidden", .flag, "Include temporary collections, and dropped ones that are kept for the history.")
+    private static let sizes: Argument = Argument("sizes", .flag, "Include the bytes that this node has of each table.")
     private static let dryRun: Argument = Argument("dry_run", .flag, "Only check.")
     private static let schema: Argument = Argument("schema", .text, "The encoded schema edits, in base64.")
     private static let id: Argument = Argument("id", .text, "The backup's id.")
@@ -33,7 +34,7 @@ enum BackupCommands {
 
     static let all: [NodeCommand] = own + HistoryCommands.all
     private static let own: [NodeCommand] = [
-        .backupStep("backupschema", "Return the schema for a backup.", [keyspaces, hidden]) { try await schema($0, $1) },
+        .backupStep("backupschema", "Return the schema for a backup.", [keyspaces, hidden, sizes]) { try await schema($0, $1) },
         NodeCommand(
             "backuprows",
             .look,
@@ -121,6 +122,14 @@ enum BackupCommands {
         }
         var answer = BackupSchema(schema: encoded.array.base64, statements: statements.map { $0 + "\n\n" }.joined())
         if !includesHidden { answer.cluster = await context.clusterIdentity() }
+        if arguments.flag("sizes") {
+            let measures = await context.measures()
+            answer.sizes = schema.tables.filter { names.isEmpty || names.contains($0.keyspace) }.reduce(into: [String: Int]()) {
+                sizes,
+                table in
+                sizes[table.id.description] = measures[table.storageID].map { $0.size + $0.memtableRowBytes }
+            }
+        }
         answer.histories = context.documents.databasesWithHistory(among: names)
         // Whoever has a password's verifier can guess the password offline.
         if names.isEmpty, context.node.privileges(of: arguments.principal).isSuperuser {
