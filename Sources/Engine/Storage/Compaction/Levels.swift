@@ -79,8 +79,16 @@ package struct Levels: Sendable {
         let tiny = files.filter {
             !$0.isBusy && $0.size < min(settings.minSize / 8, $0.isStreamed ? 1 << 20 : .max) && !chosen.contains($0.number)
         }
-        guard tiny.count >= max(8, 2 * scaling(0).threshold) else { return nil }
+        guard tiny.count >= max(8, 2 * scaling(0).threshold) else { return neighbours(files, except: chosen) }
         return tiny.sorted { ($0.size, $0.number) < ($1.size, $1.number) }.prefix(settings.runsMax).map(\.number)
+    }
+
+    /// A large restore brings thousands of small files that do not overlap. Merging neighbours writes each once, and keeps them apart.
+    private func neighbours(_ files: [SSTableFacts], except chosen: Set<UInt64>) -> [UInt64]? {
+        let small = files.filter { $0.isStreamed && !$0.isBusy && $0.size < settings.targetSize / 32 && !chosen.contains($0.number) }
+        guard small.count >= 256 else { return nil }
+        let sorted = small.sorted { ($0.tokens.first, $0.number) < ($1.tokens.first, $1.number) }
+        return sorted.prefix(min(settings.runsMax, 32)).map(\.number)
     }
 
     /// Of the files of a level, the sets that overlap one another and are enough to be merged.

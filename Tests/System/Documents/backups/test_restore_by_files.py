@@ -123,6 +123,32 @@ def test_each_time_window_gets_its_own_file(small, tmp_path):
     assert small.query("SELECT * FROM windows") == small.query("SELECT * FROM days")
 
 
+def test_the_files_of_many_units_are_merged(small, tmp_path):
+    def one_block_for_each_row(answer):
+        page, blocks = json.loads(answer), []
+        for mutation in map(base64.b64decode, page["blocks"]):
+            rest = mutation[20:]
+            while rest:
+                size = 2 + rest[0] + rest[1 + rest[0]]
+                blocks.append(base64.b64encode(mutation[:16] + (1).to_bytes(4, "little") + rest[:size]).decode())
+                rest = rest[size:]
+        return json.dumps(page | {"blocks": blocks}).encode()
+
+    # With this option, no file is merged just for being tiny.
+    small.query("""CREATE KEYSPACE many WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
+        CREATE TABLE many.t (k int PRIMARY KEY)
+        WITH compaction = {'class': 'UnifiedCompactionStrategy', 'min_sstable_size': '1B'}""")
+    small.query("; ".join(f"INSERT INTO many.t (k) VALUES ({k})" for k in range(270)))
+    with intercepting(small, "backuprows", edit=one_block_for_each_row) as port:
+        admin(None, "--port", port, "backup", tmp_path / "b", "many")
+    with intercepting(
+        small, "restoreschema", edit=lambda answer: json.dumps(json.loads(answer) | {"unit_size": 1}).encode()
+    ) as port:
+        admin(None, "--port", port, "restore", tmp_path / "b", "many.t", "--as", "many.copy")
+    wait_for(lambda: len(list(small.data.glob("data/many/copy-*/*.sst"))) == 270 - 32 + 1, "one merge of neighbours")
+    assert small.query("SELECT k FROM many.copy") == small.query("SELECT k FROM many.t")
+
+
 def test_a_terminal_shows_the_remaining_time(small, tmp_path):
     for verb, path, delay, command in (
         ("Backing up", "backuprows", 0.12, ["backup", tmp_path / "b", "shop"]),
