@@ -46,15 +46,24 @@ package struct SSTableCommand: ParsableCommand {
         @Flag(help: "Print one JSON object per line.")
         var json = false
 
-        mutating func validate() throws { paths = try TableArguments.paths(paths, POSIXFileSystem()) }
+        /// The folders of the named collections' hidden tables. Scripts count the rows of listings, so those leave them out.
+        var hiddenPaths: [String] = []
+
+        mutating func validate() throws {
+            let found = try TableArguments.paths(paths, POSIXFileSystem())
+            paths = found.paths
+            hiddenPaths += found.hidden
+        }
 
         /// Does `body` with the files that are meant; ends the process when a path means none, or can't be read.
         func run(
             withSnapshots: Bool = true,
+            withHidden: Bool = false,
             allowsNone: Bool = false,
             _ body: (_ files: [String], any FileSystem, ReportOutput) -> Bool
         ) throws {
             let fileSystem = POSIXFileSystem()
+            let paths = paths + (withHidden ? hiddenPaths : [])
             let files = try TableRun.reportingErrors {
                 try SSTableLocator.files(paths, fileSystem: fileSystem, withSnapshots: withSnapshots, allowsNone: allowsNone)
             }
@@ -119,8 +128,8 @@ package struct SSTableCommand: ParsableCommand {
         @OptionGroup var common: Common
 
         func run() throws {
-            let missing = try TableRun.reportingErrors { try MissingFiles(below: common.paths, POSIXFileSystem()).problems }
-            try common.run(allowsNone: !missing.isEmpty) { files, fileSystem, output in
+            let missing = try TableRun.reportingErrors { try MissingFiles(below: common.paths + common.hiddenPaths, POSIXFileSystem()).problems }
+            try common.run(withHidden: true, allowsNone: !missing.isEmpty) { files, fileSystem, output in
                 var report = VerifyReport(
                     fileSystem: fileSystem,
                     output: output,
@@ -170,7 +179,7 @@ package struct SSTableCommand: ParsableCommand {
 
         func run() throws {
             let donor = try TableRun.reportingErrors { try schemaFrom.map { try SchemaSearch.at($0, POSIXFileSystem()) } }
-            try common.run { files, fileSystem, report in
+            try common.run(withHidden: true) { files, fileSystem, report in
                 SalvageReport(
                     fileSystem: fileSystem,
                     output: report,

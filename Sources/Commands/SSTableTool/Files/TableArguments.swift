@@ -10,9 +10,12 @@ internal import Storage
 /// Resolves the names of tables that follow a data folder on the command line.
 enum TableArguments {
     /// Replaces each data folder that is followed by names with the folders of those tables. An existing path is never a name.
-    static func paths(_ arguments: [String], _ fileSystem: any FileSystem) throws -> [String] {
+    ///
+    /// - Returns: also the folders of the named collections' hidden tables, such as their unique indexes.
+    static func paths(_ arguments: [String], _ fileSystem: any FileSystem) throws -> (paths: [String], hidden: [String]) {
         let folders = DataFolders(fileSystem, errors: ReportOutput(descriptor: 2))
         var paths: [String] = []
+        var hidden: [String] = []
         var rest = arguments[...]
         while let path = rest.popFirst() {
             let names = rest.prefix { !$0.contains("/") && (try? fileSystem.kind($0)) == nil }
@@ -20,10 +23,16 @@ enum TableArguments {
                 paths.append(path)
                 continue
             }
-            paths += try names.map { TableFiles.folder(try table(named: $0, in: contents, root: path), in: path) }
+            let named = try names.map { try table(named: $0, in: contents, root: path) }
+            let stored = Set(contents.liveFiles.map(\.table))
+            let claims = contents.schema.tables.filter {
+                stored.contains($0.storageID) && named.contains(where: $0.holdsClaims(of:))
+            }
+            paths += named.map { TableFiles.folder($0, in: path) }
+            hidden += claims.map { TableFiles.folder($0, in: path) }.sorted()
             rest.removeFirst(names.count)
         }
-        return paths
+        return (paths, hidden)
     }
 
     private static func table(named name: String, in contents: FolderContents, root: String) throws -> TableSchema {

@@ -20,6 +20,8 @@ extension TableSchema {
     /// Whether it holds the values of a unique index, or the head of a capped collection.
     var holdsClaims: Bool { collection != nil && name.hasPrefix("$claims.") }
 
+    func holdsClaims(of owner: TableSchema) -> Bool { name.hasPrefix("$claims.\(owner.id.digits).") }
+
     /// The name for reports. A table of claims is named after its collection, if that is among `tables`.
     func title(among tables: @autoclosure () -> [TableSchema]) -> String {
         guard holdsClaims else { return qualifiedName }

@@ -67,8 +67,9 @@ final class FileDatabase {
         return schema
     }
 
-    /// Runs a SELECT, and calls `body` for each page of its result.
-    func select(_ statement: String, _ body: (RowsResult) -> Void) throws(CQLError) {
+    /// Runs a SELECT, and calls `body` for each page of its result. Returns the warnings about its values.
+    func select(_ statement: String, _ body: (RowsResult) -> Void) throws(CQLError) -> [String] {
+        var warnings: [String] = []
         var pagingState: [UInt8]?
         repeat {
             let parameters: QueryParameters = QueryParameters(consistency: .one, pageSize: 5000, pagingState: pagingState)
@@ -81,7 +82,14 @@ final class FileDatabase {
                 throw CQLError(.server, "the statement gave no rows")
             }
             body(rows)
+            warnings += outcome.warnings.filter { Self.isAboutValues($0) && !warnings.contains($0) }
             pagingState = rows.metadata.pagingState
         } while pagingState != nil
+        return warnings
+    }
+
+    /// The other warnings are about a statement's cost to a server.
+    private static func isAboutValues(_ warning: String) -> Bool {
+        AggregateWarning.isOnlyForPeople(warning) || warning.contains("wrapped around")
     }
 }

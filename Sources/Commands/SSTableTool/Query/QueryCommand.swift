@@ -40,8 +40,9 @@ struct QueryCommand: ParsableCommand {
             guard run.mayMerge(table) else { return }
             var printer: ResultPrinter = ResultPrinter(run.output, isJSON: run.isJSON)
             let database = try FileDatabase(table, searchesVectors: select.orderBy.contains { $0.nearest != nil })
+            let warnings: [String]
             do throws(CQLError) {
-                try database.select(select.allowsFiltering ? statement : statementWithFiltering) { printer.add($0) }
+                warnings = try database.select(select.allowsFiltering ? statement : statementWithFiltering) { printer.add($0) }
             } catch {
                 if case .invalid = error.kind { throw SSTableLocator.Failure(description: error.message) }
                 let damaged: OpenFile? = table.files.first { error.message.contains(FilePath.name(of: $0.path)) }
@@ -49,6 +50,8 @@ struct QueryCommand: ParsableCommand {
                 throw ReadFailure(description: LostKeys.withoutPrefixes(error.message))
             }
             printer.finish()
+            run.output.flush()
+            for warning in warnings { run.errors.note("warning: \(warning)") }
         }
     }
 

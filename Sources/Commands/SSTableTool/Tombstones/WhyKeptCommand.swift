@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Arguments
+internal import Environment
 internal import Model
 internal import Node
 internal import Storage
@@ -24,7 +25,7 @@ struct WhyKeptCommand: ParsableCommand {
     @OptionGroup var common: SSTableCommand.Common
 
     func run() throws {
-        try TableRun.run(common.paths, isJSON: common.json) { run in
+        try TableRun.run(common.paths + common.hiddenPaths, isJSON: common.json) { run in
             var logs: [String: [UUID: Int64]] = [:]
             run.forEachTable(withSiblings: true) { table in
                 var oldestLogged: Int64 = .max
@@ -34,8 +35,21 @@ struct WhyKeptCommand: ParsableCommand {
                     oldestLogged = min(oldestLogged, writes[table.schema.storageID] ?? .max)
                 }
                 Self.report(table, oldestLogged: oldestLogged, run)
+                Self.noteSnapshots(of: table, run)
             }
         }
+    }
+
+    /// No compaction frees the files of a snapshot.
+    private static func noteSnapshots(of table: OpenTable, _ run: TableRun) {
+        let folders = table.folders.map { FilePath.join(TableFiles.folder(table.schema, in: $0.root), "snapshots") }
+        let names = Set(folders.flatMap { (try? run.fileSystem.list($0)) ?? [] }).sorted()
+        guard !names.isEmpty else { return }
+        run.output.flush()
+        run.errors.note(
+            "note: the snapshots of \(table.title) keep rows that were deleted later: \(names.joined(separator: ", ")); "
+                + "'tholos admin clearsnapshot -t NAME' deletes one"
+        )
     }
 
     private static func loggedWrites(_ folder: FolderContents, _ run: TableRun) -> [UUID: Int64] {

@@ -6,6 +6,7 @@ import json
 import subprocess
 
 from bson import Binary, Int64, ObjectId, json_util
+from command_line import Tools
 from nodes import BINARY
 
 NAME = "a'b\x1b[31m\x9b\u202e\nc"
@@ -84,3 +85,27 @@ def test_reports_speak_of_collections_indexes_and_ids(tmp_path):
     for command in [["verify"], ["dump"], ["dump", "--merged"], ["query", "SELECT * FROM orders"]]:
         done = sstable(*command, copy, code=1)
         assert "no rows are lost" in done.stdout + done.stderr and ", keys " not in done.stdout + done.stderr
+
+
+def test_damaged_indexes_snapshots_and_wrapped_sums_are_reported(new_node, tmp_path):
+    node = new_node().start()
+    tools = Tools(tmp_path, "shop", node)
+    tools.query(
+        "db.users.createIndex({mail: 1}, {unique: true}); db.users.insertOne({mail: 'a'});"
+        "CREATE TABLE t (id int PRIMARY KEY, n int);" + "".join(f"INSERT INTO t (id, n) VALUES ({n}, 2000000000);" for n in (1, 2))
+    )
+    node.admin("snapshot", "-t", "monday")
+    assert node.terminate() == 0
+
+    def sstable(*words, code=0):
+        return tools.run([BINARY, "sstable", *words], code=code)
+
+    said = sstable("query", "SELECT sum(n) FROM t", node.data).stderr
+    assert "sum(n) overflowed" in said and "partition key" not in said
+    assert "monday" in sstable("why-kept", node.data, "t").stderr
+    path = next(line.split()[0] for line in sstable("ls", node.data).stdout.splitlines() if "unique index" in line)
+    with open(path, "r+b") as file:
+        file.seek(50)
+        file.write(b"damage")
+    assert path in sstable("verify", node.data, "users", code=1).stdout
+    sstable("verify", node.data, "t")
