@@ -39,6 +39,10 @@ package struct ImportOptions: Equatable, Sendable {
     var arrayPath: String?
     /// The name or number of the sheet to read of each workbook.
     var sheet: String?
+    /// Whether the rows of a sheet that sum other rows are left out.
+    var skipsTotals: Bool = false
+    /// Whether a sheet's numbers get the leading zeros that their format shows.
+    var keepsZeros: Bool = false
     var rowNumber: RowNumber?
     /// The files in order; "-" is standard input.
     package var files: [String]
@@ -172,6 +176,8 @@ package struct ImportOptions: Equatable, Sendable {
         if keepsDottedNames { types.append("dotted-names") }
         if isAutomatic { types.append("automatic") }
         if padsShortRows { types.append("pad-rows") }
+        if skipsTotals { types.append("skip-totals") }
+        if keepsZeros { types.append("keep-zeros") }
         if appends { types.append("append") }
         if let lacksHeader { types.append(lacksHeader ? "no-header" : "with-header") }
         if let fileNameField { types.append("file-name=\(fileNameField)") }

@@ -89,6 +89,12 @@ package struct ReadArguments: ParsableArguments {
     @Option(help: ArgumentHelp("The sheet of an .xlsx workbook, by name or number. (default: the first)", valueName: "name"))
     var sheet: String?
 
+    @Flag(help: "Workbooks: leave out the rows that sum other rows.")
+    var skipTotals: Bool = false
+
+    @Flag(help: "Workbooks: keep the leading zeros of a format such as 00000, which makes the column text.")
+    var keepZeros: Bool = false
+
     @Option(
         help: ArgumentHelp(
             "Add a field that numbers the records, from 1 or from FIRST. It is the default key of --create.",
@@ -115,6 +121,8 @@ package struct ReadArguments: ParsableArguments {
         options.format = format
         options.arrayPath = array
         options.sheet = sheet
+        options.skipsTotals = skipTotals
+        options.keepsZeros = keepZeros
         if let rowNumber { options.rowNumber = try RowNumber(rowNumber) }
         options.values.dialect = dialect
         options.columns = columns.map { $0.split(separator: ",", omittingEmptySubsequences: false).map { String($0).trimmed } }

@@ -178,9 +178,10 @@ struct InputFile {
         }
     }
 
-    mutating func mark(as sheet: ImportedSheet, notes: [String]) {
+    mutating func mark(as sheet: ImportedSheet, notes: [String], warnings: [String]) {
         self.sheet = sheet
         self.notes += notes
+        self.warnings += warnings
         // Every text of a sheet has quotes, so they must not keep `--null` from it.
         dialect.quotesAllFields = true
     }

@@ -56,6 +56,7 @@ enum NumberFormat {
 /// The number formats of a workbook's cell styles.
 final class CellStyles: XMLHandler {
     private var custom: [Int: NumberFormat] = [:]
+    private var digitCounts: [Int: Int] = [:]
     private var formatIDs: [Int] = []
     /// Named styles and conditional formats have the same elements in other lists.
     private var openList: String?
@@ -66,11 +67,24 @@ final class CellStyles: XMLHandler {
         return custom[formatIDs[index]] ?? NumberFormat(builtIn: formatIDs[index])
     }
 
+    /// The number of digits in a format for codes, such as `00000` or `000-00-0000`; nil for any other.
+    func digitCount(_ index: Int) -> Int? { formatIDs.indices.contains(index) ? digitCounts[formatIDs[index]] : nil }
+
+    private static func digitCount(code: String) -> Int? {
+        let section = code.prefix { $0 != ";" }
+        let count = section.count { $0 == "0" }
+        return (2...255).contains(count) && section.allSatisfy("0-\\\" ".contains) ? count : nil
+    }
+
     func begin(_ name: String, _ attributes: XMLAttributes) throws(WorkbookError) {
         switch name {
         case "numFmts", "cellXfs": openList = name
         case "numFmt" where openList == "numFmts":
-            if let id = attributes.integer("numFmtId") { custom[id] = attributes.text("formatCode").map(NumberFormat.init(code:)) }
+            if let id = attributes.integer("numFmtId") {
+                let code = attributes.text("formatCode")
+                custom[id] = code.map(NumberFormat.init(code:))
+                digitCounts[id] = code.flatMap(Self.digitCount(code:))
+            }
             try WorkbookError.check(custom.count, atMost: WorkbookLimits.listCount, "number formats")
         case "xf" where openList == "cellXfs":
             formatIDs.append(attributes.integer("numFmtId") ?? 0)

@@ -9,9 +9,16 @@ final class SheetReader: XMLHandler {
         let style: Int
         var hasFormula: Bool = false
         var hasValue: Bool = false
+        var sumsOwnColumn: Bool = false
     }
 
     private(set) var warnings: SheetWarnings = SheetWarnings()
+    private(set) var totals: SheetTotals = SheetTotals()
+    /// The first cell whose format shows leading zeros that are not kept.
+    private(set) var firstLostZero: CellAddress?
+    private let skippedRows: Set<Int>
+    private let keepsZeros: Bool
+    private var padded: ByteWriter = ByteWriter()
     private let workbook: Workbook
     private let output: SheetText
     private var isInData: Bool = false
@@ -24,7 +31,9 @@ final class SheetReader: XMLHandler {
     /// The last formula that sums the cells above it, and the row of the one before it.
     private var total: (address: CellAddress, previousRow: Int)?
 
-    init(_ workbook: Workbook, output: SheetText) {
+    init(_ workbook: Workbook, output: SheetText, skipping rows: Set<Int> = [], keepsZeros: Bool = false) {
+        skippedRows = rows
+        self.keepsZeros = keepsZeros
         self.workbook = workbook
         self.output = output
     }
@@ -63,13 +72,17 @@ final class SheetReader: XMLHandler {
             content.appendUnescaped(cellText: text)
             try WorkbookError.check(content.count, atMost: workbook.limits.cellSize, "bytes in one cell")
         case "c":
-            guard let cell = exchange(&cell, with: nil), let value = try value(of: cell) else { return }
+            guard let cell = exchange(&cell, with: nil), !skippedRows.contains(address.row), let value = try value(of: cell) else {
+                return
+            }
             guard lastFilled < address else { throw .damaged("the cell \(address) follows \(lastFilled)") }
             lastFilled = address
             if exchange(&isRowHidden, with: false) { warnings.add(.hiddenRow, at: address) }
             try output.add(value, at: address)
+            totals.add(value, at: address, hasFormula: cell.hasFormula, sumsOwnColumn: cell.sumsOwnColumn)
         case "f":
             cell?.hasFormula = true
+            if sumsOwnColumn(text) { cell?.sumsOwnColumn = true }
             if total?.address.row != address.row, Self.sumsColumn(text) { total = (address, total?.address.row ?? 0) }
         case "sheetData":
             isInData = false
@@ -97,6 +110,30 @@ final class SheetReader: XMLHandler {
     private static func sumsColumn(_ formula: ByteView) -> Bool {
         guard formula.count > 5, formula.prefix(4).isText("SUM(") else { return formula.buffer.starts(with: "SUBTOTAL(".utf8) }
         return corners(of: formula[4..<formula.count - 1]).map { $0.row < $1.row } ?? false
+    }
+
+    /// A running total sums another column.
+    private func sumsOwnColumn(_ formula: ByteView) -> Bool {
+        guard formula.buffer.starts(with: "SUM(".utf8) || formula.buffer.starts(with: "SUBTOTAL(".utf8),
+            formula.firstIndex(of: UInt8(ascii: ")")) == formula.count - 1,
+            let start = formula.buffer.lastIndex(where: "(,".utf8.contains)
+        else { return false }
+        let range = formula[start + 1..<formula.count - 1].buffer.filter { $0 != UInt8(ascii: "$") }
+        return range.withView(Self.corners).map { $0.column == address.column && $1.column == address.column } ?? false
+    }
+
+    /// A whole number with the leading zeros that its format shows; nil if there are none, or if they are not kept.
+    private func code(_ number: Double, in cell: Cell) -> CellValue? {
+        guard let width = workbook.styles.digitCount(cell.style), let whole = UInt64(exactly: number),
+            case let digits = String(whole), digits.count < width
+        else { return nil }
+        guard keepsZeros else {
+            firstLostZero = firstLostZero ?? address
+            return nil
+        }
+        padded.removeAll()
+        padded.append(utf8: String(repeating: "0", count: width - digits.count) + digits)
+        return .text(padded.view)
     }
 
     /// Nil for an empty cell.
@@ -132,7 +169,7 @@ final class SheetReader: XMLHandler {
         let countsFrom1904 = workbook.properties.countsFrom1904
         switch workbook.styles[cell.style] {
         case nil: warnings.add(.unknownStyle, at: address)
-        case .number?: break
+        case .number?: if let code = code(number, in: cell) { return code }
         case let format?:
             guard let value = CellValue(days: number, format: format, countsFrom1904: countsFrom1904) else {
                 warnings.add(.dateOutOfRange, at: address)

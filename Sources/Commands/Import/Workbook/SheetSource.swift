@@ -7,7 +7,7 @@ final class SheetSource: ByteSource {
     /// The part of a sheet that is its table.
     struct Layout: Equatable {
         /// For each column of the sheet, its place in a line; nil if it is left out.
-        let places: [Int?]
+        var places: [Int?]
         let fieldCount: Int
         /// For each column, whether some of its dates have a time. All then get one, so that they are of one type.
         let hasTimes: [Bool]

@@ -65,19 +65,56 @@ struct WorkbookInput {
 
     private func file(_ bytes: InputBytes, _ workbook: Workbook) throws -> InputFile {
         let (sheet, notes) = try chooseSheet(of: workbook, path: bytes.path)
-        let text = try SheetText(spool: spool, options: job.options, limits: limits)
-        let reader = SheetReader(workbook, output: text)
-        try workbook.read(sheet.part, with: reader)
-        guard !text.columns.isEmpty else { throw ImportError.usage("\(bytes.path): the sheet \"\(sheet.name)\" is empty") }
+        func read(skipping rows: [Int]) throws -> (SheetText, SheetReader) {
+            let text = try SheetText(spool: spool, options: job.options, limits: limits)
+            let reader = SheetReader(workbook, output: text, skipping: Set(rows), keepsZeros: job.options.keepsZeros)
+            try workbook.read(sheet.part, with: reader)
+            guard !text.columns.isEmpty else { throw ImportError.usage("\(bytes.path): the sheet \"\(sheet.name)\" is empty") }
+            return (text, reader)
+        }
+        var (text, reader) = try read(skipping: [])
         try checkOptions(for: workbook, text, path: bytes.path)
         var (file, layout, firstRecord) = try findTable(in: text, bytes)
+        var totals = reader.totals
+        totals.finish(firstRecord: firstRecord)
+        // A row is known as a total only at its end, when its label has already counted for its column's type.
+        if job.options.skipsTotals, !totals.certain.isEmpty {
+            (text, reader) = try read(skipping: totals.certain)
+            (file, layout, firstRecord) = try findTable(in: text, bytes)
+        }
+        var warnings = totals.warnings(areSkipped: job.options.skipsTotals)
+        if let cell = reader.firstLostZero {
+            warnings.append(
+                "numbers such as that in \(cell) lose the leading zeros of their format; --keep-zeros reads them as text"
+            )
+        }
+        warnings += try dropRemarks(beside: &file, text, layout, bytes)
         var holdsDates = [Bool](repeating: false, count: layout.fieldCount)
         for case (let column, let place?) in zip(text.columns, layout.places) {
             holdsDates[place] = column.lastRowWithDate >= firstRecord && column.lastRowWithoutDate < firstRecord
         }
         let imported = ImportedSheet(chosenName: job.options.sheet == nil ? nil : sheet.name, holdsDates: holdsDates)
-        file.mark(as: imported, notes: notes + reader.warnings.notes)
+        file.mark(as: imported, notes: notes + reader.warnings.notes, warnings: warnings)
         return file
+    }
+
+    /// Empties the columns beyond the table, whose cells would make their rows too wide. Returns a warning if there are any.
+    private func dropRemarks(
+        beside file: inout InputFile,
+        _ text: SheetText,
+        _ layout: SheetSource.Layout,
+        _ bytes: InputBytes
+    ) throws(ImportError) -> [String] {
+        guard job.options.columns == nil, let count = file.dialect.cleanup?.fieldCount else { return [] }
+        let beyond = layout.places.indices.filter { layout.places[$0] ?? -1 >= count }
+        guard !beyond.isEmpty else { return [] }
+        var (layout, bytes) = (layout, bytes)
+        for column in beyond { layout.places[column] = nil }
+        // The offsets that release 0.6.0 saved for this file do not hold any more.
+        bytes.identity = bytes.identity?.inverted
+        file = try examine(text, layout, bytes)
+        let cells = beyond.map { CellAddress(row: text.columns[$0].lastRow, column: $0 + 1).description }
+        return ["cells beside the table are left out, such as \(FieldName.list(cells)); to import them, give their column a header"]
     }
 
     private func chooseSheet(of workbook: Workbook, path: String) throws -> (sheet: Workbook.Sheet, notes: [String]) {
@@ -170,6 +207,9 @@ extension ImportJob {
     func checkWorkbookOptions(against files: [InputFile]) throws(ImportError) {
         let count = files.count { $0.sheet != nil }
         if options.sheet != nil, count == 0 { throw .usage("--sheet is for .xlsx workbooks, but \(files[0].path) is none") }
+        if options.skipsTotals || options.keepsZeros, count == 0 {
+            throw .usage("--skip-totals and --keep-zeros are for .xlsx workbooks, but \(files[0].path) is none")
+        }
         let given: KeyValuePairs = [
             "--delimiter": options.delimiter != nil, "--quote": options.quote != nil, "--escape": options.escape != nil,
             "--encoding": options.encoding != nil,

@@ -14,9 +14,10 @@ import pytest
 from nodes import BINARY
 
 STYLES = (
-    '<styleSheet><numFmts><numFmt numFmtId="164" formatCode="dd.mm.yyyy hh:mm"/></numFmts>'
+    '<styleSheet><numFmts><numFmt numFmtId="164" formatCode="dd.mm.yyyy hh:mm"/>'
+    '<numFmt numFmtId="165" formatCode="00000"/></numFmts>'
     '<cellStyleXfs><xf numFmtId="14"/></cellStyleXfs>'
-    '<cellXfs><xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="164"/><xf numFmtId="46"/></cellXfs>'
+    '<cellXfs><xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="164"/><xf numFmtId="46"/><xf numFmtId="165"/></cellXfs>'
     '<dxfs><dxf><numFmt numFmtId="164" formatCode="0"/></dxf></dxfs></styleSheet>'
 )
 SHEET = "xl/worksheets/0.xml"
@@ -245,3 +246,47 @@ def test_a_bad_archive_is_refused_before_anything_is_written(load, db):
 def test_an_empty_column_keeps_its_place_without_a_header(load, db):
     load("--documents --no-header @.c book.xlsx", workbook([[1, None, 3]]))
     assert db.c.find_one()["field3"] == 3
+
+
+def formula(text, result):
+    return "", f"<f>{text}</f><v>{result}</v>"
+
+
+EAST, WEST = [["East", "a", 10], ["East", "b", 20]], [["West", "c", 30], ["West", "d", 40]]
+
+
+@pytest.mark.parametrize(
+    ("rows", "named"),
+    [
+        ([*EAST, ["Ost", None, formula("SUBTOTAL(9,C2:C3)", 30)], *WEST, [None, None, formula("SUM($C$5:$C$6)", 70)]], "rows 4, 7"),
+        ([*EAST, *WEST, ["Total", None, formula("SUM(C2:C5)", 100)], [], ["Source: the ledger"]], "row 6"),
+        ([*EAST, ["East Total", None, 30], *WEST, ["West Total", None, 70], ["Grand Total", None, 100]], "rows 4, 7, 8"),
+    ],
+    ids=["subtotals", "footnote", "pivot"],
+)
+def test_totals_are_named_and_can_be_left_out(load, db, rows, named):
+    said = load("-k @ --dry-run book.xlsx", workbook([["region", "item", "amount"], *rows]))
+    assert f"the totals in {named} are imported" in said and "--skip-totals" in said
+    assert f"{named} are left out" in load("-k @ --skip-totals book.xlsx")
+    assert sum(row.get("amount") or 0 for row in db.book.find()) == 100
+
+
+def test_records_that_resemble_totals_stay(load, db):
+    firms = [["Shell", "UK", 5], ["Total", "FR", 5], ["Total Wine", None, 7]]
+    rows = [[*firm, formula(f"SUM(C$2:C{number})", number)] for number, firm in enumerate(firms, 2)]
+    assert "possible totals in rows 3, 4" in load("-k @ --skip-totals book.xlsx", workbook([["firm", "seat", "n", "total"], *rows]))
+    assert db.book.count_documents({}) == 3
+
+
+def test_the_zeros_of_a_format_can_be_kept(load, db):
+    book = workbook([["id", "zip"], [1, ('s="4"', "<v>2035</v>")], [2, ('s="4"', "<v>90210</v>")]])
+    assert "B2 lose the leading zeros of their format; --keep-zeros" in load("-k @ --dry-run book.xlsx", book)
+    assert "warning" not in load("-k @ --keep-zeros book.xlsx")
+    assert stored(db.book) == [[1, "02035"], [2, "90210"]]
+
+
+def test_a_remark_beside_the_table_costs_no_row(load, db):
+    rows = [[number, "part"] for number in range(120)]
+    book = workbook([["id", "name"], [*rows[0], " "], *rows[1:-1], [*rows[-1], "check this"]])
+    assert "left out, such as C121" in load("-k @ book.xlsx", book)
+    assert stored(db.book) == rows
