@@ -186,6 +186,10 @@ final class CSVDocumentReader: DocumentReader {
             guard column.type == .string, column.chosen == nil, column.path != nil, let seen = sampled[column.name] else {
                 return nil
             }
+            if seen.inference.timeOfDay != nil {
+                return "\(column.name) is stored as text, in which 9:30 sorts after 14:00; only a table has times of day, with "
+                    + "--row-number row_number --type \(TableProposal.argument("\(column.name)=time"))"
+            }
             // A mixture has its own note.
             guard column.mixtureNote == nil, let type = FieldType(resembling: seen.inference.type) else {
                 return seen.spellingWarning

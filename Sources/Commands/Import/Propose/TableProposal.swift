@@ -115,9 +115,13 @@ struct TableProposal {
         }
     }
 
-    /// A sentence for each text column that an option would turn into dates or numbers.
+    /// A sentence for each text column that an option would turn into dates, times or numbers.
     var spellingWarnings: [String] {
-        columns.filter { $0.type == .text && !$0.isChosen }.compactMap { sample.columns[$0.field].spellingWarning }
+        columns.filter { $0.type == .text && !$0.isChosen }.compactMap { column in
+            let field = sample.columns[column.field]
+            let time = field.inference.timeOfDay.map { "--type \(Self.argument("\(column.name)=time")) reads \($0) as a time of day" }
+            return field.spellingWarning ?? (time ?? field.inference.sparseNumberAdvice).map { "\(field.name) is stored as text; \($0)" }
+        }
     }
 
     /// For JSON, whose users query by the exact names.

@@ -259,6 +259,18 @@ struct TypeInference {
 
     var hasCommaNumbers: Bool { has(.commaNumber) }
 
+    /// An example, if all values are times of day.
+    var timeOfDay: String? { seen == Form.other.bit && spelling.areTimes ? spelling.example : nil }
+
+    /// The options that would leave only numbers, if they are too rare for a `remark`.
+    var sparseNumberAdvice: String? {
+        guard seen & ~Self.decimalForms == Form.other.bit, seen != Form.other.bit, remark(option: { $0 }) == nil,
+            let texts = spelling.placeholders
+        else { return nil }
+        let options = texts.map { "--null " + TableProposal.argument(String(decoding: $0, as: UTF8.self)) }
+        return options.joined(separator: " ") + " reads its other values as numbers"
+    }
+
     var hasComposites: Bool { has(.composite) }
 
     private func has(_ form: Form) -> Bool { seen & form.bit != 0 }

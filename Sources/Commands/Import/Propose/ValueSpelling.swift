@@ -14,7 +14,11 @@ struct ValueSpelling {
         return all.compactMap { text in (try? DatePattern(text)).map { (text, $0) } }
     }()
 
-    private var example: String?
+    private(set) var example: String?
+    /// Whether every value so far is a time of day.
+    private(set) var areTimes: Bool = true
+    /// The distinct values, if they are few and short enough to stand for missing numbers.
+    private(set) var placeholders: [[UInt8]]? = []
     /// The patterns that read every value so far.
     private var patterns: [(text: String, pattern: DatePattern)] = ValueSpelling.datePatterns
     private var unit: FieldUnit?
@@ -28,6 +32,11 @@ struct ValueSpelling {
             example = field.quoted
             let sign = field.text().first { $0.isCurrencySymbol || $0 == "%" }
             unit = mayHaveUnit ? sign.map { FieldUnit(slot: 0, text: Array($0.utf8)) } : nil
+        }
+        if areTimes { areTimes = TimeParser.timeOfDay(field) != nil }
+        if let known = placeholders, !known.contains(where: { $0.elementsEqual(field.buffer) }) {
+            let isWord = field.count <= 12 && !field.buffer.contains { $0 &- 0x30 <= 9 }
+            placeholders = known.count < 3 && isWord ? known + [field.array] : nil
         }
         if !patterns.isEmpty { patterns.removeAll { if case .value = $0.pattern.match(field) { false } else { true } } }
         guard let number = unit?.number(in: field)?.digits else { return unit = nil }

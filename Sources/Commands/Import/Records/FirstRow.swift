@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
+
 /// Recognizes the plain cases of a CSV file that begins with a record instead of a header.
 struct FirstRow {
     let fields: [String]
@@ -16,12 +18,21 @@ struct FirstRow {
     var isRecord: Bool {
         // The index of a data frame has an empty name.
         guard !records.isEmpty, !fields[0].isEmpty else { return false }
+        if fields.indices.contains(where: isStamp) { return true }
         let numeric = fields.indices.filter { DialectDetector.isNumber(fields[$0]) }
         let words = fields.indices.filter { !fields[$0].isEmpty && !DialectDetector.isNumber(fields[$0]) }
         let recurring = words.count(where: recurs)
         guard !numeric.isEmpty else { return records.count > 2 && recurring > 1 && recurring * 3 > words.count * 2 }
         guard numeric.allSatisfy(holdsNumbers) else { return false }
         return recurring > 0 || !mayBeLabels(numeric)
+    }
+
+    /// Whether a field and most values below it are timestamps or UUIDs, as in a log.
+    private func isStamp(_ column: Int) -> Bool {
+        func matches(_ text: String) -> Bool {
+            Array(text.utf8).withView { !$0.isEmpty && (TimeParser.dateTime($0)?.time != nil || FieldParser.uuid($0) != nil) }
+        }
+        return matches(fields[column]) && records.count { matches($0[column]) } * 2 > records.count
     }
 
     /// A survey marks a ticked box with the name of its column, and leaves the others empty. That is no sign of a record.

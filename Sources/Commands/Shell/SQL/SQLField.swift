@@ -21,7 +21,9 @@ struct SQLField {
     var isFloatingPoint: Bool { type == .double || type == .float }
     var isExactNumber: Bool { [.tinyint, .smallint, .int, .bigint, .counter, .varint, .decimal].contains(type) }
     private var isText: Bool { type == .text || type == .ascii }
-    private var isOrdered: Bool { isExactNumber || isFloatingPoint || isText || [.boolean, .date, .timestamp].contains(type) }
+    private var isOrdered: Bool {
+        isExactNumber || isFloatingPoint || isText || [.boolean, .date, .time, .timestamp].contains(type)
+    }
 
     /// An expression whose values sort as in SQL, apart from null.
     func sortKey() throws -> Value {
@@ -115,10 +117,18 @@ struct SQLField {
             case .string(let text) where isText: .string(text)
             case .string(let text) where type == .uuid || type == .timeuuid: .binary(subtype: 4, try type.parse(text: text))
             case .string(let text) where type == .date || type == .timestamp: try date(text)
+            case .string(let text) where type == .time: try time(text)
             default: nil
             }
         guard let converted else { throw SQLSelect.Unsupported() }
         return converted
+    }
+
+    /// Documents have a time as text of a fixed width.
+    private func time(_ text: String) throws -> Value? {
+        guard let match = text.wholeMatch(of: #/(\d\d?):\d\d(:[\d.]+)?/#) else { return nil }
+        let whole = (match.1.count == 1 ? "0" : "") + text + (match.2 == nil ? ":00" : "")
+        return .string(try type.parse(text: whole).withView(type.display))
     }
 
     /// Takes only the forms that CQL and SQL read alike.

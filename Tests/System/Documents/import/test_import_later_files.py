@@ -186,6 +186,15 @@ def test_the_options_of_the_warnings_give_dates_and_numbers(load, db, copies):
     assert set(values(db.t, "price")) == {1209.5, -3}
 
 
+def test_the_options_of_the_warnings_give_times_and_sparse_numbers(load, db, table_tools):
+    said = load("t.csv", "id,leaves,paid\n1,9:30,-\n2,10:15,-\n3,14:00,9\n")
+    load(f"--replace {' '.join(re.findall(r'; (--.*?) reads', said))} t.csv")
+    assert values(db.t, "paid") == [9, None, None]
+    script = "SELECT id FROM t ORDER BY leaves; SELECT id FROM t WHERE leaves <= '9:30' OR leaves = '14:00:00' ORDER BY 1"
+    assert table_tools.shell("-k", db.name, "--sql", "--format", "csv", "-e", script).stdout.split() == ["id", *"123", "id", *"13"]
+    assert "--type at=time" in load("--replace t.csv", "at\n9:30\n9:30\n")
+
+
 def test_warnings_name_lost_years_and_changed_names(load, db, table_tools):
     (table_tools.folder / "births").mkdir()
     for year in 2020, 2021:
@@ -205,6 +214,7 @@ def test_warnings_name_lost_years_and_changed_names(load, db, table_tools):
         ("", "who,Tea,Milk,Beer\nA,Tea,,\nB,,Milk,Beer\nC,Tea,Milk,\n", "who", ["A", "B", "C"]),
         ("", "shop,11,12,1\nA,500,0.5,230\nB,511,1.5,200\n", "shop", ["A", "B"]),
         ("", "shop,202401\nA,5\nB,7\n", "shop", ["A", "B"]),
+        ("", "2024-01-01T10:00:00Z,ann\n2024-01-01T10:01:00Z,bob\n", "field2", ["ann", "bob"]),
         ("--header", "5,3\n5,3\n5,3\n", "5", [5, 5]),
         ("--no-header", "ann,,\nbob,cook,x\ncy,clerk,y\n", "field1", ["ann", "bob", "cy"]),
         ("--columns age,job,hours", "38, cook, 50\n" * 2, "hours", [50, 50]),
