@@ -58,7 +58,7 @@ final class DocumentImport {
         let (pipes, types) = try check(files, job, isResumed: isResumed)
         if job.options.appends, !isResumed, identity != nil, let writer, files.contains(where: { $0.header != nil }) {
             let stored = StoredFields(try await writer.examples())
-            for file in files { try stored.checkHeader(of: file, options: job.options) }
+            for file in files { try stored.checkHeader(of: file, options: job.options).map(job.output.warn) }
         }
         if job.options.batchesInFlight > 1, job.options.batchesInFlight != ImportOptions.defaultBatchesInFlight {
             job.output.line("warning: --in-flight is for tables; documents are written one batch at a time, to keep their order")

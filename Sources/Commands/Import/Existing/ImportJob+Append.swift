@@ -16,9 +16,9 @@ extension ImportJob {
             let number = state.arguments.firstMatch(of: #/;row-number=([^;]+)/#).flatMap { try? RowNumber(String($0.1)) }
             return try await load(numbered: files.map { (file) throws(ImportError) in try number.map(file.numbered) ?? file })
         }
-        try checkTypes(against: stored.table)
         var revision = try TableRevision(stored, files: files, job: self)
         try await revision.fitAddition()
+        try checkTypes(against: revision.table)
         // Fields without a column are refused before anything changes.
         let numbered = try revision.numberedFiles(from: 1)
         do { _ = try importedColumns(revision.table, numbered) } catch {
@@ -45,7 +45,7 @@ extension ImportJob {
     /// Asks before a key changes that a user may have chosen, and returns the table with the consent in its comment.
     private func allow(_ change: String, in stored: StoredTable) async throws(ImportError) -> StoredTable {
         let problem = "--append keeps all rows only if \(change). Programs may rely on that key"
-        let statement = "ALTER TABLE \(options.table.cql) WITH \(KeyOrigin.guessed.property(after: stored.comment) ?? "")"
+        let statement = stored.consentStatement
         guard !options.dryRun, output.confirm("\(problem). Change it, and widen columns where needed?") == true else {
             throw .usage("\(problem), so nothing was written. To allow the change: \(statement)")
         }
@@ -76,8 +76,9 @@ extension ImportJob {
     private func rebuild(_ revision: TableRevision) async throws(ImportError) {
         let stored = revision.stored
         let settings = try await stored.settings()
+        let formerKeys = stored.table.keyColumns.filter { !revision.table.key.columns.contains($0.name) }
         // A row that only one replica has must not be left behind.
-        let path = try await SnapshotFile.write(stored, at: .all, job: self)
+        let path = try await SnapshotFile.write(stored, at: .all, formerKeys: formerKeys, job: self)
         defer { try? environment.fileSystem.remove(path) }
         var copy = self
         copy.options = ImportOptions(table: options.table, files: [path])

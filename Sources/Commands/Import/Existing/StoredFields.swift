@@ -15,8 +15,10 @@ struct StoredFields {
     }
 
     /// Refuses a header that would put the records beside the stored fields, where no query looks for them.
-    func checkHeader(of file: InputFile, options: ImportOptions) throws(ImportError) {
-        guard let header = file.header, !file.isRejectFile, !file.isBlank, !types.isEmpty else { return }
+    ///
+    /// - Returns: a warning if a field may have been renamed.
+    func checkHeader(of file: InputFile, options: ImportOptions) throws(ImportError) -> String? {
+        guard let header = file.header, !file.isRejectFile, !file.isBlank, !types.isEmpty else { return nil }
         let format = try ValueFormat(options)
         var names: [(field: String, path: String)] = []
         for index in header.indices.dropFirst(file.addedFieldCount) {
@@ -39,6 +41,11 @@ struct StoredFields {
                     + "\(Self.headerAdvice(for: missing)). \(otherwise)"
             )
         }
+        let present = Set(names.map { String($0.path.prefix { $0 != "." }) } + header.prefix(file.addedFieldCount))
+        let absent = missing.filter { !present.contains($0) }
+        guard let added = new.first, let lost = absent.first else { return nil }
+        return "\(file.path) lacks \(FieldName.list(absent)) of \(options.table), and adds \(FieldName.list(new.map(\.path))); "
+            + "a renamed field needs an option such as --map \(TableProposal.argument("\(added.field)=\(lost)"))"
     }
 
     /// The option that gives a file without a header the stored names.

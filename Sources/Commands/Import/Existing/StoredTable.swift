@@ -45,6 +45,9 @@ struct StoredTable {
     /// CQL shows a collection as a table with this comment.
     var isCollection: Bool { comment == "document collection, read-only in CQL" }
 
+    /// The statement by which a user lets the import change the key.
+    var consentStatement: String { "ALTER TABLE \(table.name.cql) WITH \(KeyOrigin.guessed.property(after: comment) ?? "")" }
+
     /// False for a login that may only write.
     func isReadable() async -> Bool {
         do {

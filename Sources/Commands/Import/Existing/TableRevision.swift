@@ -67,8 +67,7 @@ struct TableRevision {
     mutating func fitReplacement() async throws(ImportError) {
         let options = job.options
         let survey = try surveyFiles()
-        let mapping = try FieldMapping(stored.table, renames: options.values.fieldColumns)
-        let chosen = Set(try options.values.chosenTypes().compactMap { mapping.column($0.column) })
+        let chosen = try chosenColumns()
         for (index, column) in columns.enumerated() {
             guard let new = proposed[column.name], new.type.frozen != column.type.frozen else { continue }
             if chosen.contains(index) || (column.type == .text && isConvertedByOption(new)) {
@@ -90,6 +89,13 @@ struct TableRevision {
         // With --key, later records are meant to win.
         guard !files.contains(where: \.isPipe), options.key == nil, !stored.table.hasCounters else { return }
         try fitKey(changes.isEmpty ? survey : surveyFiles())
+        guard stored.origin == .user, origin != .user, let change = changes.last else { return }
+        let problem = "--replace keeps all records only if \(change). Programs may rely on that key"
+        guard options.dryRun || job.output.confirm("\(problem). Change it?") != true else { return }
+        throw .usage(
+            "\(problem), so nothing was written. To keep it and let later records win, name the table and pass --key "
+                + "\(TableProposal.argument(stored.table.key.cql)). To allow the change: \(stored.consentStatement)"
+        )
     }
 
     private func isConvertedByOption(_ column: TableProposal.Column) -> Bool {
@@ -141,14 +147,24 @@ struct TableRevision {
             let type = Self.common(column.type, new.type)
             if column.type == .text, new.type != .text { warnings.append("\(column.name) stays text, like its stored values") }
             guard let value = misfits[column.name], type != column.type else { continue }
-            // A forgotten option must not turn the stored dates or numbers into text.
-            let field = sample.columns[new.field]
-            let comma = field.inference.hasCommaNumbers ? "--decimal , or --decimal . names its decimal separator" : nil
-            if type == .text, let advice = field.inference.spelling.advice(field: field.name) ?? comma {
-                throw .usage("the column \(column.name) is \(column.type.withArticle), which \(value) is not; \(advice)")
-            }
+            if type == .text { try checkChangeToText(of: column, to: new, for: value) }
             retype(index, to: type, because: "of \(value)")
         }
+    }
+
+    /// A stray word or a forgotten option must not turn the stored dates or numbers into text.
+    private func checkChangeToText(of column: ImportColumn, to new: TableProposal.Column, for value: String) throws(ImportError) {
+        let field = sample.columns[new.field]
+        if new.type == .text, try chosenColumns().contains(where: { columns[$0].name == column.name }) { return }
+        // A code such as 01234 shows that the stored integers are codes too.
+        if field.inference.areCodes, ValueConverter(column.type).isInteger { return }
+        func option(_ type: CQLType) -> String { "--type " + TableProposal.argument("\(column.name)=\(type)") }
+        let comma = field.inference.hasCommaNumbers ? "--decimal , or --decimal . names its decimal separator" : nil
+        let choices =
+            "--null TEXT reads such a value as null, \(option(column.type)) rejects its record, "
+            + "and \(option(.text)) turns all stored values into text"
+        let advice = field.inference.spelling.advice(field: field.name) ?? comma ?? choices
+        throw .usage("the column \(column.name) is \(column.type.withArticle), which \(value) is not; \(advice)")
     }
 
     /// A type that holds the values of both.
@@ -168,6 +184,12 @@ struct TableRevision {
         guard let name = addedNumber else { return files }
         let number = try RowNumber("\(name)=\(max(first, job.options.rowNumber?.value ?? 1))")
         return try files.map { (file) throws(ImportError) in try file.numbered(number) }
+    }
+
+    /// The indices of the columns that `--type` names.
+    private func chosenColumns() throws(ImportError) -> Set<Int> {
+        let mapping = try FieldMapping(table, renames: job.options.values.fieldColumns)
+        return Set(try job.options.values.chosenTypes().compactMap { mapping.column($0.column) })
     }
 
     private func surveyFiles() throws(ImportError) -> RecordSurvey {

@@ -257,6 +257,9 @@ struct TypeInference {
     /// Whether it has doubles such as 1.9 and 1.10. A program that pads numbers pads them all, so these are versions or codes.
     var hasNumericCodes: Bool { type == .double && (placesMin < paddedPlacesMax || hasBareExponent) }
 
+    /// Whether it has only integers and codes such as 01234, and some of those.
+    var areCodes: Bool { seen & ~(Form.int.bit | Form.bigint.bit | Form.wideInteger.bit) == Form.code.bit }
+
     var hasCommaNumbers: Bool { has(.commaNumber) }
 
     /// An example, if all values are times of day.

@@ -85,6 +85,43 @@ def test_append_numbers_the_rows_and_keeps_options_indexes_and_expiry(load, db, 
     assert db.list_collection_names() == ["t"] and not list(table_tools.folder.glob("*.jsonl"))
 
 
+@pytest.mark.parametrize("key", ["1", ""], ids=["longer key", "new key"])
+def test_a_copy_keeps_the_lifetimes_of_rows(load, table_tools, key):
+    load("t.csv", "id,offer\n1,a\n2,b\n")
+    table_tools.query("UPDATE t USING TTL 9000 SET offer = 'x' WHERE id IN (2, 3); INSERT INTO t (id) VALUES (4) USING TTL 9000")
+    load("--append t.csv", f"id,offer\n{key},c\n")
+    left = {row["id"]: row["left"] for row in table_tools.query("SELECT id, ttl() AS left FROM t")}
+    assert left[1] == left[2] == 0 and left[3] is None and left[4] > 8000
+    if not key:
+        assert {row["id"] for row in table_tools.query("SELECT id, ttl(id) AS left FROM t") if row["left"]} == {3, 4}
+
+
+@pytest.mark.parametrize(
+    ("option", "code", "expected"), [("--null N/A", 0, [5, None]), ("--type v=int", 1, [5]), ("--type v=text", 0, ["5", "N/A"])]
+)
+def test_stored_numbers_become_text_only_on_request(load, db, option, code, expected):
+    load("t.csv", "id,v,zip\n1,5,90210\n")
+    assert option.removesuffix("N/A") in load("--append t.csv", "id,v,zip\n2,N/A,01234\n", code=2)
+    load(f"--append {option} t.csv", code=code)
+    assert values(db.t, "v") == expected and "90210" in values(db.t, "zip")
+
+
+def test_replace_changes_a_chosen_key_only_when_allowed(load, db, table_tools):
+    load("--key store t.csv", MONDAY)
+    said = load("--replace t.csv", MONDAY + "C,2024-03-05,4\n", code=2)
+    load(f"--replace {re.search(r'pass (--key [^.]*)', said)[1]} @.t t.csv")
+    assert values(db.t, "sold") == [1, 2, 4]
+    table_tools.query(said.split("To allow the change: ")[1])
+    load("--replace t.csv")
+    assert values(db.t, "sold") == [1, 2, 3, 4]
+
+
+def test_a_renamed_field_gets_a_warning(load):
+    load("--documents t.csv", "at.town,amount\nOslo,5\n")
+    assert load("--append t.csv", "at.town,amount,tax\nOslo,5,1\n") == ""
+    assert "--map paid=amount" in load("--append t.csv", "at.town,paid,tax\nOslo,5,1\n")
+
+
 def test_append_changes_a_chosen_key_only_when_allowed(load, db, table_tools):
     load("--key store t.csv", MONDAY)
     table_tools.query(load("--append t.csv", TUESDAY, code=2).split("To allow the change: ")[1])
