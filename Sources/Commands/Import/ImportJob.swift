@@ -241,7 +241,7 @@ package struct ImportJob: Sendable {
             output.line(proposal.text)
             if !options.isAutomatic { proposal.changedTypes.forEach(output.warn) }
             var table = proposal.table
-            table.properties = KeyOrigin(options, table: table).property()
+            table.properties = TableExtensions().properties(with: KeyOrigin(options, table: table))
             return try await create(table)
         }
     }

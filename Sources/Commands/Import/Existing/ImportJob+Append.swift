@@ -94,8 +94,8 @@ extension ImportJob {
         copy.output.warn = output.warn
         _ = try await copy.swapInStaging(wasCollection: false) { (job) async throws(ImportError) in
             let table = try await job.create(revision.table(named: job.options.table, like: settings, options: settings.options))
-            if let comment = revision.origin.property(after: stored.comment) {
-                try await execute("ALTER TABLE \(table.name.cql) WITH \(comment)")
+            if let properties = stored.extensions.properties(with: revision.origin, comment: stored.comment) {
+                try await execute("ALTER TABLE \(table.name.cql) WITH \(properties)")
             }
             let summary = try await job.load(try await job.openFiles(), sample: nil, into: table)
             let unchanged = stored.table.columns.filter { old in

@@ -76,7 +76,7 @@ extension ImportJob {
             var table: ImportTable?
             if let kept, let settings {
                 let origin = options.key != nil && kept.origin == .guessed ? .user : kept.origin
-                let new = kept.table(named: job.options.table, like: settings, options: origin.property())
+                let new = kept.table(named: job.options.table, like: settings, options: TableExtensions().properties(with: origin))
                 job.show(new, sample: kept.sample)
                 table = try await job.create(new)
             }

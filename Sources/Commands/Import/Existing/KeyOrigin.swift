@@ -2,8 +2,8 @@
 
 internal import Model
 
-/// Who chose a table's key. The table's comment keeps it, so it reaches every node, backup and earlier release.
-enum KeyOrigin: Equatable {
+/// Who chose a table's key. People and release 0.6.0 find it in the table's comment, and a copy in `extensions` outlasts a new one.
+package enum KeyOrigin: Equatable {
     case user
     /// The key was merely unique in the first files.
     case guessed
@@ -14,7 +14,16 @@ enum KeyOrigin: Equatable {
     private static let guessedText: String = start + "guessed the key"
     private static let numberedText: String = start + "numbers the rows in "
 
-    init(comment: String) {
+    /// The entry of `extensions` that has the copy.
+    package static var noteName: String { TableExtensions.Note.key.rawValue }
+
+    /// The comment comes first, since release 0.6.0 updates only that.
+    package init(comment: String, note: String?) {
+        self.init(comment: comment)
+        if self == .user, let note { self = KeyOrigin(comment: note) }
+    }
+
+    private init(comment: String) {
         if let range = comment.firstRange(of: Self.numberedText) {
             self = .numbered(column: String(comment[range.upperBound...]))
         } else {
@@ -34,14 +43,15 @@ enum KeyOrigin: Equatable {
 
     var numberColumn: String? { if case .numbered(let column) = self { column } else { nil } }
 
+    var text: String? { self == .user ? nil : numberColumn.map { Self.numberedText + $0 } ?? Self.guessedText }
+
     /// The table option that records it, after the user's own part of an earlier comment; nil if there is nothing to record.
     func property(after comment: String = "") -> String? {
-        guard self != .user else { return nil }
+        guard let text else { return nil }
         let own = comment.replacing(Self.guessedText, with: "").split(
             separator: Self.numberedText,
             omittingEmptySubsequences: false
         )[0]
-        let text = String(own).trimmed + " " + (numberColumn.map { Self.numberedText + $0 } ?? Self.guessedText)
-        return "comment = " + CQLIdentifier.stringLiteral(text.trimmed)
+        return "comment = " + CQLIdentifier.stringLiteral((String(own).trimmed + " " + text).trimmed)
     }
 }

@@ -19,6 +19,7 @@ struct StoredTable {
 
     let table: ImportTable
     let comment: String
+    let extensions: TableExtensions
     let origin: KeyOrigin
     private let connection: DatabaseConnection
     private let job: ImportJob
@@ -29,14 +30,15 @@ struct StoredTable {
         guard let target = job.target as? any SchemaTarget, let table = try await job.attempting({ try await target.table(name) })
         else { return nil }
         let query =
-            "SELECT comment FROM system_schema.tables WHERE keyspace_name = \(CQLIdentifier.stringLiteral(name.keyspace)) "
+            "SELECT comment, extensions FROM system_schema.tables WHERE keyspace_name = \(CQLIdentifier.stringLiteral(name.keyspace)) "
             + "AND table_name = \(CQLIdentifier.stringLiteral(name.table))"
         let rows = try await job.attempting { try await target.connection.page(query, QueryParameters()).arrays }
         self.table = table
         self.job = job
         connection = target.connection
         comment = String(decoding: rows.first?[0] ?? [], as: UTF8.self)
-        let noted = KeyOrigin(comment: comment)
+        extensions = TableExtensions(map: rows.first?[1])
+        let noted = KeyOrigin(comment: comment, note: extensions[.key])
         // The column may have been renamed since.
         let isValid = noted.numberColumn.map { name in table.keyColumns.contains { $0.name == name } } ?? true
         origin = isValid ? noted : .guessed

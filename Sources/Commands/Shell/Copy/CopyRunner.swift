@@ -44,6 +44,7 @@ final class CopyRunner {
             let watch = shell.console.whenInterrupted { interruption.request() }
             defer { watch?.cancel() }
             if command.isImport {
+                await shell.statementWarnings.checkKey(of: all.table)
                 try await load(command, options, all, inline, interruption)
             } else {
                 try await save(command, options, all, interruption)

@@ -56,6 +56,7 @@ extension ShellSession {
             return use(database)
         }
         showTime(since: started)
+        await statementWarnings.check(statement)
         if kind == .schema { catalog.isStale = true }
         if isTraced { await showTrace(of: traceID) }
         return true
@@ -150,6 +151,7 @@ extension ShellSession {
         let first = try await firstPage(of: statement, options: options)
         show(warnings: first.warnings)
         if case .rows(let rows) = first.body { try await show(rows, of: statement, kind: .other, options: &options) }
+        await statementWarnings.check(statement)
     }
 
     /// Shows the first page of rows and fetches the others.

@@ -40,6 +40,7 @@ package final class ShellSession {
     /// Where results go instead of the console, and its name.
     var capture: (path: String, stream: OutputStream)?
     private(set) lazy var copier: CopyRunner = CopyRunner(self)
+    private(set) lazy var statementWarnings: StatementWarnings = StatementWarnings(self)
     /// Reads the next line of the script that is running; nil when the input is the console.
     private var nextScriptLine: (() throws(InputError) -> String?)?
     /// The files that are being read, outermost first.

@@ -71,6 +71,17 @@ def test_a_person_is_asked_first(tmp_path, first, second, allowed):
         assert tools.query("SELECT sum(sold) AS total FROM t") == [{"total": total}]
 
 
+def test_a_guessed_key_outlasts_a_comment_and_the_shell_warns_of_it(load, db, table_tools):
+    load("t.csv", MONDAY)
+    table_tools.query("ALTER TABLE t WITH comment = 'daily sales'")
+    assert "2 rows would be replaced" in load("--dry-run @.t t.csv", TUESDAY)
+    insert = "INSERT INTO t (store) VALUES ('A');"
+    for script in insert * 2, f"BEGIN BATCH {insert} APPLY BATCH", "COPY t FROM 't.csv' WITH HEADER = true":
+        assert table_tools.shell("-k", db.name, "-e", script).stderr.count("guessed the key (store)") == 1
+    load("--replace --key store t.csv")
+    assert table_tools.shell("-k", db.name, "-e", insert).stderr == ""
+
+
 def test_append_numbers_the_rows_and_keeps_options_indexes_and_expiry(load, db, table_tools):
     load("--ttl 90000 t.csv", MONDAY)
     table_tools.query("CREATE INDEX by_day ON t (day); ALTER TABLE t WITH gc_grace_seconds = 77")

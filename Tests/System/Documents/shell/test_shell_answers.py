@@ -195,6 +195,20 @@ def test_values_of_cql_that_differ_from_sql_have_a_warning(table_tools, db, node
         assert "collection_sum overflowed" in warning
 
 
+def test_bare_years_and_logarithms_of_integers_have_a_warning(tmp_path):
+    tools = Tools(tmp_path, "test")
+    load(tools, "t.csv", "id,day,at,n\n1,2015-05-01,2015-05-01 10:00,9000\n2,2022-05-01,2022-05-01 10:00,100\n")
+
+    def warnings(filters, select):
+        script = "".join(f"SELECT {what} FROM t WHERE {where};" for what in ("*", "count(*)") for where in filters)
+        return tools.shell("--sql", "-e", script + select).stderr
+
+    said = warnings(["day >= '2021'", "n > 1 AND at < 20210305", "at > '2021' ALLOW FILTERING"], "SELECT log10(n) FROM t")
+    assert said.count("such as '2021-01-01'") == 6 and "of an integer has dropped a fraction" in said
+    exact = "SELECT log10(n), log(cast(n AS double)) FROM t WHERE id = 2"
+    assert "Warning" not in warnings(["day > '2021-01-01' AND n < 2021", "day > '2021-01-01' LIMIT 2000"], exact)
+
+
 def test_a_table_with_the_columns_of_a_collection_stays_a_table(table_tools):
     script = "db.c.insertOne({}); CREATE TABLE t (id text PRIMARY KEY, doc text); INSERT INTO t (id, doc) VALUES ('a', 'b')"
     done = table_tools.shell("--sql", "--format", "csv", "-e", f"use {table_tools.database}; {script}; SELECT * FROM t")

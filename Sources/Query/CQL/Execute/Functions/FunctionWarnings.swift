@@ -13,6 +13,7 @@ struct FunctionWarnings: OptionSet {
     static let wrappedOperation: Self = Self(rawValue: 4)
     static let truncatedQuotient: Self = Self(rawValue: 8)
     static let roundedHalf: Self = Self(rawValue: 16)
+    static let truncatedFunction: Self = Self(rawValue: 32)
 
     var texts: [String] {
         guard !isEmpty else { return [] }
@@ -23,6 +24,7 @@ struct FunctionWarnings: OptionSet {
             (.wrappedOperation, remark + "integer arithmetic overflowed and wrapped around; use cast(… AS varint) on an operand"),
             (.truncatedQuotient, remark + "a division of integers has dropped a fraction; use cast(… AS double) on an operand"),
             (.roundedHalf, remark + "round has taken a negative half towards zero; use round(cast(… AS decimal))"),
+            (.truncatedFunction, remark + "log, log10 or exp of an integer has dropped a fraction; use cast(… AS double) inside"),
         ]
         return all.filter { contains($0.warning) }.map(\.text)
     }
@@ -44,7 +46,17 @@ struct FunctionWarnings: OptionSet {
         }
     }
 
-    mutating func checkRounding(of value: [UInt8], type: CQLType) {
-        if Arithmetic.floating(value, type)?.truncatingRemainder(dividingBy: 1) == -0.5 { insert(.roundedHalf) }
+    /// Checks a function of one number, whose result has that number's type.
+    mutating func check(_ function: GenericFunction, of value: [UInt8], type: CQLType) {
+        switch function {
+        case .rounding: if Arithmetic.floating(value, type)?.truncatingRemainder(dividingBy: 1) == -0.5 { insert(.roundedHalf) }
+        case .exponential, .logarithm, .decimalLogarithm:
+            guard !value.isEmpty, type != .float, type != .double, type != .decimal else { return }
+            // Only exp(0), log(1) and the log10 of a power of ten are whole.
+            var number = value.withView { Int64(twosComplement: $0) } ?? .max
+            while function == .decimalLogarithm, number > 1, number.isMultiple(of: 10) { number /= 10 }
+            if number != (function == .exponential ? 0 : 1) { insert(.truncatedFunction) }
+        default: break
+        }
     }
 }

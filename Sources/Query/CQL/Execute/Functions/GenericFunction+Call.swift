@@ -91,7 +91,7 @@ extension GenericFunction {
             guard let other = arguments[1] else { return nil }
             return ValueCoding.float(try similarity.of(value, other))
         case .negation, .absolute, .exponential, .logarithm, .decimalLogarithm, .rounding:
-            if self == .rounding { warnings.checkRounding(of: value, type: result) }
+            warnings.check(self, of: value, type: result)
             return try Arithmetic.apply(self, to: value, result)
         case .canonical: return value.withView(result.canonical)
         case .mapKeys, .mapValues:

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Model
+
+/// A table's option `extensions`, in which the import keeps its notes. docs/internals/formats/import-notes.md lists them.
+struct TableExtensions {
+    enum Note: String {
+        case key = "tholos.import.key"
+    }
+
+    private var entries: [String: [UInt8]] = [:]
+
+    /// - Parameter map: the value in `system_schema.tables`.
+    init(map: [UInt8]? = nil) {
+        map?.withView { view in
+            guard var reader = try? ElementReader(map: view) else { return }
+            while !reader.isAtEnd, let key = try? reader.next(), let value = try? reader.next() {
+                entries[String(cql: key)] = value.array
+            }
+        }
+        // It is shown there, but is an option of its own.
+        entries[PartitionRateLimit.optionName] = nil
+    }
+
+    subscript(note: Note) -> String? {
+        get { entries[note.rawValue].map { String(decoding: $0, as: UTF8.self) } }
+        set { entries[note.rawValue] = newValue.map { Array($0.utf8) } }
+    }
+
+    /// The option as CQL sets it, which replaces all entries.
+    var property: String {
+        let texts = entries.map { "\(CQLIdentifier.stringLiteral($0.key)): \($0.value.withView(CQLType.hex))" }
+        return "extensions = {\(texts.sorted().joined(separator: ", "))}"
+    }
+
+    /// The table options that record these entries and the key's origin; nil if there is nothing to record.
+    func properties(with origin: KeyOrigin, comment: String = "") -> String? {
+        var all = self
+        all[.key] = origin.text
+        guard !all.entries.isEmpty else { return nil }
+        return [origin.property(after: comment), all.property].compactMap { $0 }.joined(separator: " AND ")
+    }
+}
