@@ -17,6 +17,8 @@ package struct ImportJob: Sendable {
     package let interruption: Interruption
     /// The arguments that name the database and log in, for a command that the import suggests.
     var place: [String] = []
+    /// What a table or collection that it creates is to remember.
+    var notes: TableExtensions = TableExtensions()
 
     package init(
         options: ImportOptions,
@@ -71,6 +73,13 @@ package struct ImportJob: Sendable {
         let lock = isLocked ? try ImportLock(of: options.rejects, fileSystem: environment.fileSystem) : nil
         defer { lock?.release() }
         try await dropAbandonedStaging()
+        var (job, files) = (self, files)
+        try await job.followRecipe(&files)
+        for file in files { file.sheet?.warnings.forEach { output.warn("\(file.path): \($0)") } }
+        return try await job.write(files, sample: sample, keeping: kept)
+    }
+
+    private func write(_ files: [InputFile], sample: Sample?, keeping kept: TableRevision?) async throws(ImportError) -> Summary {
         if options.replaces, try await exists() { return try await replace(with: files, sample: sample, keeping: kept) }
         if options.appends, !options.isDocuments, let stored = try await StoredTable(self) { return try await append(files, to: stored) }
         return try await load(files, sample: sample)
@@ -103,7 +112,7 @@ package struct ImportJob: Sendable {
                     + "deleted in the source stay. For an exact copy, TRUNCATE the table first"
             )
         }
-        if let option = options.values.timeOption, options.detects, !columns.contains(where: { ValueConverter($0.type).hasTimes }) {
+        if let option = options.givenTimeOption, options.detects, !columns.contains(where: { ValueConverter($0.type).hasTimes }) {
             output.line("warning: \(option) has no effect, because no field goes into a timestamp, date or time column")
         }
         if let time = options.writes.timestamp, (1_000_000_000..<10_000_000_000_000).contains(time) {
@@ -241,7 +250,7 @@ package struct ImportJob: Sendable {
             output.line(proposal.text)
             if !options.isAutomatic { proposal.changedTypes.forEach(output.warn) }
             var table = proposal.table
-            table.properties = TableExtensions().properties(with: KeyOrigin(options, table: table))
+            table.properties = notes.properties(with: KeyOrigin(options, table: table))
             return try await create(table)
         }
     }

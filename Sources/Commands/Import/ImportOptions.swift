@@ -133,6 +133,10 @@ package struct ImportOptions: Equatable, Sendable {
     var fileNameField: String?
     /// For each field, the text that is dropped before or after its numbers.
     var units: [String: String] = [:]
+    /// Whether the stored recipe of the table or collection counts.
+    var usesRecipe: Bool = true
+    /// The options that come from that recipe.
+    var reusedSteps: [Recipe.Step] = []
 
     package init(table: TableName, files: [String]) {
         self.table = table

@@ -111,6 +111,11 @@ package struct ValueArguments: ParsableArguments {
     )
     package var timeZone: String?
 
+    @Flag(
+        help: "Ignore the options, such as --decimal, that the table or collection was first imported with. --append reuses them."
+    )
+    var noRecipe: Bool = false
+
     package init() {}
 
     /// Adds these arguments to `options`, in which all others are set.
@@ -125,5 +130,6 @@ package struct ValueArguments: ParsableArguments {
         options.values.dateFormats = dateFormats
         options.values.timeUnit = timeUnit
         options.values.timeZone = timeZone
+        options.usesRecipe = !noRecipe
     }
 }

@@ -37,7 +37,21 @@ struct CollectionWriter: Sendable {
         return DocumentCursor(reply).batch.first
     }
 
-    func create() async throws(ImportError) { _ = try await run(["create": .string(name.table)], allowing: .namespaceExists) }
+    func recipe() async throws(ImportError) -> String? { try await info()?["importRecipe"]?.asString }
+
+    func create(for job: ImportJob) async throws(ImportError) {
+        if let recipe = job.notes[.recipe] {
+            do {
+                _ = try await run(["create": .string(name.table), "importRecipe": .string(recipe)], allowing: .namespaceExists)
+                return
+            } catch {
+                // Nodes before 0.7.0 do not know the field.
+                guard error.description.contains("importRecipe") else { throw error }
+                job.output.warn("\(name) cannot keep the options of this import, so pass them again with later files")
+            }
+        }
+        _ = try await run(["create": .string(name.table)], allowing: .namespaceExists)
+    }
 
     func drop() async throws(ImportError) { _ = try await run(["drop": .string(name.table)], allowing: .namespaceNotFound) }
 

@@ -42,7 +42,7 @@ extension DocumentImport {
             if sharesTypes { (reader as? CSVDocumentReader)?.addTypes(to: &types) }
             if file.isPipe { pipes[index] = reader }
         }
-        if let option = values.timeOption, !hasDates {
+        if let option = options.givenTimeOption, !hasDates {
             throw .usage("\(option) has no effect, because no field is read as a date; name one with --type FIELD=date")
         }
         return (pipes, types)

@@ -70,7 +70,7 @@ final class DocumentImport {
             _ = try ImportLedger(job, files: files, identity: identity, from: start)
             try await recreate(writer, job)
         } else if isNew {
-            try await writer?.create()
+            try await writer?.create(for: job)
         }
         if isNew { identity = try await writer?.identity() }
         if !isResumed { start.lastTimestamp = job.environment.clock.microsecondsSinceEpoch() }
@@ -112,7 +112,7 @@ final class DocumentImport {
         if wasTimeSeries {
             job.output.warn("\(writer.name) is no longer a time series collection, and its documents do not expire; \(remedy)")
         }
-        try await writer.create()
+        try await writer.create(for: job)
         if wasOrdered, try await !writer.keepsInsertionOrder() {
             job.output.warn("\(writer.name) no longer keeps insertion order; \(remedy)")
         }

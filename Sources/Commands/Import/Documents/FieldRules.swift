@@ -30,6 +30,10 @@ final class FieldRules {
             unused[path] = "--type"
         }
         for path in unused.keys { parents.formUnion(path.indices.filter { path[$0] == "." }.map { String(path[..<$0]) }) }
+        // A later file need not have all fields of a recipe.
+        for step in job.options.reusedSteps {
+            if let field = step.field { unused[job.options.field(named: field)] = nil }
+        }
     }
 
     func takeWarnings(path: String) -> [String] { converters.values.flatMap { $0.takeWarnings(path: path) }.sorted() }

@@ -76,7 +76,7 @@ extension ImportJob {
             var table: ImportTable?
             if let kept, let settings {
                 let origin = options.key != nil && kept.origin == .guessed ? .user : kept.origin
-                let new = kept.table(named: job.options.table, like: settings, options: TableExtensions().properties(with: origin))
+                let new = kept.table(named: job.options.table, like: settings, options: notes.properties(with: origin))
                 job.show(new, sample: kept.sample)
                 table = try await job.create(new)
             }
@@ -217,5 +217,5 @@ extension ImportJob {
         try await attempting { try await target.execute(statement) }
     }
 
-    private func collection(_ name: TableName) -> CollectionWriter? { documents.map { CollectionWriter(endpoint: $0, name: name) } }
+    func collection(_ name: TableName) -> CollectionWriter? { documents.map { CollectionWriter(endpoint: $0, name: name) } }
 }

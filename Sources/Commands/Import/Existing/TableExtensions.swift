@@ -7,6 +7,7 @@ internal import Model
 struct TableExtensions {
     enum Note: String {
         case key = "tholos.import.key"
+        case recipe = "tholos.import.recipe"
     }
 
     private var entries: [String: [UInt8]] = [:]

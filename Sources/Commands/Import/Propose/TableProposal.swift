@@ -28,8 +28,9 @@ struct TableProposal {
     init(_ sample: Sample, options: ImportOptions) throws(ImportError) {
         name = options.table
         self.sample = sample
-        let renames = options.values.fieldColumns
         let all = Set(sample.columns.map(\.name))
+        // A later file need not have all fields of a recipe.
+        let renames = options.values.fieldColumns.filter { field, _ in all.contains(field) || !options.reusedSteps.contains { $0.field == field } }
         let fields = sample.columns.indices.filter { index in
             let field = sample.columns[index].name
             let timed = FieldMapping.cellTime(renames[field] ?? field)?.name

@@ -38,6 +38,8 @@ struct InputFile {
     private(set) var isBlank: Bool = false
     /// Whether release 0.3.0 would find other records at its offsets, although it gives the file the same identity.
     private var hasNewOffsets: Bool = false
+    /// The table whose columns helped to read it.
+    var table: ImportTable?
     /// Where the first record begins.
     private var start = (offset: 0, line: 1)
 
@@ -166,22 +168,27 @@ struct InputFile {
         return file
     }
 
-    /// Finds the fields of `--unit`. Call it before the folders' fields are added.
+    /// Finds the fields of `--unit`.
     mutating func setUnits(_ texts: [String: String]) throws(ImportError) {
         for (name, text) in texts.sorted(by: <) {
             guard let header, parquetFields == nil else { throw .usage("--unit is for CSV, which \(path) is not") }
-            let own = Array(header.dropFirst(rowNumber == nil ? 0 : 1))
-            guard let slot = own.firstIndex(of: name) ?? own.firstIndex(where: { FieldName.plain($0) == name }) else {
+            let own = Array(header.dropFirst(addedFieldCount))
+            guard let slot = unitSlot(of: name) else {
                 throw .usage("--unit names \"\(name)\", which is no field of \(path); its fields are " + FieldName.list(own))
             }
             units.append(FieldUnit(slot: slot, text: Array(text.utf8)))
         }
     }
 
-    mutating func mark(as sheet: ImportedSheet, notes: [String], warnings: [String]) {
+    /// The place among the file's own fields of the one that `--unit` names.
+    func unitSlot(of name: String) -> Int? {
+        let own = Array((header ?? []).dropFirst(addedFieldCount))
+        return own.firstIndex(of: name) ?? own.firstIndex { FieldName.plain($0) == FieldName.plain(name) ?? name }
+    }
+
+    mutating func mark(as sheet: ImportedSheet, notes: [String]) {
         self.sheet = sheet
         self.notes += notes
-        self.warnings += warnings
         // Every text of a sheet has quotes, so they must not keep `--null` from it.
         dialect.quotesAllFields = true
     }

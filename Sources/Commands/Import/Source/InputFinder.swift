@@ -54,7 +54,10 @@ struct InputFinder {
         }
         report(files, \.notes, to: say)
         report(files, \.warnings, to: job.output.warn)
-        for index in files.indices { try files[index].setUnits(job.options.units) }
+        for index in files.indices {
+            files[index].table = table
+            try files[index].setUnits(job.options.units)
+        }
         if job.options.detects { try addFolderFields(to: &files) }
         return files
     }

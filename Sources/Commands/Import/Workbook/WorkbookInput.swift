@@ -10,6 +10,8 @@ struct ImportedSheet {
     let chosenName: String?
     /// For each of its fields, whether all values are dates.
     let holdsDates: [Bool]
+    /// For standard error, once a recipe has had its say.
+    let warnings: [String]
 }
 
 /// Opens a sheet of a workbook as a CSV file, so that the same rules find its header and its types.
@@ -93,8 +95,12 @@ struct WorkbookInput {
         for case (let column, let place?) in zip(text.columns, layout.places) {
             holdsDates[place] = column.lastRowWithDate >= firstRecord && column.lastRowWithoutDate < firstRecord
         }
-        let imported = ImportedSheet(chosenName: job.options.sheet == nil ? nil : sheet.name, holdsDates: holdsDates)
-        file.mark(as: imported, notes: notes + reader.warnings.notes, warnings: warnings)
+        let imported = ImportedSheet(
+            chosenName: job.options.sheet == nil ? nil : sheet.name,
+            holdsDates: holdsDates,
+            warnings: warnings
+        )
+        file.mark(as: imported, notes: notes + reader.warnings.notes)
         return file
     }
 

@@ -273,6 +273,57 @@ def test_files_without_a_header(load, db, options, content, field, expected):
     assert values(db.t, field) == expected
 
 
+@pytest.mark.parametrize("kind", ["", "--documents --type tax=double"], ids=["table", "collection"])
+def test_append_follows_the_recipe(load, db, kind):
+    header = "id;Betrag;at;tax\n"
+    options = "--decimal , --null - --unit Betrag=€ --map Betrag=v --date-format '%d.%m.%Y %H:%M' --time-zone +01:00"
+    load(f"{kind} {options} t.csv", header + "1;7,5 €;01.02.2024 10:00;0,5\n")
+    # The repeated id makes a copy of the table.
+    assert "--decimal ','" in load("--append @.t t.csv", header + "1;1.250 €;03.02.2024 10:00;-\n")
+    row = db.t.find_one({"v": 1250})
+    assert (str(row["at"]), row.get("tax")) == ("2024-02-03 09:00:00", None)
+    for key, (option, text, expected) in enumerate(
+        [("", "1.250", 1250), ("--decimal .", "1.250", 1.25), ("--no-recipe", "1.250", 1.25), ("", "1.5", 1.5)], 2
+    ):
+        said = load(f"--append {option} t.csv", f"id;v\n{key};{text}\n")
+        assert db.t.find_one({"id": key})["v"] == expected
+        assert ("--decimal ',', which this import does not use" in said) == (text == "1.5")
+
+
+@pytest.mark.parametrize("kind", ["", "--documents"], ids=["table", "collection"])
+def test_other_imports_name_the_recipe_and_replace_starts_a_new_one(load, db, kind):
+    load(f"{kind} --decimal , t.csv", "id;v\n1;7,5\n")
+    for words in "@.t", "--replace --null none":
+        assert "--decimal ',', which this import does not use" in load(f"{kind} {words} t.csv", "id;v\n2;1.250\n")
+    assert "imported with --null none, which" in load("--append t.csv", "id;v\n3;none\n")
+    assert values(db.t, "v") == [1.25, None] and db.t.options() == {}
+
+
+@pytest.mark.parametrize("kind", ["", "--documents"], ids=["table", "collection"])
+def test_later_json_may_lack_a_field_of_the_recipe(load, db, kind):
+    load(f"{kind} --format json --map a=v --map b=w t.csv", '{"id": 1, "a": 1, "b": 1}')
+    load("--format json --append t.csv", '{"id": 2, "a": 2}')
+    assert values(db.t, "v") == [1, 2]
+
+
+@pytest.mark.parametrize("kind", ["", "--documents"], ids=["table", "collection"])
+def test_a_recipe_outlasts_a_backup(load, db, table_tools, node, tmp_path, kind):
+    load(f"{kind} --decimal , t.csv", "id;v\n1;7,5\n")
+    node.admin("backup", str(tmp_path / "saved"), db.name)
+    table_tools.shell("-e", f"DROP KEYSPACE {db.name}")
+    node.admin("restore", str(tmp_path / "saved"), db.name)
+    load("--append t.csv", "id;v\n2;1.250\n")
+    assert values(db.t, "v") == [1250, 7.5]
+
+
+@pytest.mark.parametrize(("version", "expected"), [(1, 1250), (2, "$1.250")])
+def test_a_stored_recipe_is_read_by_its_version(load, db, version, expected):
+    steps = '[{"option":"decimal","value":","},{"option":"unit","field":"price","value":"$"}]'
+    db.command("create", "t", importRecipe=f'{{"version":{version},"input":"csv","steps":{steps}}}')
+    assert ("cannot read the recipe" in load("--append t.csv", "id;price\n1;$1.250\n")) == (version == 2)
+    assert values(db.t, "price") == [expected]
+
+
 def random_lines(chance):
     """Sales whose first lines promise keys and types that the later ones break."""
     stores = chance.randint(3, 12)

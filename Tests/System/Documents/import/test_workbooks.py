@@ -283,6 +283,8 @@ def test_the_zeros_of_a_format_can_be_kept(load, db):
     assert "B2 lose the leading zeros of their format; --keep-zeros" in load("-k @ --dry-run book.xlsx", book)
     assert "warning" not in load("-k @ --keep-zeros book.xlsx")
     assert stored(db.book) == [[1, "02035"], [2, "90210"]]
+    assert "lose" not in load("-k @ --append book.xlsx", workbook([["id", "zip"], [3, ('s="4"', "<v>501</v>")]]))
+    assert stored(db.book)[2] == [3, "00501"]
 
 
 def test_a_remark_beside_the_table_costs_no_row(load, db):

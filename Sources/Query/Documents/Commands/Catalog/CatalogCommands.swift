@@ -94,6 +94,9 @@ enum CatalogCommands {
             } else if !isNameOnly {
                 var info: Document = ["readOnly": .bool(table.collection == nil), "uuid": .binary(subtype: 4, table.id.bytes)]
                 if table.keepsInsertionOrder { info = Document.joined(info, [InsertionOrder.optionName: true]) }
+                if let recipe = ImportRecipe.text(of: table) {
+                    info = Document.joined(info, [ImportRecipe.fieldName: .string(recipe)])
+                }
                 entry.append("info", .document(info))
                 let idIndex = IndexDefinition.id.listed(inCollection: CollectionTables.options(of: table))
                 if !table.isTimeSeries { entry.append("idIndex", .document(idIndex)) }
@@ -125,15 +128,15 @@ enum CatalogCommands {
         try await invocation.changeDefinition { [leftover] (schema) throws(DocumentError) in
             guard let table = Catalog.table(namespace, in: schema) else {
                 if options["viewOn"] != nil { try ViewGraph.check(defining: View(namespace, options: options), in: schema) }
-                return try catalog.creating(namespace, options: options, isOrdered: isOrdered, in: schema).edits
+                let (edits, table) = try catalog.creating(namespace, options: options, isOrdered: isOrdered, in: schema)
+                return edits.dropLast() + [.putTable(try ImportRecipe.adding(invocation.arguments, to: table))]
             }
             guard table.collection != nil else {
                 throw DocumentError(.namespaceExists, "\(namespace) already exists as a CQL table")
             }
             if table.id == leftover?.id, table.isLeftover {
-                return [
-                    .putTable(table.marking(definitions: nil).changing(collection: CollectionTables.definition(options: options)))
-                ]
+                let reused = table.marking(definitions: nil).changing(collection: CollectionTables.definition(options: options))
+                return [.putTable(try ImportRecipe.adding(invocation.arguments, to: reused))]
             }
             guard CollectionTables.options(of: table) == options, isOrdered != !table.keepsInsertionOrder else {
                 throw DocumentError(.namespaceExists, "\(namespace) already exists with other options")

@@ -15,7 +15,7 @@ enum CollectionOptions {
     ]
     static let createFields = sharedFields.union([
         "capped", "size", "max", "idIndex", "storageEngine", "indexOptionDefaults", "collation", "clusteredIndex",
-        "encryptedFields", "flags", InsertionOrder.optionName,
+        "encryptedFields", "flags", InsertionOrder.optionName, ImportRecipe.fieldName,
     ])
     static let changeFields = sharedFields.union(["index", "cappedSize", "cappedMax", "dryRun", "per_partition_rate_limit"])
 

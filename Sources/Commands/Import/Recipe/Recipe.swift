@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+
+/// The options that gave the values of a table or collection their meaning when an import created it.
+struct Recipe: Equatable {
+    /// In the order in which they are applied: a type names the field that a map gives.
+    enum Option: String, CaseIterable {
+        case decimal, null
+        case dateFormat = "date-format"
+        case timeUnit = "time-unit"
+        case timeZone = "time-zone"
+        case map, unit, type
+        case keepZeros = "keep-zeros"
+        case skipTotals = "skip-totals"
+    }
+
+    struct Step: Equatable {
+        let option: Option
+        var field: String?
+        var value: String?
+
+        /// As on a command line.
+        var text: String {
+            guard let value else { return "--\(option.rawValue)" }
+            return "--\(option.rawValue) "
+                + (value.isEmpty ? "''" : TableProposal.argument(field.map { "\($0)=\(value)" } ?? value))
+        }
+    }
+
+    private static let version: Int64 = 1
+
+    /// The kind of its files; see `kind(of:)`.
+    let input: String
+    let steps: [Step]
+
+    /// Nil if no such option is given.
+    init?(_ options: ImportOptions, files: [InputFile]) {
+        steps = Self.steps(of: options)
+        guard !steps.isEmpty, let file = files.first else { return nil }
+        input = Self.kind(of: file)
+    }
+
+    /// Nil if the text is damaged, or from a later release.
+    init?(json: String) {
+        guard let document = (try? ExtendedJSON.parse(json))?.asDocument, document["version"]?.asExactInt64 == Self.version,
+            let input = document["input"]?.asString, let list = document["steps"]?.asArray
+        else { return nil }
+        self.input = input
+        steps = list.compactMap { entry in
+            guard let step = entry.asDocument, let option = step["option"]?.asString.flatMap(Option.init) else { return nil }
+            return Step(option: option, field: step["field"]?.asString, value: step["value"]?.asString)
+        }
+        guard steps.count == list.count else { return nil }
+    }
+
+    var json: String {
+        let list = steps.map { step -> Value in
+            let fields: [(String, String?)] = [("option", step.option.rawValue), ("field", step.field), ("value", step.value)]
+            return .document(Document(fields.compactMap { name, text in text.map { (name, Value.string($0)) } }))
+        }
+        return ExtendedJSON.text(["version": .int64(Self.version), "input": .string(input), "steps": .array(list)])
+    }
+
+    /// A sheet counts as CSV, as its rejected records do.
+    static func kind(of file: InputFile) -> String { file.parquetFields != nil ? "parquet" : file.header != nil ? "csv" : "json" }
+
+    /// A table's types are not among them, since its columns keep those.
+    static func steps(of options: ImportOptions) -> [Step] {
+        let values = options.values
+        return Option.allCases.flatMap { option -> [Step] in
+            func plain(_ texts: [String?]) -> [Step] { texts.compactMap { $0 }.map { Step(option: option, value: $0) } }
+            func byField(_ texts: [String: String]) -> [Step] {
+                texts.sorted(by: <).map { Step(option: option, field: $0, value: $1) }
+            }
+            switch option {
+            case .decimal: return plain([values.decimal.map { String(Unicode.Scalar($0)) }])
+            case .null: return plain(options.nulls ?? [])
+            case .dateFormat: return plain(values.dateFormats)
+            case .timeUnit: return plain([values.timeUnit?.rawValue])
+            case .timeZone: return plain([values.timeZone])
+            case .map: return byField(values.fieldColumns)
+            case .unit: return byField(options.units)
+            case .type:
+                let types = options.fieldTypes.map { (values.fieldColumns[$0.name] ?? $0.name, $0.type.rawValue) }
+                return byField(Dictionary(types) { _, last in last })
+            case .keepZeros: return options.keepsZeros ? [Step(option: option)] : []
+            case .skipTotals: return options.skipsTotals ? [Step(option: option)] : []
+            }
+        }
+    }
+}
+
+extension ImportOptions {
+    mutating func reuse(_ step: Recipe.Step) {
+        let (field, value) = (step.field ?? "", step.value ?? "")
+        reusedSteps.append(step)
+        switch step.option {
+        case .decimal: values.decimal = value.utf8.first
+        case .null: nulls = (nulls ?? []) + [value]
+        case .dateFormat: values.dateFormats.append(value)
+        case .timeUnit: values.timeUnit = TimeUnit(rawValue: value)
+        case .timeZone: values.timeZone = value
+        case .map: values.fieldColumns[field] = value
+        case .unit: units[field] = value
+        case .type: if let type = FieldType(rawValue: value) { fieldTypes.append(ChosenType(name: field, type: type)) }
+        case .keepZeros: keepsZeros = true
+        case .skipTotals: skipsTotals = true
+        }
+    }
+
+    /// An option that only dates and times obey, unless it comes from a recipe: a later file need not have the dates.
+    var givenTimeOption: String? {
+        values.timeOption.flatMap { name in reusedSteps.contains { "--" + $0.option.rawValue == name } ? nil : name }
+    }
+}
