@@ -76,7 +76,9 @@ package struct ImportJob: Sendable {
         var (job, files) = (self, files)
         try await job.followRecipe(&files)
         for file in files { file.sheet?.warnings.forEach { output.warn("\(file.path): \($0)") } }
-        return try await job.write(files, sample: sample, keeping: kept)
+        return try await AppendLock.holding(for: job) { (job) async throws(ImportError) in
+            try await job.write(files, sample: sample, keeping: kept)
+        }
     }
 
     private func write(_ files: [InputFile], sample: Sample?, keeping kept: TableRevision?) async throws(ImportError) -> Summary {

@@ -59,7 +59,7 @@ extension ImportJob {
         .usage("--append checks all records before it writes, but \(pipe.path) can be read only once; save it to a file")
     }
 
-    private var savedState: ImportState? {
+    var savedState: ImportState? {
         guard !options.fresh, !options.dryRun else { return nil }
         let bytes = try? SmallFile(path: options.state, fileSystem: environment.fileSystem).read(limit: .max)
         return bytes.flatMap { ImportState(String(decoding: $0, as: UTF8.self)) }
@@ -67,6 +67,7 @@ extension ImportJob {
 
     /// The saved state keeps the first number among the options, for a resumed run.
     private func load(numbered files: [InputFile]) async throws(ImportError) -> Summary {
+        try await AppendLock.check(self)
         var job = self
         job.options.rowNumber = files[0].rowNumber
         return try await job.load(files, sample: nil)
@@ -105,6 +106,7 @@ extension ImportJob {
             guard try await stored.checksum(of: unchanged) == copied else {
                 throw .failure("\(options.table) differs from its copy; stop the programs that write to it, and try again")
             }
+            try await AppendLock.check(self)
             return summary
         }
         for statement in settings.indexStatements {

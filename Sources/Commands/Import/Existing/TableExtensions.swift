@@ -8,6 +8,7 @@ struct TableExtensions {
     enum Note: String {
         case key = "tholos.import.key"
         case recipe = "tholos.import.recipe"
+        case append = "tholos.import.append"
     }
 
     private var entries: [String: [UInt8]] = [:]

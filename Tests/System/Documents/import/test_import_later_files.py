@@ -8,13 +8,14 @@ import pty
 import random
 import re
 import shlex
+import signal
 import subprocess
 from collections import Counter
 
 import duckdb_cli
 import pytest
 from command_line import Tools
-from nodes import BINARY
+from nodes import BINARY, wait_for
 
 DUCKDB = pathlib.Path(duckdb_cli.__file__).with_name("duckdb")
 MONDAY = "store,day,sold\nA,2024-03-04,1\nB,2024-03-04,2\nC,2024-03-04,3\n"
@@ -146,6 +147,29 @@ def test_a_stopped_append_resumes(load, db, first):
     load("--append --max-rejects 0 --batch-rows 1 t.csv", "id,v\n1,1\n9,x,y\n2,2\n", code=3)
     load("--append t.csv", code=1)
     assert values(db.t, "v") == [0] * len(first.split()) + [1, 2]
+
+
+@pytest.mark.parametrize("ending", ["finished", "killed", "unlocked"])
+def test_one_of_two_overlapping_appends_fails(load, db, table_tools, node, ending):
+    load("--row-number id t.csv", "shop,sold\nsouth,1\n")
+    other = Tools(table_tools.folder / "north", db.name, node)
+    other.folder.mkdir()
+    (other.folder / "t.csv").write_text("shop,sold\n" + "north,1\n" * 40)
+    command = [BINARY, "import", "--host", f"127.0.0.1:{node.cql_port}", "--append", f"{db.name}.t", "t.csv"]
+    with subprocess.Popen([*command, "--rate", "10", "--batch-rows", "1"], cwd=other.folder) as slow:
+        wait_for(lambda: db.t.count_documents({}) > 1)
+        slow.send_signal(signal.SIGSTOP)
+        try:
+            unlock = load("--append t.csv", code=2).split("If it never will: ")[1]
+            if ending == "unlocked":
+                table_tools.query(unlock)
+        finally:
+            slow.send_signal(signal.SIGKILL if ending == "killed" else signal.SIGCONT)
+    assert slow.returncode == {"finished": 0, "killed": -9, "unlocked": 3}[ending]
+    if ending == "killed":
+        other.run(command)
+    load("--append t.csv")
+    assert Counter(values(db.t, "shop")) == {"north": 40, "south": 2}
 
 
 def test_append_to_a_collection_follows_its_types(load, db):
