@@ -55,7 +55,7 @@ enum CellValue {
         guard days.magnitude < 1e7 else { return nil }
         let day = Self.millisecondsPerDay
         let milliseconds = Int64((days * Double(day)).rounded())
-        let isTime = format == .time ? days < 1 : days >= 0 && days < 1 && !countsFrom1904
+        let isTime = format == .time ? days <= 1 : days >= 0 && days < 1 && !countsFrom1904
         guard format != .elapsed, !isTime else {
             self = .time(milliseconds: milliseconds)
             return

@@ -90,6 +90,11 @@ struct WorkbookInput {
                 "numbers such as that in \(cell) lose the leading zeros of their format; --keep-zeros reads them as text"
             )
         }
+        if job.options.units.values.contains("%") {
+            warnings.append(
+                "--unit reads the text 15% as 15, but a number cell that shows 15% is 0.15; give a column cells of one kind"
+            )
+        }
         warnings += try dropRemarks(beside: &file, text, layout, bytes)
         var holdsDates = [Bool](repeating: false, count: layout.fieldCount)
         for case (let column, let place?) in zip(text.columns, layout.places) {

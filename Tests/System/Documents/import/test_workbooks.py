@@ -17,7 +17,8 @@ STYLES = (
     '<styleSheet><numFmts><numFmt numFmtId="164" formatCode="dd.mm.yyyy hh:mm"/>'
     '<numFmt numFmtId="165" formatCode="00000"/></numFmts>'
     '<cellStyleXfs><xf numFmtId="14"/></cellStyleXfs>'
-    '<cellXfs><xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="164"/><xf numFmtId="46"/><xf numFmtId="165"/></cellXfs>'
+    '<cellXfs><xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="164"/><xf numFmtId="46"/><xf numFmtId="165"/>'
+    '<xf numFmtId="20"/></cellXfs>'
     '<dxfs><dxf><numFmt numFmtId="164" formatCode="0"/></dxf></dxfs></styleSheet>'
 )
 SHEET = "xl/worksheets/0.xml"
@@ -292,3 +293,9 @@ def test_a_remark_beside_the_table_costs_no_row(load, db):
     book = workbook([["id", "name"], [*rows[0], " "], *rows[1:-1], [*rows[-1], "check this"]])
     assert "left out, such as C121" in load("-k @ book.xlsx", book)
     assert stored(db.book) == rows
+
+
+def test_the_end_of_a_day_is_a_time_and_mixed_percentages_get_a_warning(load, db):
+    rows = [["id", "ends", "v"], [1, ('s="5"', "<v>0.5</v>"), "15%"], [2, ('s="5"', "<v>1</v>"), 0.12]]
+    assert "is 0.15" in load("--documents --unit v=% @.c book.xlsx", workbook(rows))
+    assert [row[1] for row in stored(db.c)] == ["12:00:00", "24:00:00"]
