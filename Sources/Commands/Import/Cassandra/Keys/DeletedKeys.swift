@@ -91,11 +91,14 @@ struct ListedKeys {
         seen = deleted.isEmpty ? nil : SeenValues()
     }
 
-    mutating func next(of table: ComparedTable) throws -> ComparedTable.RowKey? {
-        while let key = try nextOfAnyList(of: table) {
-            if seen?.insert(key) != false { return key }
+    /// Returns nil at the end.
+    @inline(never)  // The optimizer of Swift 6.3 crashes when it inlines this loop into an asynchronous caller.
+    mutating func nextBatch(of table: ComparedTable, atMost count: Int) throws -> [ComparedTable.RowKey]? {
+        var batch: [ComparedTable.RowKey] = []
+        while batch.count < count, let key = try nextOfAnyList(of: table) {
+            if seen?.insert(key) != false { batch.append(key) }
         }
-        return nil
+        return batch.isEmpty ? nil : batch
     }
 
     private mutating func nextOfAnyList(of table: ComparedTable) throws -> ComparedTable.RowKey? {

@@ -86,13 +86,7 @@ struct TableVerification {
         survey = listed.survey
         sourceKeys.searchesTable = false
         var keys = listed
-        var next = try keys.next(of: table)
-        while next != nil {
-            var batch: [ComparedTable.RowKey] = []
-            while batch.count < suspectCountMax, let key = next {
-                batch.append(key)
-                next = try keys.next(of: table)
-            }
+        while var batch = try keys.nextBatch(of: table, atMost: suspectCountMax) {
             try sourceKeys.note(batch)
             if table.spreadsDifferences { batch = try await comparePartitions(of: batch) }
             state.rowCount += batch.count
