@@ -44,6 +44,8 @@ package enum UnitPlan {
         }
     }
 
+    private typealias Segment = (range: TokenRange, size: Double, fileCount: Int)
+
     private static let unitCount: Int = 24
     private static let sizeMax: Int = 1 << 30
     /// About so many files share a token in a table with levels.
@@ -72,12 +74,13 @@ package enum UnitPlan {
     }
 
     private static func cut(_ share: Share, size: Int) -> [TransferUnit] {
-        let whole = share.files.compactMap { spanToKeepWhole($0, unitSize: size) }
+        let segments = segments(of: Array(share.files.joined()))
+        let whole = share.files.compactMap { spanToKeepWhole($0, among: segments, unitSize: size) }
         var units: [TransferUnit] = []
         var (start, filled): (Token, Double) = (.min, 0)
         // Set once the unit is full.
         var end: Token?
-        for segment in segments(of: Array(share.files.joined())) {
+        for segment in segments {
             var rest: TokenRange? = segment.range
             while let range = rest {
                 let bytes = segment.size * range.fraction / segment.range.fraction
@@ -101,18 +104,21 @@ package enum UnitPlan {
     }
 
     /// The tokens of a file that is about as large as a unit and dense enough to be the most of one.
-    private static func spanToKeepWhole(_ file: [Extent], unitSize: Int) -> TokenRange? {
+    private static func spanToKeepWhole(_ file: [Extent], among segments: [Segment], unitSize: Int) -> TokenRange? {
         guard let first = file.first, let last = file.last, case let size = file.reduce(0, { $0 + $1.size }),
             size >= unitSize / 2, size <= 2 * unitSize
         else { return nil }
-        return TokenRange(first.range.first, last.range.last)
+        let span = TokenRange(first.range.first, last.range.last)
+        // A flushed file may have that size too, but spans all tokens.
+        let total = segments.reduce(0) { $0 + (span.contains($1.range.first) ? $1.size : 0) }
+        return total <= 2 * Double(size) ? span : nil
     }
 
     /// Runs of tokens in which no extent begins or ends, in order, with the bytes of all files there.
-    private static func segments(of extents: [Extent]) -> [(range: TokenRange, size: Double, fileCount: Int)] {
+    private static func segments(of extents: [Extent]) -> [Segment] {
         var waiting = extents.sorted { $0.range.first > $1.range.first }
         var open: [Extent] = []
-        var segments: [(range: TokenRange, size: Double, fileCount: Int)] = []
+        var segments: [Segment] = []
         var first = Token.min
         while !open.isEmpty || !waiting.isEmpty {
             if open.isEmpty, let next = waiting.last { first = next.range.first }

@@ -99,13 +99,19 @@ import Testing
         #expect(covered.reduce([], TokenRange.union) == expected.reduce([], TokenRange.union))
         let total = shares.flatMap { $0.files.joined() }.reduce(0) { $0 + $1.size }
         #expect(abs(units.reduce(0) { $0 + $1.size } - total) <= total / 1000 + 100)
-        #expect(units.allSatisfy { $0.size <= total / 2 })
+        #expect(units.allSatisfy { $0.size <= total / 4 })
     }
 
     @Test(arguments: [(100 << 10, 1), (3 << 30, 40)]) func aYearOfWindowsIsCutIntoFewUnits(windowSize: Int, countMax: Int) {
         let files = (0..<365).map { _ in [UnitPlan.Extent(.all, size: windowSize)] }
         let units = UnitPlan.units(of: [UnitPlan.Share(ranges: [.all], files: files)], sizeMin: 4 << 20)
         #expect((1...countMax).contains(units.count))
+    }
+
+    @Test func aFlushedFileOfAUnitsSizeDoesNotMakeOneUnitOfAll() {
+        let files = [23 << 20, 1 << 20].map { [UnitPlan.Extent(.all, size: $0)] }
+        let units = UnitPlan.units(of: [UnitPlan.Share(ranges: [.all], files: files)], sizeMin: 1)
+        #expect(units.allSatisfy { $0.size <= 2 << 20 })
     }
 
     @Test func filesOfAUnitsSizeAreNotCut() {
