@@ -346,6 +346,8 @@ extension ShardStore {
             return LiveSSTable(number: sstable.number, reader: sstable.reader, live: live, of: tokenRanges)
         })
         table.changes.forget()
+        // Open cursors and a history that starts later must notice these rows, whose timestamps may be old.
+        noteWriteTime(of: table)
         publishIndexes(table)
         startCompaction(table)
     }

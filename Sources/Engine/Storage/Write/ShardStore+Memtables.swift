@@ -44,7 +44,7 @@ extension ShardStore {
         }
     }
 
-    private func noteWriteTime(of table: TableStore) {
+    func noteWriteTime(of table: TableStore) {
         if table.schema.collection != nil, !table.isInternal { table.lastWriteTime = environment.clock.monotonicNanoseconds() }
     }
 

@@ -13,6 +13,7 @@ import time
 import pytest
 from command_line import Tools
 from nodes import BINARY, Node, wait_for
+from pymongo.errors import OperationFailure
 from recovery import admin, intercepting, kill_after
 
 
@@ -69,6 +70,23 @@ def test_rows_are_sent_again_since_a_crash_may_have_lost_them(node, db, table_to
     kill_after(node, "restorerows", "restore", tmp_path / "b", "--replace")
     report = admin(node, "restore", tmp_path / "b", "--replace")
     assert "skipped" not in report and report["obstacles"] == {f"{db.name}.t": "the table has materialized views"}
+
+
+def test_loaded_files_count_as_a_write(small, tmp_path):
+    with small.connect() as client:
+        db = client.quiet
+        db.old.insert_one({"_id": 1})
+        db.new.insert_one({"_id": 2})
+        admin(small, "backup", tmp_path / "b", "quiet")
+        time.sleep(1.2)
+        before = db.command("find", "old")["operationTime"]
+        time.sleep(1.2)
+        admin(small, "restore", tmp_path / "b", "quiet.new", "--as", "quiet.old", "--merge")
+        # The history starts with this read, and must not claim to reach back before the restore.
+        with pytest.raises(OperationFailure) as refusal:
+            db.command("find", "old", readConcern={"level": "snapshot", "atClusterTime": before})
+        assert refusal.value.details["codeName"] == "SnapshotTooOld"
+        client.drop_database("quiet")
 
 
 def random_writes(generator):
