@@ -87,6 +87,16 @@ def test_a_join_shows_its_progress_and_keeps_its_files_and_a_repair_reads_what_i
     assert row_count(second) == 4000
 
 
+def test_a_paused_join_ends_when_its_table_is_dropped(sized):
+    first = sized.nodes[0]
+    sized.replicate("CREATE", east=2)
+    sized.load(100, 1000)
+    sized.node(disk_reserve="1024GiB").launch()
+    wait_for(lambda: any(stream["is_paused"] for stream in streams(first)), "the pause")
+    sized.cql("DROP TABLE r.t")
+    wait_for(lambda: not any(stream["is_paused"] for stream in streams(first)), "the end of the pause")
+
+
 def test_streams_repairs_and_hints_fill_a_long_link(sized):
     first = sized.nodes[0]
     west, link = sized.linked_node(data_center="west")

@@ -95,6 +95,9 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
 
     private var node: NodeContext { link.node }
 
+    /// Whether its table was dropped or truncated. It then ends without a file, so it needs no room.
+    var isTableGone: Bool { node.schema.table(storageID: table.storageID) == nil }
+
     var unrequestedCount: Int {
         session == nil && !isEnding ? unit.size : downloads.reduce(0) { $0 + ($1.isOver ? 0 : $1.pieces.unrequestedCount) }
     }
@@ -104,6 +107,7 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
             $0.store.awaitSSTables(of: table.storageID)
         } done: { [self] _ in
             link.executor.execute { [self] in
+                guard !isTableGone else { return fail("the table is gone") }
                 // Made since this was planned. Those that are made from now on wait for the SSTables (`ViewBuilder`).
                 guard !node.schema.hasViews(of: table) else { return fail("the table has gained materialized views") }
                 let request: StreamRequest =
@@ -271,7 +275,7 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
         isEnding = true
         if let session, session != 0 { link.tell(.end(session: session)) }
         if link.isCancelled() { outcome.failure = outcome.failure ?? "it was aborted" }
-        if node.schema.table(storageID: table.storageID) == nil { outcome.failure = outcome.failure ?? "the table is gone" }
+        if isTableGone { outcome.failure = outcome.failure ?? "the table is gone" }
         let (all, live) = (received, outcome.failure == nil ? received.compactMap { $0.live(without: lost) } : [])
         node.environment.background.execute { [self] in
             node.files.discard(all.filter { sstable in !live.contains { $0.number == sstable.number } })

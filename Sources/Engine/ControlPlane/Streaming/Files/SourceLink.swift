@@ -147,7 +147,7 @@ final class SourceLink: @unchecked Sendable {  // Owner: the first shard's execu
     private func hasRoom(for fetch: SSTableFetch) -> Bool {
         let needed = (active + [fetch]).reduce(0) { $0 + $1.unrequestedCount + $1.unrequestedCount / 8 }
         let room = room
-        guard needed > room, fetch.unrequestedCount > 0 else {
+        guard needed > room, fetch.unrequestedCount > 0, !fetch.isTableGone else {
             if exchange(&isPaused, with: false) { onPause(nil) }
             return true
         }
