@@ -38,6 +38,7 @@ final class RangeTransfer: Sendable {
         var damage: String?
         /// Whether it was waited in vain for a damaged file to be mended.
         var hasMetDamage: Bool = false
+        var pauses: PauseTime = PauseTime()
         /// When nothing was left to be done.
         var endedAt: UInt64?
         var done: (@Sendable (String?) -> Void)?
@@ -138,7 +139,8 @@ final class RangeTransfer: Sendable {
         return state.withLock { state in
             var progress = state.progress
             // It is asked for as long as others fetch.
-            progress.duration = Int((state.endedAt ?? now) - begunAt)
+            let end = state.endedAt ?? now
+            progress.duration = max(Int(end - begunAt) - Int(state.pauses.total(at: end)), 0)
             return progress
         }
     }
@@ -266,7 +268,14 @@ final class RangeTransfer: Sendable {
 extension RangeTransfer: FileCopy.Delegate {
     var isStopping: Bool { isCancelled || state.withLock { $0.failure != nil } }
 
-    func change(progress: (inout TransferProgress) -> Void) { state.withLock { progress(&$0.progress) } }
+    func change(progress: (inout TransferProgress) -> Void) {
+        let now = now
+        state.withLock { state in
+            progress(&state.progress)
+            let isPaused = state.progress.pause != nil
+            state.pauses.note(isPaused: isPaused, at: now)
+        }
+    }
 
     func release(_ ranges: [TokenRange], of job: FileCopy.Job, areCopied: Bool) {
         let subject = TransferRecord.Subject(table: job.table.storageID, keyspace: job.keyspace)

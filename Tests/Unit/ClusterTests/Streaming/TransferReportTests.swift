@@ -17,6 +17,15 @@ import Testing
         #expect([report.bytes, report.remainingBytes, report.bytesPerSecond, report.secondsLeft] == [1000, 3000, 100, 30])
     }
 
+    @Test func pausesAddUp() {
+        var pauses = PauseTime()
+        for (step, isPaused) in [false, true, true, false, true].enumerated() {
+            pauses.note(isPaused: isPaused, at: UInt64(step) * 10)
+        }
+        #expect(pauses.total(at: 45) == 25)
+        #expect(pauses.total(at: 39) == 20)
+    }
+
     @Test func otherNodesReadWhatIsGossiped() {
         var paused = quarterDone
         paused.pause = "the disk is full"

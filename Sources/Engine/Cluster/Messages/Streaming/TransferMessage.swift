@@ -20,7 +20,7 @@ package struct TransferProgress: Sendable, Hashable, CustomStringConvertible {
     package var comparedBytes = 0
     /// The reads that have succeeded.
     package var stretches = 0
-    /// Since it began, in nanoseconds.
+    /// Since it began, in nanoseconds, without its pauses.
     package var duration = 0
     /// The bytes of this node's rows that were compared by digests. Other nodes are not told.
     package var scanBytes: Int = 0
