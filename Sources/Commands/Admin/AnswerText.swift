@@ -30,8 +30,10 @@ enum AnswerText {
         }
         for stream in answer.streams ?? [] {
             let pace = "\(size(stream.bytesPerSecond))/s" + (stream.secondsLeft.map { ", about \(duration($0)) left" } ?? "")
-            text += "Streaming to \(stream.receiver) (\(stream.purpose)): \(size(stream.bytes)) of"
-            text += " \(size(stream.bytes + stream.remainingBytes)), \(stream.isPaused ? "paused until its disk has room" : pace)\n"
+            // No total is known while rows come or the sources are down.
+            let total = stream.remainingBytes > 0 ? "of \(size(stream.bytes + stream.remainingBytes))" : "so far"
+            text += "Streaming to \(stream.receiver) (\(stream.purpose)): \(size(stream.bytes))"
+            text += " \(total), \(stream.isPaused ? "paused until its disk has room" : pace)\n"
         }
         if let level = answer.featureLevel { text += level.summary + "\n" }
         return text + (answer.warnings ?? []).map { "Warning: \($0)\n" }.joined()

@@ -16,6 +16,14 @@ import Testing
         #expect(try String(contentsOf: file, encoding: .utf8) == text, "\(name)")
     }
 
+    @Test func aStreamWithoutAKnownRestDoesNotLookComplete() {
+        var stream = StreamFacts(purpose: "join", receiver: "127.0.0.2")
+        stream.bytes = 500
+        #expect(AnswerText.status(ClusterStatus(dataCenters: [], streams: [stream])).contains("500 bytes so far, "))
+        stream.remainingBytes = 100
+        #expect(AnswerText.status(ClusterStatus(dataCenters: [], streams: [stream])).contains("500 bytes of 600 bytes, "))
+    }
+
     private static let cluster: ClusterStatus = {
         var first = ClusterStatus.Node()
         first.address = "127.0.0.1"

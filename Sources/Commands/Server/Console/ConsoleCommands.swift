@@ -174,7 +174,7 @@ enum ConsoleCommands {
                 kind: report.purpose,
                 subject: "received by \(receiver.address)",
                 completed: report.bytes,
-                total: report.bytes + report.remainingBytes,
+                total: report.remainingBytes > 0 ? report.bytes + report.remainingBytes : 0,
                 unit: "bytes",
                 bytesPerSecond: report.bytesPerSecond,
                 secondsLeft: report.secondsLeft,
