@@ -58,18 +58,21 @@ struct BackupHistory {
     /// Returns the databases whose history has started since the last call, so that it does not cover their copies.
     mutating func catchUp(_ saved: [Model.UUID: TableSchema]) async throws -> Set<String> {
         tables.merge(saved) { $1 }
-        try await saveWrites()
+        let now = try await client.closedTime(of: keyspaces)
+        try await saveWrites(until: now)
         return exchange(&started, with: [])
     }
 
     /// Saves the latest writes if that is due. Call it after each page of a table.
     mutating func keepUp(copying table: TableSchema) async throws {
         tables[table.id] = table
-        if SystemClock().monotonicNanoseconds() >= due { try await saveWrites() }
+        guard SystemClock().monotonicNanoseconds() >= due else { return }
+        // A database may be unavailable while others are copied. A later call saves its writes, or `catchUp` fails.
+        guard let now = try? await client.closedTime(of: keyspaces) else { return postpone() }
+        try await saveWrites(until: now)
     }
 
-    private mutating func saveWrites() async throws {
-        let now = try await client.closedTime(of: keyspaces)
+    private mutating func saveWrites(until now: BackupTime) async throws {
         incomplete.formUnion(Set(last.databases).subtracting(now.databases))
         for database in now.databases where last.databases.contains(database) && !incomplete.contains(database) {
             let isWhole = try await client.readPages("backupchanges", (database, last.time, now.time)) { page in
@@ -82,7 +85,11 @@ struct BackupHistory {
         start = start ?? now
         started.formUnion(Set(now.databases).subtracting(last.databases))
         last = now
-        due = SystemClock().monotonicNanoseconds() + min((now.retentionNanoseconds ?? .max) / 8, Self.pauseMax)
+        postpone()
+    }
+
+    private mutating func postpone() {
+        due = SystemClock().monotonicNanoseconds() + min((last.retentionNanoseconds ?? .max) / 8, Self.pauseMax)
     }
 
     /// Returns false if the table is not saved yet.

@@ -37,6 +37,28 @@ def test_a_backup_that_outlasts_the_history_holds_whole_transactions(new_node, t
         assert contents(client.copy)["accounts"] == list(bank.accounts.find().sort("_id"))
 
 
+def test_a_backup_goes_on_if_the_history_is_unavailable_between_two_pages(node, db, tmp_path):
+    db.a.insert_one({"_id": 1})
+    node.admin("enablehistory", db.name)
+    requests = []
+
+    def always_due(answer):
+        return json.dumps(json.loads(answer) | {"retention_nanoseconds": 0}).encode()
+
+    # Two requests precede the first page.
+    def spoil_the_third(body):
+        requests.append(body)
+        if len(requests) != 3:
+            return body
+        db.a.insert_one({"_id": 2})
+        return b"{"
+
+    with intercepting(node, "backuptime", edit=always_due, edit_request=spoil_the_third) as port:
+        admin(None, "--port", port, "backup", tmp_path / "b", db.name)
+    admin(node, "restore", tmp_path / "b", f"{db.name}.a", "--as", f"{db.name}.copy")
+    assert sorted(db.copy.distinct("_id")) == [1, 2]
+
+
 def test_parallel_ranges_give_the_entries_of_one_scan(any_node, tmp_path):
     def as_of_an_older_node(answer):
         return json.dumps(json.loads(answer) | {"reads_ranges": None}).encode()
