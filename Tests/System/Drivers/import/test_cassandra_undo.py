@@ -265,6 +265,20 @@ def test_the_later_repair_of_a_table_is_undone_first(move):
     assert not move.rows("SELECT * FROM t")[1]
 
 
+@pytest.mark.parametrize(("kind", "added"), [("counter", 10), ("list<int>", [1, 2])])
+def test_no_undo_doubles_what_a_later_repair_has_brought_back(move, kind, added):
+    move.both(f"CREATE TABLE t (p int PRIMARY KEY, v {kind})")
+    for side in (move.target, move.source):
+        side.execute(f"UPDATE t SET v = v + {added} WHERE p = 1")
+        move.run(*AT_ONCE)
+    first, second = move.undo_files()
+    assert f"{second.name} first, or leave the table out" in move.undo(first, "--force", code=2)
+    move.assert_equal("SELECT * FROM t")
+    move.undo(second)
+    move.undo(first)
+    assert move.rows("SELECT * FROM t")[1] == [(1, added)]
+
+
 def test_an_undo_in_another_cluster_does_not_count_for_the_repaired_one(move):
     move.both("CREATE TABLE t (p int PRIMARY KEY, v int)", "CREATE TABLE u (p int PRIMARY KEY, n counter)")
     move.target.execute("UPDATE t SET v = 5 WHERE p = 1")

@@ -14,6 +14,11 @@ final class RepairUndo {
         let table: ComparedTable
         let schema: TableSchema
 
+        /// Restored increments and list elements combine with later ones, so those that a later repair has mended would double.
+        var addsToLaterWrites: Bool {
+            table.hasCounters || table.columns.contains { $0.column.hasElements && $0.column.type.isList }
+        }
+
         var place: UndoProgress.Place {
             let substitute = schema.storageID == section.table.storageID ? nil : schema.storageID.description
             return UndoProgress.Place(offset: section.range.lowerBound, substitute: substitute)
@@ -142,8 +147,11 @@ final class RepairUndo {
                 let place = UndoProgress.Place(offset: section.range.lowerBound, substitute: match.place.substitute)
                 if let state = undone?.state(at: place), state.position >= section.range.upperBound { continue }
                 let problem = "a later repair has changed \(section.table.name) too; undo \(other) first"
-                guard isForced || options.dryRun else { throw ImportError.usage("\(problem), or keep that repair with --force") }
-                migration.say("warning: \(problem), unless you keep that repair")
+                let advice = match.addsToLaterWrites ? "leave the table out with --exclude" : "keep that repair with --force"
+                guard (isForced && !match.addsToLaterWrites) || options.dryRun else {
+                    throw ImportError.usage("\(problem), or \(advice)")
+                }
+                migration.say("warning: \(problem), unless you \(advice)")
             }
         }
     }
