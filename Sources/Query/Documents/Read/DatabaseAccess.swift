@@ -44,6 +44,12 @@ struct DatabaseAccess: CollectionAccess {
         return try query.planner(with: collection.indexes.map(\.forPlanner), naturalOrder: collection.naturalOrder).order()
     }
 
+    func input(ofView name: String, filter: Filter) throws(DocumentError) -> (collection: String, filter: Filter)? {
+        guard case .view(let view)? = try source(name) else { return nil }
+        let expanded = try ViewQuery(Query(filter, context: context), on: view, invocation.operation)
+        return (collection: view.source.collection, filter: expanded.input.query.filter)
+    }
+
     func indexDefinitions(of name: String) throws(DocumentError) -> [IndexDefinition] {
         if case .collection(let collection)? = try source(name) { collection.indexes.map(\.definition) } else { [] }
     }

@@ -360,3 +360,17 @@ def test_a_join_gives_each_document_the_order_of_its_own_query(db, stages):
     join = {"from": "messages", "localField": "_id", "foreignField": "to", "pipeline": stages, "as": "all"}
     for user in db.users.aggregate([{"$lookup": join}]):
         assert user["all"] == list(db.messages.aggregate([{"$match": {"to": user["_id"]}}, *stages]))
+
+
+@pytest.mark.parametrize(("fields", "foreign"), [({"to": 1}, "to"), ({"readers": "$to"}, "readers")])
+def test_the_pages_of_a_join_with_a_view_fit_together(db, fields, foreign):
+    chance = random.Random(0)
+    db.users.insert_many({"_id": key} for key in range(12))
+    db.messages.create_index("to")
+    db.messages.insert_many({"_id": n, "to": chance.sample(range(12), 2)} for n in range(20))
+    db.create_collection("shown", viewOn="messages", pipeline=[{"$project": fields}])
+    join = {"from": "shown", "localField": "_id", "foreignField": foreign, "as": "one"}
+    stages = [{"$sort": {"_id": -1}}, {"$lookup": join}, {"$unwind": "$one"}]
+    pages = [db.users.aggregate([*stages, {"$skip": skip}, {"$limit": 2}]) for skip in range(0, 40, 2)]
+    expected = [{"_id": key, "one": one} for key in reversed(range(12)) for one in db.shown.find({foreign: key})]
+    assert [each for page in pages for each in page] == expected

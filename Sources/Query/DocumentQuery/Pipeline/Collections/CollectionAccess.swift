@@ -35,6 +35,9 @@ package protocol CollectionAccess: Sendable {
     /// The order in which `findFirst` gives the matches; nil if no key of a document tells its place.
     func order(in collection: String, filter: Filter, sort: SortOrder?) throws(DocumentError) -> ResultOrder?
 
+    /// What `find` reads from the source of a view; nil if the name is not that of a view.
+    func input(ofView name: String, filter: Filter) throws(DocumentError) -> (collection: String, filter: Filter)?
+
     /// The indexes that `findFirst` can use.
     func indexDefinitions(of collection: String) throws(DocumentError) -> [IndexDefinition]
 
@@ -73,6 +76,8 @@ extension CollectionAccess {
     ) async throws(DocumentError) -> any DocumentStream { try await find(in: collection, filter: filter) }
 
     package func order(in _: String, filter _: Filter, sort _: SortOrder?) throws(DocumentError) -> ResultOrder? { nil }
+
+    package func input(ofView _: String, filter _: Filter) throws(DocumentError) -> (collection: String, filter: Filter)? { nil }
 
     package func warn(_: String) {}
 

@@ -40,6 +40,8 @@ final class Lookup {
     private var keyCount: Int = Lookup.keyCountMax
     /// For how many further documents a query asks if only the first matches count; 0 once a key has had too many.
     private var trialCount: Int = 3
+    /// Nil until it matters.
+    private var isIndexedView: Bool?
     private var cache: [[UInt8]: Matches] = [:]
     private var cacheSize: Int = 0
     private let cacheLease: MemoryLease
@@ -134,7 +136,15 @@ final class Lookup {
             if table == nil { keyCount /= 16 } else { found = try await context.compute { try table?.documents(for: keys) } }
         }
         if let documents = found, documents.count > 1, takesFirst || table?.keepsOrder != true {
-            found = try await sorted(documents, asFoundBy: filter(), takesFirst ? pipeline.leading : Pipeline.Leading())
+            if isIndexedView == nil { isIndexedView = try await context.compute { try hasIndex(behindViewFor: join) } }
+            if isIndexedView == true {
+                // A view's documents may lack the fields of the index, so only a query of their own gives them its order.
+                found = nil
+                table = nil
+                keyCount = 0
+            } else {
+                found = try await sorted(documents, asFoundBy: filter(), takesFirst ? pipeline.leading : Pipeline.Leading())
+            }
         }
         let input: any DocumentStream =
             if let found { ArrayStream(found) } else { try await access.find(in: stage.collection ?? "", filter: filter()) }
@@ -182,6 +192,29 @@ final class Lookup {
                 && Collation.areSame(context.collator, index.collation)
                 && index.termParts.map(\.path).starts(with: wanted)
         }
+    }
+
+    /// Whether the other collection is a view, and the keys narrow the index of its source that decides the order.
+    private func hasIndex(behindViewFor join: LookupStage.Join) throws -> Bool {
+        var name = stage.collection ?? ""
+        var keyed = try Filter(JoinTable.condition(join.foreign, in: [.string("")], access), context: context)
+        var whole = try Filter(Document(), context: context)
+        while let input = try access.input(ofView: name, filter: keyed) {
+            whole = try access.input(ofView: name, filter: whole)?.filter ?? whole
+            name = input.collection
+            keyed = input.filter
+        }
+        guard name != stage.collection, let order = try access.order(in: name, filter: keyed, sort: nil),
+            case .scan(let scan) = order.ties
+        else { return false }
+        // The view may have renamed the field, and may have conditions of its own.
+        for part in scan.index.pattern.parts where !part.isWildcardPath {
+            let path = part.path.text
+            let count = keyed.paths.count(where: { $0 == path })
+            if count == 0 { return false }
+            if count > whole.paths.count(where: { $0 == path }) { return true }
+        }
+        return false
     }
 
     /// The keys for one query.
