@@ -78,6 +78,8 @@ package struct ImportOptions: Equatable, Sendable {
     package var maxRecords: Int?
     /// Whether a state file is kept, so that an interrupted import can be resumed.
     package var isResumable = true
+    /// Whether a large input may go to a node as sorted files.
+    package var loadsFiles: Bool = true
     package var values = ValueOptions()
     package var writes = WriteOptions()
     /// Texts that stand for no value; nil is `NA` and the empty text, both in columns that are not text.

@@ -7,6 +7,7 @@ internal import Environment
 ///
 /// It is owned by the one task that runs it. Parsing is synchronous in that task; batches are written
 /// by child tasks, at most `ImportOptions.batchesInFlight` at a time, which is the backpressure.
+/// The batches of a large input are collected in runs instead, of which one is loaded at a time.
 final class ImportRun {
     private let job: ImportJob
     private let files: [InputFile]
@@ -21,13 +22,18 @@ final class ImportRun {
     private var limiter: RateLimiter
     private let hasCounters: Bool
     private let repeats: StaticRepeats?
+    private let collector: RunCollector?
+    /// The number of the first batch in the collector's run. It holds the window back until the whole run is acknowledged.
+    private var runNumber: Int?
 
     private typealias Group = ThrowingTaskGroup<Written, any Error>
 
-    /// A batch that is acknowledged.
+    /// A batch or a run that is acknowledged.
     private struct Written: Sendable {
         let number: Int
-        let batch: RowBatch
+        var batch: RowBatch?
+        /// Why a part of a run was written as rows.
+        var obstacle: String?
     }
 
     init(
@@ -48,6 +54,7 @@ final class ImportRun {
         hasCounters = table.hasCounters
         repeats = StaticRepeats(columns)
         ledger = try ImportLedger(job, files: files, identity: table.identity, from: position)
+        collector = RunCollector(job, files: files, table: table, columns: columns, ledger: ledger)
         // Increments add up, and the output of COPY is that of cqlsh. A new automatic table has a proved key.
         if !hasCounters, !table.keyColumns.isEmpty, job.options.detects, !job.options.isAutomatic || job.options.replaces { ledger.repeatedKeys = RepeatedKeys() }
     }
@@ -83,12 +90,14 @@ final class ImportRun {
                 ledger.finishFile(files[index])
             }
         } catch {
+            try? await loadRun(&group)
             // What is being written is waited for, so that the state says as much as it can.
             while let result = await group.nextResult() {
                 if case .success(let written) = result { settle(written) }
             }
             throw error
         }
+        try await loadRun(&group)
         while let written = try await nextWritten(&group) { settle(written) }
         if let stop { throw stop }
     }
@@ -98,6 +107,8 @@ final class ImportRun {
         do {
             return try await group.next()
         } catch {
+            // The position cannot pass the failure, so a resumed import reads the collected rows again anyway.
+            _ = collector?.takeRun()
             while let result = await group.nextResult() {
                 if case .success(let written) = result { settle(written) }
             }
@@ -141,6 +152,16 @@ final class ImportRun {
             return
         }
         await stamp(batch)
+        if let collector {
+            let isCollected = try await collector.add(batch)
+            if isCollected {
+                let number = window.begin(endingAt: position)
+                if runNumber == nil { runNumber = number } else { window.acknowledge(number) }
+                freeBatches.append(batch)
+            }
+            if collector.isDue { try await loadRun(&group) }
+            if isCollected { return }
+        }
         let number = window.begin(endingAt: position)
         group.addTask {
             try await target.write(batch)
@@ -150,6 +171,14 @@ final class ImportRun {
             guard let written = try await nextWritten(&group) else { return }
             settle(written)
         }
+    }
+
+    /// Hands the collected run over, once all that came before it is acknowledged.
+    private func loadRun(_ group: inout Group) async throws {
+        guard let collector, let run = collector.takeRun(), let number = runNumber.take() else { return }
+        while let written = try await nextWritten(&group) { settle(written) }
+        try ledger.save(reached(isWriting: true))
+        group.addTask { [loader = collector.loader] in Written(number: number, obstacle: try await loader.load(run)) }
     }
 
     /// Writes a batch of one record, and rejects it if the database refuses its values. Only the database knows its limits.
@@ -184,7 +213,8 @@ final class ImportRun {
 
     private func settle(_ written: Written) {
         window.acknowledge(written.number)
-        freeBatches.append(written.batch)
+        if let batch = written.batch { freeBatches.append(batch) }
+        if let obstacle = written.obstacle { collector?.pause(because: obstacle) }
     }
 
     /// The position that a resumed run begins at.

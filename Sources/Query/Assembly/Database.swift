@@ -23,6 +23,7 @@ package final class Database: Sendable {
         package var admission: AdmissionSettings = AdmissionSettings()
         /// What CQL's system tables say about the node.
         package var system: (Node) throws -> SystemContext = { SystemContext(hostID: $0.hostID) }
+        package var fileLoader: (Node) -> (any FileLoader)? = { _ in nil }
         /// Called for each schema change that CQL makes through this node.
         package var onSchemaChange: @Sendable (SchemaNotice) -> Void = { _ in }
         /// Writes a line to the node's log.
@@ -66,6 +67,7 @@ package final class Database: Sendable {
             system: system,
             limits: settings.queryLimits,
             admission: admission,
+            fileLoader: settings.fileLoader(node),
             onSchemaChange: settings.onSchemaChange
         )
         documents = DocumentService(node: node, settings: settings.documents, admission: admission)

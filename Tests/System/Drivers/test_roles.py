@@ -125,6 +125,7 @@ def test_every_kind_is_refused_without_the_permission(user):
         refuse(user, statement)
         refuse(user, user.prepare(statement))
     refuse(user, user.prepare("BULK INSERT INTO k.t VALUES (?, ?)"), [b"", b""])
+    refuse(user, user.prepare("BULK LOAD INTO k.t VALUES (?, ?)"), [b"", b""])
     for statement in OPEN.values():
         user.execute(statement)
     assert rows(user, "LIST USERS") == [("nobody", False, "ALL")]

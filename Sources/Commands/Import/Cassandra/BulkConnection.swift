@@ -34,6 +34,13 @@ struct BulkConnection: Sendable {
         }
     }
 
+    init(to table: TableName, through target: RemoteImportTarget, environment: Environment) {
+        self.table = table
+        self.environment = environment
+        self.target = target
+        connection = target.connection
+    }
+
     var name: String { target.name }
 
     func close() async throws(ImportError) { try await target.close() }
@@ -91,12 +98,14 @@ struct BulkConnection: Sendable {
             throw .failure("\(error)")
         }
         return { (mutation) throws(ImportError) in
-            let parameters = QueryParameters(consistency: consistency, values: Self.values(mutation))
+            let parameters = QueryParameters(consistency: consistency, values: Self.values(mutation, routedBy: mutation))
             for attempt in 0... {
                 do throws(ClientError) {
                     return try await send(parameters)
                 } catch {
-                    guard attempt < 5, Self.isTransient(error) else { throw .failure("a write to \(table) failed: \(error)") }
+                    guard attempt < 5, Self.isTransient(error) else {
+                        throw .failure("a write to \(table) failed: \(error.advice(at: consistency))")
+                    }
                     await environment.background.pause(nanoseconds: 200_000_000 << attempt)
                 }
             }
@@ -113,8 +122,8 @@ struct BulkConnection: Sendable {
     /// The request goes to a replica of the first partition.
     ///
     /// Files are in token order, so the others mostly have the same replicas.
-    private static func values(_ mutation: [UInt8]) -> BoundValues {
-        var builder = BoundValuesBuilder(capacity: mutation.count + 256)
+    static func values(_ payload: [UInt8]?, routedBy mutation: [UInt8]) -> BoundValues {
+        var builder = BoundValuesBuilder(capacity: (payload?.count ?? 0) + 256)
         builder.append { writer in
             mutation.withView { view in
                 var entries = MutationReader(view)
@@ -123,7 +132,7 @@ struct BulkConnection: Sendable {
                 _ = try? Key.readPartitionKey(from: &key, into: &writer)
             }
         }
-        builder.append(mutation)
+        builder.append(payload)
         return builder.finish()
     }
 }

@@ -119,9 +119,7 @@ final class RemoteRowWriter: Sendable {
             }
             return await tasks.reduce(nil) { $0 ?? $1 }
         }
-        guard let failure else { return }
-        guard case .unavailable? = failure.serverError?.kind else { throw ImportError.failure("\(failure)") }
-        throw ImportError.failure("\(failure); bring the replicas back, or pass a lower --consistency than \(consistency)")
+        if let failure { throw ImportError.failure(failure.advice(at: consistency)) }
     }
 
     /// The batch's records in groups of one owner each; for a transactional table in lanes, which keep a partition's records together.
@@ -202,5 +200,13 @@ final class RemoteRowWriter: Sendable {
                 await timer.pause(nanoseconds: delay)
             }
         }
+    }
+}
+
+extension ClientError {
+    /// The failure of a write, with its cure if it lacked replicas.
+    func advice(at consistency: Consistency) -> String {
+        guard case .unavailable? = serverError?.kind else { return description }
+        return "\(self); bring the replicas back, or pass a lower --consistency than \(consistency)"
     }
 }

@@ -84,6 +84,12 @@ final class ImportLedger {
         job.output.line(text)
     }
 
+    /// Writes a line to where the progress goes, so that it is not part of the result.
+    func remark(_ text: String) {
+        progress.clear()
+        job.output.progress(TerminalText.escaped(text) + "\n")
+    }
+
     // MARK: Rejects
 
     /// Keeps the types of a CSV file's columns with its rejected documents.

@@ -146,6 +146,8 @@ final class CopyRunner {
             line: { [spooled] line in lines.withLock { $0.append(spooled.reduce(line) { $0.replacing($1.key, with: $1.value) }) } },
             progress: { if showsProgress { _ = StandardOutput.write(Array($0.utf8), to: STDERR_FILENO) } }
         )
+        // As in cqlsh, the options of COPY decide the size and number of its requests.
+        options.loadsFiles = false
         let target = try await shell.backend.importTarget()
         let job = ImportJob(options: options, environment: environment, target: target, output: output, interruption: interruption)
         let outcome: Result<ImportJob.Summary, ImportError>

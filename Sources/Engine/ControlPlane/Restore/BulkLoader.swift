@@ -38,20 +38,26 @@ package struct BulkLoader: Sendable {
 
     /// Loads `count` mutations that have `size` bytes together. No file is made if one of them is malformed.
     package func load(count: Int, size: Int, _ mutations: @escaping Mutations) async throws -> Outcome {
-        let reason: String
-        do {
-            try await loadFiles(count: count, size: size, mutations)
-            return .files
-        } catch let error as MalformedBytes {
-            throw RestoreError("the rows of \(translation.source.qualifiedName) are invalid: \(error)")
-        } catch let error as StorageError {
-            reason = "\(error)"
-        } catch let obstacle as Obstacle {
-            reason = obstacle.reason
-        }
+        guard let reason = try await loadAsFiles(count: count, size: size, mutations) else { return .files }
         var rows = RowLoader(translation, on: node)
         for index in 0..<count { try await rows.load(mutations(index)) }
         return .rows(reason: reason, needsRepair: rows.needsRepair)
+    }
+
+    /// The same for a caller that writes the rows itself.
+    ///
+    /// - Returns: nil, or why some replicas may lack the entries.
+    package func loadAsFiles(count: Int, size: Int, _ mutations: @escaping Mutations) async throws -> String? {
+        do {
+            try await loadFiles(count: count, size: size, mutations)
+            return nil
+        } catch let error as MalformedBytes {
+            throw RestoreError("the rows of \(translation.source.qualifiedName) are invalid: \(error)")
+        } catch let error as StorageError {
+            return "\(error)"
+        } catch let obstacle as Obstacle {
+            return obstacle.reason
+        }
     }
 
     private func loadFiles(count: Int, size: Int, _ mutations: @escaping Mutations) async throws {

@@ -130,6 +130,10 @@ extension StatementMemory {
     ) throws(CQLError) -> QueryProcessor.Completion {
         let size: Int = statements.reduce(0) { $0 + $1.1.byteCount }
         guard size >= Self.countedMin else { return completion }
+        // A unit goes to no commit log, and its loader reserves the memory for sorting it.
+        if case .other(.bulk(let bulk)) = statements[0].0.plan, bulk.action == .load {
+            return try holding(2 * size, for: .documents, completion)
+        }
         let elements: Int = statements.reduce(0) { $0 + Footprint.ofElements(in: $1.1, for: $1.0) }
         // The cap lets any write of a valid size run, and leaves room for its mutations.
         let copies: Int = min(5 * size, budget.limit(of: .documents) / 4 * 3)

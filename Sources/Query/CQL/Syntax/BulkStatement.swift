@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The statements that `tholos import --format cassandra` sends.
+/// The statements that `tholos import` sends for Cassandra's SSTables, and for a large input.
 ///
 /// They write rows in the storage format, because INSERT cannot express expiry times, deletion times, list positions or
 /// counter shards. They are internal to Tholos and may change between releases.
@@ -10,6 +10,11 @@ package struct BulkStatement: Sendable {
         case describe
         /// `BULK INSERT INTO table VALUES (?, ?)` takes a serialized partition key, for routing, and a mutation.
         case insert
+        /// `BULK LOAD INTO table VALUES (?, ?)` takes a `RestoreUnit` instead, and gives it to all its replicas as files.
+        ///
+        /// Its one row has why that failed or null, the size that a unit should have, and the node's time in seconds since 1970.
+        /// A null unit only asks for that row.
+        case load
     }
 
     package let action: Action
@@ -19,10 +24,11 @@ package struct BulkStatement: Sendable {
 extension Parser {
     /// Returns nil unless the next word is BULK, which is no keyword.
     mutating func bulkStatement() throws(SyntaxError) -> BulkStatement? {
-        guard token.end - token.start == 4, rawText.lowercased() == "bulk" else { return nil }
+        guard isAt(word: "bulk") else { return nil }
         try advance()
         if try accept(.describe) { return BulkStatement(action: .describe, table: try tableName()) }
-        try expect(.insert)
+        let action: BulkStatement.Action = isAt(word: "load") ? .load : .insert
+        if action == .load { try advance() } else { try expect(.insert) }
         try expect(.into)
         let table = try tableName()
         try expect(.values)
@@ -31,6 +37,8 @@ extension Parser {
         try expect(.comma, ",")
         _ = try marker()
         try expect(.rightParenthesis, ")")
-        return BulkStatement(action: .insert, table: table)
+        return BulkStatement(action: action, table: table)
     }
+
+    private func isAt(word: String) -> Bool { token.end - token.start == word.utf8.count && rawText.lowercased() == word }
 }

@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import AdminProtocol
+internal import Bytes
+internal import CQL
+internal import CQLProtocol
+internal import Client
+internal import Environment
+internal import Model
+internal import ToolSupport
+
+/// Sends sorted runs to a cluster in units, which its nodes turn into files (`BULK LOAD`).
+///
+/// If a unit fails, it and the rest of its run are written as rows. They are the same entries, so a replica that has the files too
+/// stores nothing twice, not even the elements of a list.
+struct RunLoader: Sendable {
+    /// Why rows are written instead.
+    struct Obstacle: Error, CustomStringConvertible {
+        let description: String
+    }
+
+    /// What a node that takes files has answered.
+    struct Terms: Sendable {
+        let unitSize: Int
+        /// By how many seconds its clock is ahead. Rows must expire by its time.
+        let clockOffset: Int64
+    }
+
+    private let client: ClusterClient
+    private let connection: BulkConnection
+    private let consistency: Consistency
+    private let concurrency: Int
+    private let environment: Environment
+
+    init(into table: TableName, through target: RemoteImportTarget, _ job: ImportJob) {
+        client = target.client
+        connection = BulkConnection(to: table, through: target, environment: job.environment)
+        consistency = job.options.writes.consistency
+        concurrency = min(BulkStatement.loadConcurrency, job.options.batchesInFlight)
+        environment = job.environment
+    }
+
+    /// An empty run for the table as it is now.
+    ///
+    /// - Throws: why the table takes no files.
+    func makeRun(of columns: [ImportColumn], capacity: Int) async throws -> SortedRun {
+        let terms = try await send(nil)
+        let table = try await connection.schema()
+        let keyCount = columns.count { $0.role.isKey }
+        let key = Set((table.partitionKey + table.clustering).map(\.name))
+        let fits = columns.allSatisfy { column in
+            table.column(column.name)?.type.description == column.type.description && key.contains(column.name) == column.role.isKey
+        }
+        guard fits, key.count == keyCount else { throw Obstacle(description: "the table's columns have changed") }
+        return SortedRun(RowMutationPlan(table, columns: columns, shards: ShardMap(count: 1)), terms: terms, capacity: capacity)
+    }
+
+    /// Returns when all entries are acknowledged.
+    ///
+    /// - Returns: nil, or why some were written as rows.
+    func load(_ run: SortedRun) async throws -> String? {
+        let obstacle = try await withThrowingTaskGroup(of: String?.self, returning: String?.self) { group in
+            var obstacle: String?
+            var sentCount = 0
+            while let unit = try nextUnit(of: run) {
+                if sentCount >= concurrency, let outcome = try await group.next() { obstacle = obstacle ?? outcome }
+                group.addTask { [obstacle] in try await load(unit, despite: obstacle) }
+                sentCount += 1
+            }
+            while let outcome = try await group.next() { obstacle = obstacle ?? outcome }
+            return obstacle
+        }
+        // Each row takes a microsecond, so a fast import could stamp rows in the future, and they would win over later writes.
+        if let times = run.timestamps {
+            let lead = times.upperBound - max(environment.clock.microsecondsSinceEpoch(), times.lowerBound)
+            if lead > 0 { await environment.background.pause(nanoseconds: UInt64(lead) * 1000) }
+        }
+        return obstacle
+    }
+
+    private func nextUnit(of run: SortedRun) throws -> RestoreUnit? {
+        var unit = RestoreUnit()
+        while let block = try run.nextBlock() {
+            unit.append(RestoreUnit.compress(block))
+            let isFull = unit.storedSize + BulkStatement.blockSizeMax > RestoreUnit.storedSizeMax
+            if isFull || unit.size >= run.terms.unitSize || unit.blocks.count == RestoreUnit.blocksMax { break }
+        }
+        return unit.blocks.isEmpty ? nil : unit
+    }
+
+    private func load(_ unit: RestoreUnit, despite known: String?) async throws -> String? {
+        var obstacle = known
+        if obstacle == nil {
+            do {
+                _ = try await send(unit)
+                return nil
+            } catch {
+                obstacle = "\(error)"
+            }
+        }
+        let insert = try await connection.prepareInsert(at: consistency)
+        for block in unit.blocks {
+            guard let mutation = block.mutation() else { invariantFailure("a block of our own cannot be decompressed") }
+            try await insert(mutation)
+        }
+        return obstacle
+    }
+
+    /// Returns only if the unit is loaded, or without one, if units can be.
+    private func send(_ unit: RestoreUnit?) async throws -> Terms {
+        let values = BulkConnection.values(unit?.encoded, routedBy: unit?.blocks.first?.mutation() ?? [])
+        let message: ResponseMessage
+        do throws(ClientError) {
+            let statement = try await client.prepare("BULK LOAD INTO \(connection.table.cql) VALUES (?, ?)")
+            // After a timeout, another node would only wait for the same replica.
+            message = try await client.execute(statement, QueryParameters(consistency: .all, values: values), isIdempotent: false)
+        } catch {
+            guard case .syntax? = error.serverError?.kind else { throw error }
+            throw Obstacle(description: "a node does not run Tholos 0.7.0 or later")
+        }
+        guard case .result(.rows(let rows)) = message.response, let row = rows.arrays.first, row.count >= 3,
+            let size = Self.number(row[1]), let now = Self.number(row[2])
+        else { throw Obstacle(description: "the node's answer to BULK LOAD is malformed") }
+        if let reason = row[0] { throw Obstacle(description: String(decoding: reason, as: UTF8.self)) }
+        // A second may have begun while the answer was on its way.
+        let offset = now - environment.clock.secondsSinceEpoch()
+        return Terms(unitSize: Int(size), clockOffset: offset == -1 ? 0 : offset)
+    }
+
+    private static func number(_ cell: [UInt8]?) -> Int64? {
+        guard let cell, cell.count == 8 else { return nil }
+        let number = cell.withView { $0.loadBigEndian(0, as: Int64.self) }
+        return (0..<(1 << 40)).contains(number) ? number : nil
+    }
+}
