@@ -21,28 +21,76 @@ struct CollectionExport: Sendable {
     var fields: [String] = []
     var batchSize: Int = 5000
 
+    /// What all files of one export share.
+    struct Layout {
+        var csv: DocumentCSV
+        var parquet: [ParquetType.Field]?
+        /// About how many documents there are; nil with a filter.
+        var total: Int64?
+    }
+
     func run(write: RowExport.Write) async throws(ExportError) {
-        let listed = try await command(["listCollections": 1, "filter": ["name": .string(collection)], "nameOnly": true])
-        guard !DocumentCursor(listed).batch.isEmpty else { throw .usage("collection \(database).\(collection) does not exist") }
-        var csv = DocumentCSV(style, columns: fields)
-        if style.format == .csv {
-            if fields.isEmpty {
-                try await survey(write) { document in
-                    csv.addColumns(of: document) { ExportRun.say("Warning: " + $0) }
-                    return csv.columns.count
-                }
+        _ = try await listing(nameOnly: true)
+        var layout = try await findLayout(write)
+        try await run(&layout, tokens: nil, write: write)
+    }
+
+    /// - Parameter parquetColumns: those of an earlier run, which spare it a pass over the documents.
+    func findLayout(parquetColumns: [ParquetType.Field]? = nil, _ write: RowExport.Write) async throws(ExportError) -> Layout {
+        var layout = Layout(csv: DocumentCSV(style, columns: fields))
+        if style.format == .csv, fields.isEmpty {
+            try await survey(write) { document in
+                layout.csv.addColumns(of: document) { ExportRun.say("Warning: " + $0) }
+                return layout.csv.columns.count
             }
-            if !csv.columns.isEmpty { try write(ExportChunk(bytes: csv.header)) }
         }
-        let parquet = style.format == .parquet ? try await findParquetColumns(write) : nil
-        if parquet != nil { try write(ExportChunk(bytes: [], parquetColumns: parquet)) }
-        let total = filter.isEmpty ? try await command(["count": .string(collection)])["n"]?.asExactInt64 : nil
+        if style.format == .parquet {
+            if let parquetColumns { layout.parquet = parquetColumns } else { layout.parquet = try await findParquetColumns(write) }
+        }
+        if filter.isEmpty { layout.total = try await command(["count": .string(collection)])["n"]?.asExactInt64 }
+        return layout
+    }
+
+    /// Writes one file: the documents of some tokens in no order, or else all in their natural order.
+    func run(_ layout: inout Layout, tokens: ClosedRange<Int64>?, write: RowExport.Write) async throws(ExportError) {
+        let isCSV = style.format == .csv
+        if isCSV, !layout.csv.columns.isEmpty { try write(ExportChunk(bytes: layout.csv.header)) }
+        if layout.parquet != nil { try write(ExportChunk(bytes: [], parquetColumns: layout.parquet)) }
+        var ringShare = 1.0
+        if let tokens { ringShare = (Double(tokens.upperBound) - Double(tokens.lowerBound)) / 0x1p64 }
+        let expected = layout.total.map { max(Double($0) * ringShare, 1) }
         var count = 0
-        try await forEachBatch { batch throws(ExportError) in
+        try await forEachBatch(tokens: tokens) { batch throws(ExportError) in
             count += batch.count
-            let bytes = style.format == .csv ? csv.records(batch) { ExportRun.say("Warning: " + $0) } : try lines(batch, parquet)
-            try write(ExportChunk(bytes: bytes, rowCount: batch.count, share: total.map { Double(count) / Double(max($0, 1)) }))
+            let bytes = isCSV ? layout.csv.records(batch) { ExportRun.say("Warning: " + $0) } : try lines(batch, layout.parquet)
+            try write(ExportChunk(bytes: bytes, rowCount: batch.count, share: expected.map { min(Double(count) / $0, 1) }))
         }
+    }
+
+    /// What tells the collection from another one of its name.
+    func identity() async throws(ExportError) -> String {
+        let info = try await listing(nameOnly: false)["info"]?.asDocument
+        return ExtendedJSON.text(info?["uuid"] ?? .null)
+    }
+
+    /// Throws unless the server reads this collection by token ranges.
+    func requireTokenRanges() async throws(ExportError) {
+        do throws(ExportError) {
+            try await forEachBatch(tokens: 0...0) { _ in }
+        } catch {
+            guard error.description.contains("tokenRange") else { throw error }
+            throw .usage(
+                "--parts needs Tholos 0.7.0 or later, and takes no view or capped collection; export to one file (\(error))"
+            )
+        }
+    }
+
+    private func listing(nameOnly: Bool) async throws(ExportError) -> Document {
+        let listed = try await command(["listCollections": 1, "filter": ["name": .string(collection)], "nameOnly": .bool(nameOnly)])
+        guard let entry = DocumentCursor(listed).batch.first else {
+            throw .usage("collection \(database).\(collection) does not exist")
+        }
+        return entry
     }
 
     private func command(_ command: Document) async throws(ExportError) -> Document {
@@ -56,15 +104,19 @@ struct CollectionExport: Sendable {
         return reply
     }
 
-    private func forEachBatch(_ body: (ArraySlice<Document>) throws(ExportError) -> Void) async throws(ExportError) {
+    private func forEachBatch(
+        tokens: ClosedRange<Int64>? = nil,
+        _ body: (ArraySlice<Document>) throws(ExportError) -> Void
+    ) async throws(ExportError) {
         // CSV picks its fields itself.
         let selection = FieldSelection(style.format == .csv ? [] : fields)
         let size = Value.int64(Int64(batchSize))
-        let find: Document = [
-            "find": .string(collection), "filter": .document(filter), "projection": .document(selection.projection),
-            "batchSize": size,
+        var find: [(String, Value)] = [
+            ("find", .string(collection)), ("filter", .document(filter)), ("projection", .document(selection.projection)),
+            ("batchSize", size),
         ]
-        var cursor = DocumentCursor(try await command(find))
+        if let tokens { find.append(("tokenRange", .array([.int64(tokens.lowerBound), .int64(tokens.upperBound)]))) }
+        var cursor = DocumentCursor(try await command(Document(find)))
         do throws(ExportError) {
             while cursor.id != 0 {
                 let more: Document = ["getMore": .int64(cursor.id), "collection": .string(collection), "batchSize": size]

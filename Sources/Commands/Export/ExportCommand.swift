@@ -83,7 +83,7 @@ package struct ExportCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Write a table as this many files, by token range, into a folder. The same command resumes.",
+            "Write a table or collection as this many files, by token range, into a folder. The same command resumes.",
             valueName: "n"
         )
     )
@@ -167,7 +167,7 @@ package struct ExportCommand: AsyncParsableCommand {
         }
         if let parts {
             try require((1...100_000).contains(parts), "--parts: expected 1 to 100000, got \(parts).")
-            try require(path != nil && query == nil, "--parts needs a table and a folder, and takes no --query.")
+            try require(path != nil && query == nil, "--parts needs a table or collection and a folder, and takes no --query.")
         }
         try require(output == nil || (isStatement ? first : second) == nil, "The file is named twice; omit --output.")
         try require(path?.isEmpty != true, "The file name is empty.")
@@ -211,8 +211,8 @@ package struct ExportCommand: AsyncParsableCommand {
     }
 
     /// The ending of the names of an export's parts.
-    func partEnding() throws(ExportError) -> String {
-        let name = format ?? namedFormat ?? .csv
+    func partEnding(isCollection: Bool) throws(ExportError) -> String {
+        let name = formatName(isCollection: isCollection)
         let endings: [Compression: String] = [.gzip: ".gz", .zstd: ".zst"]
         return "." + (name == .extendedJSON ? FormatName.json : name).rawValue + (endings[try chosenCompression()] ?? "")
     }
@@ -235,9 +235,13 @@ package struct ExportCommand: AsyncParsableCommand {
         return "\(option) contradicts the name \(path ?? "")"
     }
 
-    func style(isCollection: Bool) throws(ExportError) -> ExportStyle {
+    private func formatName(isCollection: Bool) -> FormatName {
         let named = NamedFormat(path: path ?? "", isCollection: isCollection)
-        let name = format ?? named.format ?? (isCollection && !spreadsheet ? .json : .csv)
+        return format ?? named.format ?? (isCollection && !spreadsheet ? .json : .csv)
+    }
+
+    func style(isCollection: Bool) throws(ExportError) -> ExportStyle {
+        let name = formatName(isCollection: isCollection)
         var style = ExportStyle()
         guard name == .csv || name == .tsv else {
             guard !spreadsheet, !noHeader, delimiter == nil, null == nil else {

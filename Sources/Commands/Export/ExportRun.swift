@@ -132,7 +132,6 @@ struct ExportRun {
     private func exportCollection(_ name: String) async throws(ExportError) {
         let (database, collection) = try Self.collectionName(name)
         guard !command.ttl, !command.writetime else { throw .usage("--ttl and --writetime are for tables, not collections") }
-        guard command.parts == nil else { throw .usage("--parts is for tables; export a collection to one file") }
         let filter: Value
         do {
             filter = LegacyRegex.restored(in: try ExtendedJSON.parse(command.query ?? "{}"))
@@ -149,13 +148,15 @@ struct ExportRun {
             fields: command.columnNames,
             batchSize: command.pageSize
         )
-        try await output.writing("document") { write throws(ExportError) in try await export.run(write: write) }
+        try await output.writing("document") { write throws(ExportError) in
+            guard let count = command.parts else { return try await export.run(write: write) }
+            try await exportParts(count, of: export, write)
+        }
         if export.style.format == .csv, !command.quiet {
             Self.say("CSV does not keep the types of values, or tell a missing field from null; JSON does.")
         }
     }
 
-    /// Writes the parts that the folder lacks.
     private func exportParts(
         _ count: Int,
         of table: TableSelection,
@@ -178,22 +179,55 @@ struct ExportRun {
                     write
                 )
             }
-        let ending = try command.partEnding()
-        let style = export.style
+        let ending = try command.partEnding(isCollection: false)
+        let facts = Self.facts(plan.statement, columns: plan.types.map(\.description), count: count, ending: ending, export.style)
+        try folder.begin(facts, tableID: id, parquetColumns: encoder.parquetColumns)
+        try await writeParts(count, ending: ending, into: folder) { (tokens) async throws(ExportError) in
+            try await export.run(plan, encoder, tokens: tokens, write: write)
+        }
+    }
+
+    private func exportParts(_ count: Int, of export: CollectionExport, _ write: RowExport.Write) async throws(ExportError) {
+        let folder = try PartFolder(command.path ?? "")
+        let name = "\(export.database).\(export.collection)"
+        let id = try await export.identity()
+        try await export.requireTokenRanges()
+        var layout = try await export.findLayout(parquetColumns: folder.parquetColumns, write)
+        let ending = try command.partEnding(isCollection: true)
+        let subject = "collection \(name) as \(export.style.format)"
+        let facts = Self.facts(subject, columns: layout.csv.columns, count: count, ending: ending, export.style)
+        try folder.begin(facts, tableID: id, parquetColumns: layout.parquet)
+        try await writeParts(count, ending: ending, into: folder) { (tokens) async throws(ExportError) in
+            try await export.run(&layout, tokens: tokens, write: write)
+            // Each part has a cursor of its own, which would not notice that.
+            guard try await export.identity() == id else { throw ExportError.failure("\(name) was replaced during the export") }
+        }
+    }
+
+    /// One line with everything that decides what the parts hold.
+    private static func facts(_ subject: String, columns: [String], count: Int, ending: String, _ style: ExportStyle) -> String {
+        let options =
+            "delimiter=\(style.delimiter) header=\(style.hasHeader) spreadsheet=\(style.isForSpreadsheet) null=\(style.null)"
         let facts: [Value] = [
-            .string(plan.statement), .array(plan.types.map { .string($0.description) }), .integer(count), .string(ending),
-            .string(
-                "delimiter=\(style.delimiter) header=\(style.hasHeader) spreadsheet=\(style.isForSpreadsheet) null=\(style.null)"
-            ),
+            .string(subject), .array(columns.map { .string($0) }), .integer(count), .string(ending), .string(options),
         ]
-        try folder.begin(ExtendedJSON.text(.array(facts)), tableID: id, parquetColumns: encoder.parquetColumns)
+        return ExtendedJSON.text(.array(facts))
+    }
+
+    /// Writes the parts that the folder lacks.
+    private func writeParts(
+        _ count: Int,
+        ending: String,
+        into folder: PartFolder,
+        _ writePart: (ClosedRange<Int64>) async throws(ExportError) -> Void
+    ) async throws(ExportError) {
         let names = (0..<count).map { "part-\(TextDigits.padded(Int64($0), 5))\(ending)" }
         let missing = names.indices.filter { !folder.names.contains(names[$0]) }
         if missing.count < count, !command.quiet { Self.say("Resuming: \(count - missing.count) of \(count) parts are complete.") }
         for index in missing {
             output.part = index
             try output.open(folder.file(names[index]))
-            try await export.run(plan, encoder, tokens: PartFolder.tokens(ofPart: index, count: count), write: write)
+            try await writePart(PartFolder.tokens(ofPart: index, count: count))
             try output.closeFile()
         }
         try folder.finish()

@@ -217,6 +217,10 @@ final class QueryStream: FoldableStream {
             time = (operation.activeTime, 0)
         }
         defer { if time != nil { time?.last = operation.activeTime } }
+        if let tokens = query.tokens {
+            input = try await open(TokenRange(Token(tokens.lowerBound), Token(tokens.upperBound)))
+            return
+        }
         switch source {
         case .collection(let collection):
             if let snapshot = operation.snapshot {
@@ -245,6 +249,19 @@ final class QueryStream: FoldableStream {
             try query.filter.checkMissingCollection()
             input = ArrayStream([])
         }
+    }
+
+    private func open(_ tokens: TokenRange) async throws(DocumentError) -> any DocumentStream {
+        // A collection that is dropped between two parts of an export must not look empty.
+        guard let source else { throw DocumentError(.namespaceNotFound, "tokenRange: the collection does not exist") }
+        guard case .collection(let collection) = source, collection.capped == nil, operation.snapshot == nil else {
+            throw DocumentError(.badValue, "tokenRange is not for views, CQL tables, capped collections, transactions or snapshots")
+        }
+        await operation.awaitCommits(to: collection)
+        let scan = ScanContext(collection.table, filter: query.filter, operation)
+        self.scan = scan
+        let shards = operation.service.node.shardMap
+        return TokenScan(scan, ranges: (0..<shards.count).flatMap { shards.ranges(of: $0) }.common(with: [tokens]))
     }
 
     private func open(_ table: TableSchema) throws(DocumentError) -> any DocumentStream {

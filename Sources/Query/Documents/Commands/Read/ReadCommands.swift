@@ -18,7 +18,7 @@ enum ReadCommands {
 
     private static let findFields: Set<String> = [
         "filter", "sort", "projection", "hint", "skip", "limit", "batchSize", "singleBatch", "min", "max", "returnKey",
-        "showRecordId",
+        "showRecordId", "tokenRange",
         "tailable", "awaitData", "oplogReplay", "noCursorTimeout", "allowPartialResults", "allowDiskUse", "collation", "let",
     ]
 
@@ -38,6 +38,7 @@ enum ReadCommands {
             let name = field.name
             switch name {
             case "$db", "lsid", "limit", "skip", "$clusterTime": break
+            case "tokenRange": query.tokens = try tokens(field.value, of: query, arguments)
             case "filter", "sort", "projection", "collation", "min", "max":
                 guard field.type == .document else { throw arguments.wrongType(name, field.value, expected: "object") }
                 if name == "min" { query.min = field.container } else if name == "max" { query.max = field.container }
@@ -56,6 +57,20 @@ enum ReadCommands {
         }
         query.projected = try arguments.document("projection")
         return query
+    }
+
+    private static func tokens(_ value: Value, of query: Query, _ arguments: Arguments) throws(DocumentError) -> ClosedRange<Int64>
+    {
+        guard let ends = value.asArray, ends.count == 2, let first = ends[0].asExactInt64, let last = ends[1].asExactInt64,
+            first <= last
+        else {
+            throw DocumentError(.badValue, "tokenRange: expected the first and the last token, got \(ExtendedJSON.excerpt(value))")
+        }
+        let needingPlan = ["sort", "hint", "skip", "min", "max", "returnKey", "tailable"].first { arguments.body[$0] != nil }
+        if let name = query.filter.isEmpty ? needingPlan : "filter" {
+            throw DocumentError(.badValue, "tokenRange excludes \(name)")
+        }
+        return first...last
     }
 
     private static func refuseUnsupported(_ flag: String, _ arguments: Arguments) throws(DocumentError) {
