@@ -11,6 +11,12 @@ extension Node {
 
     package var loader: UnitLoader { UnitLoader(node: self, sstables: member?.sstables) }
 
+    /// Keep the result, since it has the sessions of a lone node.
+    package func makeFileExport() -> FileExport {
+        let lone = SSTableSource(self)
+        return FileExport(node: self) { [self] in member?.sstables ?? lone }
+    }
+
     /// The id of the cluster, if the node is in one, and the host ids of its members.
     package func clusterIDs() async -> [UUID] {
         guard let member else { return [hostID] }

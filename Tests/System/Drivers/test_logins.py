@@ -29,7 +29,7 @@ LOOKING = [
     "tablehistograms", "tablestats", "tpstats", "version", "viewbuildstatus",
     "getratelimits", "listbreakers", "listrefusals", "listrequests", "getsettings", "nodestats", "indexstats",
     "doctor", "requeststats", "toppartitions", "sstables", "tasks", "historystats", "backuptime", "backupchanges",
-    "backuprecords", "countchanges",
+    "backuprecords", "countchanges", "backupfiles", "backuppiece",
 ]  # fmt: skip
 
 

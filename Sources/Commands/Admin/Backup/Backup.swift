@@ -63,7 +63,7 @@ final class Backup: RestoreSource {
 
     private func size(ofFile name: String) -> Int {
         guard let entry = manifest.tables[name] else { return 0 }
-        return entry.data.bytes &+ (entry.base.flatMap { base?.size(ofFile: $0) } ?? 0)
+        return entry.bytes &+ (entry.base.flatMap { base?.size(ofFile: $0) } ?? 0)
     }
 
     /// Adds the writes that some of its tables got during the backup.
@@ -91,11 +91,42 @@ final class Backup: RestoreSource {
         return Delta.applying(try blocks(in: name), to: try base.entries(in: baseName), path: folder.store.path(of: name))
     }
 
+    /// Verifies the checksums of some tables in a backup of files, which costs much less than merging their rows.
+    func verifySSTables(of tables: [TableSchema], _ progress: ProgressText) throws {
+        let saved = tables.compactMap { schema.table(id: $0.id) }
+        var pass = PassProgress("Verifying", saved.map { ($0.title, size(of: $0)) })
+        for (index, table) in saved.enumerated() {
+            guard let files = manifest.tables[table.fileName]?.sstables else {
+                throw BackupError.damaged(folder.store.path(of: BackupFolder.manifest), "it lacks \(table.fileName)")
+            }
+            let total = Double(max(size(of: table), 1))
+            var done = 0
+            for file in files {
+                try file.verify(in: pool) { count in
+                    done += count
+                    let token = PassProgress.token(atShare: Double(done) / total)
+                    progress.value = pass.line(
+                        table: index,
+                        token: token,
+                        amount: AnswerText.size(done),
+                        milliseconds: progress.milliseconds
+                    )
+                }
+            }
+        }
+    }
+
+    private var pool: any BackupStore { SSTablePool.store(of: folder.store, named: manifest.pool) }
+
     private func blocks(in name: String) throws -> Blocks {
-        guard let entry = manifest.tables[name] else {
+        if let entry = manifest.tables[name], let files = entry.sstables, let table = schema.table(entry.keyspace, entry.name) {
+            let merged = MergedSSTables(files, in: pool, storageID: table.storageID)
+            return { try merged.next() }
+        }
+        guard let data = manifest.tables[name]?.data else {
             throw BackupError.damaged(folder.store.path(of: BackupFolder.manifest), "it lacks \(name)")
         }
-        var reader = try BlockFile.Reader(name, entry.data, in: folder.store)
+        var reader = try BlockFile.Reader(name, data, in: folder.store)
         return { try reader.next() }
     }
 }

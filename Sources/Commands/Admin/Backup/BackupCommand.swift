@@ -32,13 +32,16 @@ struct BackupCommand: ConnectedCommand {
             With --incremental and --keep, the backups in the folder above that were taken of the same keyspaces of this cluster \
             form a series.
 
+            With --files, it copies the SSTables of one replica instead of reading rows. With --incremental too, the series stores \
+            each of them once, in the folder sstables beside the backups, and reads only the new ones.
+
             With --follow, it starts the histories of the databases, and after the backup keeps adding them to it, so that restore --at \
             can bring back any second. Run the same command again to resume.
 
             EXAMPLES
               tholos admin backup /backups/friday
               tholos admin backup s3://backups/shop-friday shop
-              tholos admin backup --incremental --keep 14 /backups/$(date +%F)
+              tholos admin backup --files --incremental --keep 14 /backups/$(date +%F)
               tholos admin backup --follow s3://backups/march
             """
     )
@@ -56,6 +59,9 @@ struct BackupCommand: ConnectedCommand {
     @Option(help: "How many replicas to read. (default: all, or quorum if some replica does not answer)")
     var consistency: Level?
 
+    @Flag(help: "Save SSTables instead of rows. They hold overwritten values too, so this needs a superuser.")
+    var files: Bool = false
+
     @Flag(help: "Store only what has changed since the newest backup of the series.")
     var incremental: Bool = false
 
@@ -71,14 +77,20 @@ struct BackupCommand: ConnectedCommand {
     @OptionGroup var connection: AdminCommand.Connection
     @ParentCommand var parent: AdminCommand
 
+    /// A backup of rows that takes so long names the faster kind.
+    private static let longMilliseconds: Int = 600_000
+
     func validate() throws {
         if let keep, keep < 1 { throw ValidationError("--keep: expected 1 or more, got \(keep)") }
         if let fullEvery, !(1...Backup.chainLengthMax).contains(fullEvery) {
             throw ValidationError("--full-every: expected 1 to \(Backup.chainLengthMax), got \(fullEvery)")
         }
         if fullEvery != nil, !incremental { throw ValidationError("--full-every needs --incremental") }
-        if follow, let consistency, ![.all, .quorum].contains(consistency) {
-            throw ValidationError("--follow needs --consistency all or quorum, got \(consistency.rawValue)")
+        if fullEvery != nil, files { throw ValidationError("--full-every and --files exclude each other: files form no chain") }
+        if follow || files, let consistency, ![.all, .quorum].contains(consistency) {
+            throw ValidationError(
+                "\(follow ? "--follow" : "--files") needs --consistency all or quorum, got \(consistency.rawValue)"
+            )
         }
     }
 
@@ -86,6 +98,9 @@ struct BackupCommand: ConnectedCommand {
         let client = try connect()
         let report = try await running { try await write(client, $0, state: &$1) }
         try report?.print("Backed up", "to", asJSON: isJSON)
+        if !files, !isJSON, let report, report.milliseconds >= Self.longMilliseconds {
+            Terminal.write("Note: with --files --incremental, a superuser's backup reads only what has changed.\n")
+        }
         guard follow else { return }
         do {
             let follower = try await BackupFollower(Backup(BackupFolder(store: BackupLocation.open(folder))), client)
@@ -99,16 +114,20 @@ struct BackupCommand: ConnectedCommand {
     private func write(_ client: AdminClient, _ progress: ProgressText, state: inout String?) async throws -> BackupReport? {
         let output: BackupFolder = BackupFolder(store: try BackupLocation.open(folder))
         let selection = Set(keyspaces).sorted()
+        if files { try await requireFiles(client) }
         if follow, try await prepareToFollow(output, selection, client) { return nil }
         var series: BackupSeries?
+        var poolName: String?
         if incremental {
             let present = try await client.schema(of: keyspaces)
             let origin = BackupOrigin(present.answer.cluster, present.schema)
             series = try await BackupSeries(beside: output.store, of: selection, in: origin, client)
+            poolName = SSTablePool.name(cluster: origin.cluster?.name ?? "", keyspaces: selection)
         }
+        let pool = try files ? SSTablePool(of: output.store, named: poolName) : nil
         var notes = series?.warnings ?? []
-        let base = series?.base(chainLength: fullEvery ?? 7, warnings: &notes)
-        var scan = try await BackupScan(keyspaces, at: consistency?.rawValue, base: base, from: client, to: output)
+        let base = series?.base(chainLength: files ? 1 : fullEvery ?? 7, warnings: &notes)
+        var scan = try await BackupScan(keyspaces, at: consistency?.rawValue, base: base, pool: pool, from: client, to: output)
         let checkpoint: BackupCheckpoint? = try output.prepare()
         state = "The backup in \(folder) is incomplete. Run the command again."
         try await scan.resume(from: checkpoint)
@@ -116,6 +135,7 @@ struct BackupCommand: ConnectedCommand {
         let (manifest, schema) = try scan.commit(id: Model.UUID(random: SystemRandom().next(), SystemRandom().next()))
         var report: BackupReport = BackupReport(manifest, schema, folder: folder)
         report.warnings += notes + scan.notes
+        report.copied = pool?.addedSize
         if scan.resumedBytes > 0 {
             report.warnings.append(
                 "resumed after \(AnswerText.size(scan.resumedBytes)); writes since \(manifest.created) may be missing from the backup"
@@ -140,12 +160,25 @@ struct BackupCommand: ConnectedCommand {
                 let complete = try await BackupSeries(beside: output.store, of: selection, in: origin, client)
                 if !incremental { report.warnings += complete.warnings }
                 try complete.prune(keeping: keep, from: manifest, served: served, &report)
+                if let pool, incremental {
+                    try pool.removeAll(except: complete.sstableNames(without: report.deleted ?? []).union(manifest.sstableNames))
+                }
             } catch {
                 report.warnings.append("the backup is complete, but older ones cannot be deleted: \(error)")
             }
         }
         report.milliseconds = progress.milliseconds
         return report
+    }
+
+    /// Fails before anything is written if the node will give no files.
+    private func requireFiles(_ client: AdminClient) async throws {
+        do {
+            _ = try await client.call(AdminRequest(command: "backupfiles"))
+        } catch {
+            guard case .refused(let failure) = error, failure.kind == .badRequest else { throw error }
+            throw AdminFailure(.failed, "--files needs release 0.7.0 on all nodes; upgrade them, or leave it out")
+        }
     }
 
     /// Returns whether the folder has a complete backup already, and otherwise starts the histories.

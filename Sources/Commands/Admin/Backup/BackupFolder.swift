@@ -33,11 +33,15 @@ struct BackupManifest: Codable {
     struct Table: Codable {
         var keyspace: String
         var name: String
-        /// The number of live rows or documents.
+        /// The number of live rows or documents. With `sstables` it is an upper bound.
         var rows: Int
-        var data: BlockFile.Summary
+        /// Nil in a backup of files.
+        var data: BlockFile.Summary?
         /// If the file is a `Delta`, the name of the file in the base that it changes.
         var base: String?
+        var sstables: [SavedSSTable]?
+
+        var bytes: Int { (sstables ?? []).reduce(data?.bytes ?? 0) { $0 &+ $1.bytes } }
     }
 
     /// The backup that an incremental one is based on, in a folder beside it.
@@ -54,7 +58,8 @@ struct BackupManifest: Codable {
         var end: Int64
     }
 
-    static let currentFormat: Int = 4
+    static let currentFormat: Int = 5
+    static let formatOfFiles: Int = 5
 
     /// The lowest that has what the backup uses, so that older releases restore it if they can.
     var format: Int = 2
@@ -77,6 +82,11 @@ struct BackupManifest: Codable {
     var times: Times?
     /// Nil before release 0.4.0.
     var cluster: ClusterIdentity?
+    /// The name of the `SSTablePool`, unless the SSTables are in the backup's own folder.
+    var pool: String?
+
+    var isOfFiles: Bool { format == Self.formatOfFiles }
+    var sstableNames: Set<String> { Set(tables.values.flatMap { $0.sstables ?? [] }.map(\.name)) }
 }
 
 /// The folder of a backup (docs/internals/formats/backup.md).
@@ -112,6 +122,7 @@ struct BackupFolder {
     private static func isOwn(_ name: String) -> Bool {
         [incomplete, manifest, checksum, schema, statements, changes].contains { name == $0 || name == "\($0).new" }
             || name.hasSuffix(".rows") || name.hasSuffix(HistoryLog.suffix) || name == LocalBackupStore.unfinishedName
+            || SavedSSTable.identity(in: name) != nil
     }
 
     /// Deletes the backup with its history. It is marked as incomplete first, and files of others stay.
@@ -136,10 +147,12 @@ struct BackupFolder {
         }
     }
 
-    /// Removes the files of an interrupted backup, except those of some tables.
+    /// Removes the files of an interrupted backup, except its SSTables and the rows of some tables.
     func clear(keeping tables: [TableSchema]) throws {
         let kept: Set<String> = Set(tables.map(\.fileName) + [Self.incomplete])
-        for name in try store.list() ?? [] where !kept.contains(name) { _ = try store.removeIfPermitted(name) }
+        for name in try store.list() ?? [] where !kept.contains(name) && SavedSSTable.identity(in: name) == nil {
+            _ = try store.removeIfPermitted(name)
+        }
     }
 
     /// Returns the checksum.
@@ -162,8 +175,9 @@ struct BackupFolder {
     ///
     /// All other files must be durable.
     func commit(_ manifest: BackupManifest) throws {
-        for name in try store.list() ?? [] where name.hasSuffix(".rows") && manifest.tables[name] == nil {
-            _ = try store.removeIfPermitted(name)
+        let listed = manifest.pool != nil ? [] : manifest.isOfFiles ? manifest.sstableNames : Set(manifest.tables.keys)
+        for name in try store.list() ?? [] where !listed.contains(name) {
+            if name.hasSuffix(".rows") || SavedSSTable.identity(in: name) != nil { _ = try store.removeIfPermitted(name) }
         }
         let checksum = try write(Array(manifest.prettyJSON()) + [10], to: Self.manifest)
         _ = try write(Array("\(checksum)\n".utf8), to: Self.checksum)

@@ -19,6 +19,8 @@ struct ListBackupsCommand: ConnectedCommand {
         var tables: [String]?
         var rows: Int?
         var bytes: Int?
+        /// Set for a backup of files, whose `rows` are an upper bound.
+        var sstables: Int?
         /// The name of the backup that an incremental one is based on.
         var base: String?
         /// The first and last second that `restore --at` can bring back.
@@ -38,6 +40,7 @@ struct ListBackupsCommand: ConnectedCommand {
                 let report: BackupReport = BackupReport(opened.manifest, opened.schema, folder: folder)
                 let history = try opened.history()
                 base = report.base
+                sstables = report.sstables
                 if let history, history.range != nil { warnings = opened.uncovered(by: try? history.lastSeal()) }
                 earliest = history?.range.map(ClusterTime.rounded)?.first
                 latest = history?.range.map(ClusterTime.rounded)?.last
@@ -76,8 +79,9 @@ struct ListBackupsCommand: ConnectedCommand {
         guard !entries.isEmpty else { return Terminal.write("There are no backups in \(TerminalText.escaped(folder))\n") }
         var table: TextTable = TextTable(["Backup", "State", "Created", "Rows", "Size", "Keyspaces", "Base", "Restorable times"])
         for entry in entries {
+            let rows = entry.rows.map { entry.sstables == nil ? "\($0)" : "at most \($0)" }
             let cells: [String?] = [
-                entry.folder, entry.state, entry.created, entry.rows?.description, entry.bytes.map(AnswerText.size),
+                entry.folder, entry.state, entry.created, rows, entry.bytes.map(AnswerText.size),
                 entry.keyspaces.map { AnswerText.list($0) }, entry.base, entry.earliest.map { "\($0) to \(entry.latest ?? $0)" },
             ]
             table.add(cells.map { TerminalText.escaped($0 ?? "-") })
@@ -108,7 +112,11 @@ struct VerifyBackupCommand: ConnectedCommand {
         let report: BackupReport = try await inspect(folder) { backup, progress in
             let opened = try Backup(backup)
             try opened.prepare(opened.schema.baseTables)
-            try await opened.forEachBlock(of: opened.schema.baseTables, "Verifying", progress)
+            if opened.manifest.isOfFiles {
+                try opened.verifySSTables(of: opened.schema.baseTables, progress)
+            } else {
+                try await opened.forEachBlock(of: opened.schema.baseTables, "Verifying", progress)
+            }
             var report = BackupReport(opened.manifest, opened.schema, folder: folder)
             if let history = try opened.history() {
                 progress.value = "Verifying the history"

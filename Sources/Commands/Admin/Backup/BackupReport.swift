@@ -21,6 +21,10 @@ struct BackupReport: Encodable {
     var warnings: [String] = []
     /// The name of the backup that an incremental one is based on.
     var base: String?
+    /// Set for a backup of files. Its `rows` include overwritten and deleted ones, unless a restore has counted them.
+    var sstables: Int?
+    /// The bytes of the SSTables that were not stored already.
+    var copied: Int?
     /// The paths of the backups that `--keep` has deleted.
     var deleted: [String]?
     /// The time as of which `--at` has restored.
@@ -56,7 +60,8 @@ struct BackupReport: Encodable {
         let entries = saved.baseTables.compactMap { manifest.tables[$0.fileName] }
         warnings = manifest.warnings ?? ["the backup has format 1, which holds no users, roles or grants"]
         rows = entries.reduce(0) { $0 + $1.rows }
-        bytes = entries.reduce(manifest.changes?.bytes ?? 0) { $0 + $1.data.bytes }
+        bytes = entries.reduce(manifest.changes?.bytes ?? 0) { $0 + $1.bytes }
+        if manifest.isOfFiles { sstables = entries.compactMap { $0.sstables?.count }.reduce(0, +) }
         base = manifest.base?.name
     }
 
@@ -67,6 +72,9 @@ struct BackupReport: Encodable {
             AnswerText.count(tables.count, "table"), AnswerText.count(views.count, "view"),
             AnswerText.count(rows, "row") + (hidden ?? 0 > 0 ? " (\(hidden ?? 0) hidden)" : ""), AnswerText.size(bytes),
         ]
+        if sstables != nil, time == nil, changes == nil { counts[2] = "at most \(counts[2])" }
+        if let sstables { counts.append(AnswerText.count(sstables, "SSTable")) }
+        if let copied { counts.append("\(AnswerText.size(copied)) copied") }
         if !roles.isEmpty { counts.insert(AnswerText.count(roles.count, "role"), at: 2) }
         if let skipped { counts.append("resumed after \(AnswerText.size(skipped)) of rows") }
         if let base { counts.append("based on \(base)") }

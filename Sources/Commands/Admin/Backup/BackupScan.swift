@@ -19,6 +19,8 @@ struct BackupScan {
         var next: String?
         /// The file of the base, if only the differences from it are saved.
         var base: String?
+        /// Set in a backup of files, whose `data` is empty.
+        var sstables: [SavedSSTable]?
 
         func fits(_ other: TableSchema) -> Bool { table.storageID == other.storageID && table.columns == other.columns }
     }
@@ -36,6 +38,8 @@ struct BackupScan {
     private var startTime: Int64?
     /// Set for an incremental backup.
     private let base: Backup?
+    /// Set for a backup of files.
+    private let pool: SSTablePool?
     /// What the user should know of this run, and a restore need not repeat.
     private(set) var notes: [String] = []
     private var latest: (answer: BackupSchema, schema: Schema)
@@ -48,12 +52,20 @@ struct BackupScan {
     /// The size of what was kept of an interrupted run.
     private(set) var resumedBytes: Int = 0
 
-    init(_ keyspaces: [String], at level: String?, base: Backup?, from client: AdminClient, to output: BackupFolder) async throws {
+    init(
+        _ keyspaces: [String],
+        at level: String?,
+        base: Backup?,
+        pool: SSTablePool?,
+        from client: AdminClient,
+        to output: BackupFolder
+    ) async throws {
         self.client = client
         self.output = output
         run = BackupCheckpoint(keyspaces: keyspaces, consistency: level ?? "all", started: SystemClock().secondsSinceEpoch())
         isLevelAutomatic = level == nil
         self.base = base
+        self.pool = pool
         latest = try await client.schema(of: keyspaces)
         if latest.answer.histories != nil, ["all", "quorum"].contains(run.consistency) {
             history = BackupHistory(client: client, output: output, keyspaces: keyspaces)
@@ -69,7 +81,8 @@ struct BackupScan {
     mutating func resume(from earlier: BackupCheckpoint?) async throws {
         var own = run
         if isLevelAutomatic, earlier?.consistency == "quorum" { own.consistency = "quorum" }
-        if let earlier, own.canResume(earlier) {
+        try pool?.begin()
+        if let earlier, pool == nil, own.canResume(earlier) {
             for entry in earlier.copies {
                 guard let table = try? Array(entry.table).decodeAll(TableSchema.decode).first else { continue }
                 let copy: Saved = Saved(table: table, rows: entry.rows, data: entry.data, next: entry.next)
@@ -117,11 +130,11 @@ struct BackupScan {
                 let partial: Saved? = saved.removeValue(forKey: table.id).flatMap { $0.fits(table) ? $0 : nil }
                 // No checkpoint may refer to a file that is being replaced.
                 try output.store.save(checkpoint(with: partial))
-                let show = { (rows: Int, token: UInt64) in
+                let show = { [pool] (rows: Int, token: UInt64) in
                     progress.value = pass.line(
                         table: index,
                         token: token,
-                        amount: "\(rows) rows",
+                        amount: pool.map { "\(AnswerText.size($0.addedSize)) copied" } ?? "\(rows) rows",
                         milliseconds: progress.milliseconds
                     )
                 }
@@ -207,6 +220,15 @@ struct BackupScan {
         if let startTime, let end = history?.last.time { manifest.times = BackupManifest.Times(start: startTime, end: end) }
         for table in schema.baseTables {
             guard let copy = copy(of: table) else { continue }
+            if let sstables = copy.sstables {
+                manifest.tables[table.fileName] = BackupManifest.Table(
+                    keyspace: table.keyspace,
+                    name: table.name,
+                    rows: copy.rows,
+                    sstables: sstables
+                )
+                continue
+            }
             // The table may have been renamed since.
             if copy.table.fileName != table.fileName { try output.store.rename(copy.table.fileName, to: table.fileName) }
             manifest.tables[table.fileName] =
@@ -214,6 +236,11 @@ struct BackupScan {
             guard copy.base != nil, let base else { continue }
             manifest.format = 4
             manifest.base = BackupManifest.Base(name: base.folder.store.name, id: base.manifest.id)
+        }
+        if let pool {
+            manifest.format = BackupManifest.formatOfFiles
+            manifest.pool = pool.name
+            try pool.requireFiles(of: manifest)
         }
         try output.commit(manifest)
         return (manifest, schema)
@@ -231,6 +258,7 @@ struct BackupScan {
         base: Backup?,
         _ progress: (_ rows: Int, _ token: UInt64) -> Void
     ) async throws -> Saved {
+        if let pool { return try await saveFiles(of: table, to: pool, progress) }
         let baseFile = (base?.schema.table(id: table.id) ?? base?.schema.table(table.keyspace, table.name))?.fileName
         let delta = try baseFile.flatMap { try base?.entries(in: $0) }.map(Delta.Encoder.init)
         let resumed = try partial.flatMap { $0.table.fileName == table.fileName ? try self.writer(after: $0) : nil }
@@ -256,6 +284,20 @@ struct BackupScan {
         }
         if let delta { try writer.append(await delta.finish()) }
         return Saved(table: table, rows: rows, data: try writer.finish(), base: baseFile)
+    }
+
+    private mutating func saveFiles(
+        of table: TableSchema,
+        to pool: SSTablePool,
+        _ progress: (Int, UInt64) -> Void
+    ) async throws -> Saved {
+        let copy = SSTableCopy(table, acceptsMajority: isLevelAutomatic || run.consistency == "quorum", to: pool, client)
+        try await copy.run { share in
+            try await history?.keepUp(copying: table)
+            progress(copy.rows, PassProgress.token(atShare: share))
+        }
+        if copy.lacksReplicas { run.consistency = "quorum" }
+        return Saved(table: table, rows: copy.rows, data: BlockFile.Summary(bytes: 0, checksum: "0"), sstables: copy.files)
     }
 
     private mutating func read(

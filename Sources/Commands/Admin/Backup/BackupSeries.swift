@@ -83,11 +83,21 @@ struct BackupSeries {
             warnings.append("a copy has replaced the data folder since \(newest.folder.store.path); an outdated copy lacks writes")
         }
         do {
-            return [try Backup(newest.folder)].first { $0.chain.count < chainLength }
+            return [try Backup(newest.folder)].first { $0.chain.count < chainLength && !$0.manifest.isOfFiles }
         } catch {
             warnings.append("this is a full backup, because the last one cannot be its base: \(error)")
             return nil
         }
+    }
+
+    /// The SSTables that the backups in the folder list, in any series, except for those at the `deleted` paths.
+    func sstableNames(without deleted: [String]) throws -> Set<String> {
+        try requireAllReadable()
+        return Set((members + others).filter { !deleted.contains($0.folder.store.path) }.flatMap { $0.manifest.sstableNames })
+    }
+
+    private func requireAllReadable() throws {
+        if let problem = problems.first { throw BackupError.wrongFolder("one that cannot be read may need them: \(problem)") }
     }
 
     /// Deletes all but the newest `count`, except those that a remaining backup needs or whose history reaches into their time.
@@ -98,7 +108,7 @@ struct BackupSeries {
     func prune(keeping count: Int, from made: BackupManifest, served: [String]?, _ report: inout BackupReport) throws {
         let count = min(count, members.count) + (members.firstIndex { $0.manifest.id == made.id } ?? 0)
         guard members.count > count else { return }
-        guard problems.isEmpty else { throw BackupError.wrongFolder("one that cannot be read may need them: \(problems[0])") }
+        try requireAllReadable()
         let oldestKept = members[count - 1].manifest.times?.end ?? .min
         // A running follower is always some seconds behind the newest backup, and in S3 no lock protects it.
         let followerLag: Int64 = 120_000_000

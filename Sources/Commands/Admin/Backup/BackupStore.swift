@@ -24,15 +24,23 @@ protocol BackupStore: AnyObject {
     func folders() throws -> [any BackupStore]
     /// Nil if there is no such file.
     func open(_ name: String) throws -> BackupInput?
+    /// The same for reads at any offset. A distant store fetches `pageSize` bytes at a time.
+    func openForSeeking(_ name: String, pageSize: Int) throws -> (any ReadableFile)?
 
     /// Creates the file `INCOMPLETE`, and keeps other backups from writing.
     ///
     /// Returns the last checkpoint of an interrupted backup, if the store keeps checkpoints.
     func begin() throws -> BackupCheckpoint?
+    /// Throws if another run has taken the store over since `begin`.
+    func confirmOwnership() throws
     func save(_ checkpoint: BackupCheckpoint) throws
     func create(_ name: String) throws -> BackupOutput
     /// Creates a file that gets its name, durably, only when it is finished.
     func createAtomically(_ name: String) throws -> BackupOutput
+    /// A local path at which a file can be written and checked, for `adopt`.
+    func scratchPath() -> String
+    /// Moves or copies a synced file into the store, where it appears whole and durably.
+    func adopt(_ scratchPath: String, as name: String) throws
     /// Continues the file that a checkpoint left with `size` bytes; nil if these are gone.
     func resume(_ name: String, size: Int) throws -> BackupOutput?
     func rename(_ name: String, to newName: String) throws
@@ -78,6 +86,12 @@ enum BackupLocation {
     static func isLocation(_ text: String) -> Bool {
         let keyspace = RestoreSelection.split(text).keyspace
         return keyspace.isEmpty || keyspace.contains("/") || BackupFolder.isBackup((try? POSIXFileSystem().list(text)) ?? [])
+    }
+
+    /// A new path in `TMPDIR`.
+    static func temporaryPath(for purpose: String) -> String {
+        let folder = ProcessInfo.processInfo.environment["TMPDIR"].flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
+        return "\(folder)/tholos-\(purpose)-\(String(SystemRandom().next(), radix: 16))"
     }
 
     static func open(_ text: String) throws -> any BackupStore {

@@ -6,7 +6,7 @@ import Foundation
 
 /// A backup in a local folder.
 ///
-/// It keeps no checkpoints, so an interrupted backup starts over.
+/// It keeps no checkpoints, so an interrupted backup of rows starts over.
 final class LocalBackupStore: BackupStore {
     /// The name of a file until it is finished.
     static let unfinishedName: String = "unfinished.new"
@@ -38,15 +38,18 @@ final class LocalBackupStore: BackupStore {
     }
 
     func open(_ name: String) throws -> BackupInput? {
-        guard case .file = try fileSystem.kind(path(of: name)) else { return nil }
-        let file: any ReadableFile = try fileSystem.open(path(of: name))
+        guard let file = try openForSeeking(name, pageSize: 0) else { return nil }
         var offset: Int = 0
         return BackupInput(size: file.size) { wanted in
-            try [UInt8](unsafeUninitializedCapacity: wanted) { buffer, count in
-                count = try file.read(at: offset, into: UnsafeMutableRawBufferPointer(start: buffer.baseAddress, count: wanted))
-                offset += count
-            }
+            let bytes = try file.bytes(at: offset, count: wanted)
+            offset += bytes.count
+            return bytes
         }
+    }
+
+    func openForSeeking(_ name: String, pageSize: Int) throws -> (any ReadableFile)? {
+        guard case .file = try fileSystem.kind(path(of: name)) else { return nil }
+        return try fileSystem.open(path(of: name))
     }
 
     func begin() throws -> BackupCheckpoint? {
@@ -72,14 +75,24 @@ final class LocalBackupStore: BackupStore {
         }
     }
 
-    func createAtomically(_ name: String) throws -> BackupOutput {
+    func confirmOwnership() throws {
         guard try fileSystem.kind(path(of: BackupFolder.incomplete)) != nil else { throw BackupError.takenOver(path) }
+    }
+
+    func createAtomically(_ name: String) throws -> BackupOutput {
+        try confirmOwnership()
         let file = try create(Self.unfinishedName)
         return BackupOutput(append: file.append) { [self] in
             try file.finish()
-            try rename(Self.unfinishedName, to: name)
-            try fileSystem.syncDirectory(path)
+            try adopt(scratchPath(), as: name)
         }
+    }
+
+    func scratchPath() -> String { path(of: Self.unfinishedName) }
+
+    func adopt(_ scratchPath: String, as name: String) throws {
+        try fileSystem.rename(scratchPath, to: path(of: name))
+        try fileSystem.syncDirectory(path)
     }
 
     func resume(_ name: String, size: Int) -> BackupOutput? { nil }

@@ -169,8 +169,9 @@ struct RestoreCommand: ConnectedCommand {
         try await source.prepare(tables)
         let replaced = tables.filter { replace && step.existing?.contains(selection.source(of: $0).title) != false }
         if let backup, !allowOlder { warnings += try outline.checkLaterChanges(in: backup, replacing: replaced.map(\.title)) }
+        if let backup, backup.manifest.isOfFiles { try backup.verifySSTables(of: tables, progress) }
         let changes = try await rows.compare(dryRun && (replace || at != nil) ? tables : replaced, isStrict: dryRun)
-        if backup != nil { try await rows.verify(except: Set(changes.map(\.table))) }
+        if backup?.manifest.isOfFiles == false { try await rows.verify(except: Set(changes.map(\.table))) }
         report.plan = outline.lines(for: selection, step, changes)
         report.accounts = roles.roleLines(in: RestoreSelection.accounts, from: origin)
         if !allowOlder {

@@ -77,6 +77,11 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
         }
     }
 
+    func openForSeeking(_ name: String, pageSize: Int) throws -> (any ReadableFile)? {
+        guard let object = try connection.object(prefix + name) else { return nil }
+        return S3File(object, path: path(of: name), pageSize: pageSize, connection)
+    }
+
     private func name(of key: String) -> String { String(decoding: key.utf8.dropFirst(prefix.utf8.count), as: UTF8.self) }
 
     // MARK: Writing
@@ -91,6 +96,8 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
             return progress.checkpoint
         }
     }
+
+    func confirmOwnership() throws { try inTurn { try requireOwnership() } }
 
     func save(_ checkpoint: BackupCheckpoint) throws {
         try inTurn {
@@ -136,13 +143,31 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
     /// Copies the file, since S3 cannot rename one.
     func rename(_ name: String, to newName: String) throws {
         guard let input = try open(name) else { throw BackupError.damaged(path(of: name), "it is missing") }
-        let output: BackupOutput = try create(newName)
-        for _ in stride(from: 0, to: input.size, by: 1 << 20) {
-            try input.read(1 << 20).withView { try output.append($0) }
+        try copy(size: input.size, to: newName) { _, count in try input.read(count) }
+        _ = try removeIfPermitted(name)
+    }
+
+    func scratchPath() -> String { BackupLocation.temporaryPath(for: "backup") }
+
+    func adopt(_ scratchPath: String, as name: String) throws {
+        // A shared pool is never committed, so nothing else would end the uploads of its interrupted runs.
+        try inTurn {
+            for (name, upload) in progress.uploads where SavedSSTable.identity(in: name) != nil {
+                try? connection.abort(upload)
+                progress.uploads[name] = nil
+            }
+        }
+        let file = try POSIXFileSystem().open(scratchPath)
+        try copy(size: file.size, to: name) { try file.bytes(at: $0, count: $1) }
+    }
+
+    private func copy(size: Int, to name: String, read: (_ offset: Int, _ count: Int) throws -> [UInt8]) throws {
+        let output: BackupOutput = try create(name)
+        for offset in stride(from: 0, to: size, by: 1 << 20) {
+            try read(offset, 1 << 20).withView { try output.append($0) }
             try output.flushIfFull { nil }
         }
         try output.finish()
-        _ = try removeIfPermitted(name)
     }
 
     func removeIfPermitted(_ name: String) throws -> Bool {

@@ -3,6 +3,7 @@
 import AdminProtocol
 import Bytes
 import CQL
+internal import ControlPlane
 internal import Documents
 internal import Environment
 import Model
@@ -35,6 +36,7 @@ final class AdminContext: Sendable {
     /// Up to when `backup --follow` has saved the history.
     let followedBackup: LastBackup
     let loadedBlocks: LoadedBlocks
+    let fileExport: FileExport
     let latencies: RequestLatencies
     let monitoring: MonitoringState
     let settings: LiveSettings
@@ -64,6 +66,7 @@ final class AdminContext: Sendable {
         lastBackup = LastBackup(node, fileName: "last-backup")
         followedBackup = LastBackup(node, fileName: "followed-backup")
         loadedBlocks = LoadedBlocks(node)
+        fileExport = node.makeFileExport()
         latencies = RequestLatencies(node)
         startedAt = node.environment.clock.monotonicNanoseconds()
     }

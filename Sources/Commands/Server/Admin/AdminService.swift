@@ -7,6 +7,11 @@ import Model
 internal import Node
 import Transport
 
+/// An answer that is sent as it is, and not as JSON.
+struct BinaryAnswer: Encodable, Sendable {
+    let bytes: [UInt8]
+}
+
 /// The admin port: `POST /v1/COMMAND` with a JSON object of arguments does a command and answers with
 /// JSON; `GET /v1/` lists the commands.
 ///
@@ -145,6 +150,9 @@ package struct AdminService: Sendable {
     }
 
     static func response(_ answer: any Encodable, status: Int = 200) -> HTTPResponse {
+        if let binary = answer as? BinaryAnswer {
+            return HTTPResponse(status: status, contentType: "application/octet-stream", body: binary.bytes)
+        }
         let encoder = JSONEncoder()
         encoder.keyEncodingStrategy = .convertToSnakeCase
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]

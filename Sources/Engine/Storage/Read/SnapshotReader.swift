@@ -4,7 +4,7 @@ internal import Bytes
 package import Environment
 package import Model
 
-/// Reads the SSTables of a snapshot as mutations, in key order.
+/// Reads the SSTables of a snapshot or backup as mutations, in key order.
 ///
 /// The files are merged, so no mutation holds data that a tombstone in another one hides. Use it on background threads, one at a time.
 package final class SnapshotReader: @unchecked Sendable {  // Owner: the restore that reads it.
@@ -17,21 +17,36 @@ package final class SnapshotReader: @unchecked Sendable {  // Owner: the restore
     private var isAtEnd: Bool = false
 
     /// Opens the files; `tokens` limits what is read.
-    package init(_ contents: SnapshotContents, tokens: [TokenRange], fileSystem: any FileSystem) throws(StorageError) {
-        var sources: [SourceCursor] = []
+    package convenience init(_ contents: SnapshotContents, tokens: [TokenRange], fileSystem: any FileSystem) throws(StorageError) {
+        var files: [(file: any ReadableFile, ranges: [TokenRange])] = []
         for (path, ranges) in contents.files {
             let live: [TokenRange] = ranges.common(with: tokens)
             if live.isEmpty { continue }
-            let blocks: UncachedBlocks = UncachedBlocks()
-            sources.append(.partial(SSTableCursor(try .open(fileSystem: fileSystem, path: path), source: blocks), blocks, live))
+            do throws(FileError) { files.append((try fileSystem.open(path), live)) } catch { throw .file(error) }
         }
-        cursor = MergeCursor(sources: sources, lower: KeyBounds(.all).lower, upper: [], emitsDeletions: true)
-        storageID = contents.table.storageID
+        try self.init(files, storageID: contents.table.storageID)
+    }
+
+    /// Reads files of any kind, each for some tokens, which are in order.
+    package init(_ files: [(file: any ReadableFile, ranges: [TokenRange])], storageID: UUID) throws(StorageError) {
+        var sources: [SourceCursor] = []
+        for (file, ranges) in files {
+            let blocks: UncachedBlocks = UncachedBlocks()
+            sources.append(.partial(SSTableCursor(try .open(file, fileNumber: 0), source: blocks), blocks, ranges))
+        }
+        let first = files.compactMap { $0.ranges.first?.first }.min() ?? Token.min
+        cursor = MergeCursor(sources: sources, lower: KeyBounds(TokenRange(first, .max)).lower, upper: [], emitsDeletions: true)
+        self.storageID = storageID
     }
 
     /// Checks the checksum of every block.
     package static func verify(_ contents: SnapshotContents, fileSystem: any FileSystem) throws(StorageError) {
         for (path, _) in contents.files { try SSTableReader.open(fileSystem: fileSystem, path: path).checkBlocks() }
+    }
+
+    /// The same for one file.
+    package static func verify(_ file: any ReadableFile) throws(StorageError) {
+        try SSTableReader.open(file, fileNumber: 0).checkBlocks()
     }
 
     /// The next mutation; nil after the last.

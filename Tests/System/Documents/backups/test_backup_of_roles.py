@@ -119,6 +119,10 @@ def test_the_role_backup_may_back_up_and_nothing_else(source, tmp_path):
             for name in "full", "next":
                 report = admin(source, "backup", "--incremental", "--keep", "2", tmp_path / name, user="nightly")
             assert (report["base"], report["rows"], report["roles"]) == ("full", 2, [])
+            for user in "nightly", "operator":
+                with pytest.raises(AssertionError, match="--files needs a superuser"):
+                    admin(source, "backup", "--files", tmp_path / "files", user=user)
+            assert "admin.nightly" in admin(source, "backup", "--files", tmp_path / "files")["roles"]
             for command in ["status"], ["restore", "--replace", tmp_path / "next"]:
                 with pytest.raises(AssertionError, match="permission"):
                     admin(source, *command, user="nightly")

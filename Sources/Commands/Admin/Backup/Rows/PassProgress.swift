@@ -42,6 +42,9 @@ struct PassProgress {
         return "\(text): \(titles[index]), table \(index + 1) of \(titles.count), \(amount)"
     }
 
+    /// The biased token that stands for a share of a table, from 0 to 1.
+    static func token(atShare share: Double) -> UInt64 { share < 1 ? UInt64(max(share, 0) * 0x1p64) : .max }
+
     /// The biased token at which a mutation begins; nil if it has no entry.
     static func token(of mutation: [UInt8]) -> UInt64? {
         try? mutation.withView { (view) throws(MalformedBytes) in

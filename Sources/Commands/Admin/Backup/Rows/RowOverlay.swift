@@ -127,8 +127,7 @@ final class RowOverlay {
     }
 
     private func spill(_ ids: [Model.UUID]) throws {
-        let folder = ProcessInfo.processInfo.environment["TMPDIR"].flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
-        let path = "\(folder)/tholos-restore-\(String(SystemRandom().next(), radix: 16))"
+        let path = BackupLocation.temporaryPath(for: "restore")
         let fileSystem = POSIXFileSystem()
         let output = try fileSystem.create(path)
         defer {

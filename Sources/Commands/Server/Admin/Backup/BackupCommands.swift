@@ -32,7 +32,7 @@ enum BackupCommands {
     private static let id: Argument = Argument("id", .text, "The backup's id.")
     private static let replace: Argument = Argument("replace", .flag, "Fill staging tables, which then replace the existing ones.")
 
-    static let all: [NodeCommand] = own + HistoryCommands.all
+    static let all: [NodeCommand] = own + HistoryCommands.all + FileBackupCommands.all
     private static let own: [NodeCommand] = [
         .backupStep("backupschema", "Return the schema for a backup.", [keyspaces, hidden, sizes]) { try await schema($0, $1) },
         NodeCommand(
@@ -141,13 +141,19 @@ enum BackupCommands {
         return answer
     }
 
-    private static func rows(_ arguments: AdminArguments, _ context: AdminContext) async throws -> BackupRows {
-        let saved: TableSchema = try arguments.savedTable()
-        guard let table = context.node.schema.table(storageID: saved.storageID), table.columns == saved.columns,
+    /// The table that a backup has asked for, perhaps under a new name.
+    static func unchangedTable(_ saved: TableSchema, on node: Node) throws -> TableSchema {
+        guard let table = node.schema.table(storageID: saved.storageID), table.columns == saved.columns,
             // The permission was checked on the keyspace that the request claims.
             table.keyspace == saved.keyspace,
             !SchemaText.systemKeyspaces.contains(table.keyspace)
         else { throw AdminFailure(.failed, "\(saved.qualifiedName) was altered, truncated or dropped during the backup") }
+        return table
+    }
+
+    private static func rows(_ arguments: AdminArguments, _ context: AdminContext) async throws -> BackupRows {
+        let saved: TableSchema = try arguments.savedTable()
+        let table = try unchangedTable(saved, on: context.node)
         guard context.documents.showsStoredRows(of: table, to: arguments.principal) else {
             throw AdminFailure(.failed, "\(saved.qualifiedName) was dropped, and had masked columns; grant UNMASK on its keyspace")
         }

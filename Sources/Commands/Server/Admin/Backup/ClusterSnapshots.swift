@@ -39,6 +39,23 @@ struct ClusterSnapshots: Sendable {
         ) { $1 }
     }
 
+    private init(_ context: AdminContext, addresses: [String: String]) {
+        self.context = context
+        self.addresses = addresses
+    }
+
+    /// Asks another node for its part in a backup of files. The remaining nodes need not be up.
+    static func list(_ replica: ReplicaFiles, _ context: AdminContext) async throws -> BackupFiles {
+        let outcomes = try await ClusterSnapshots(context, addresses: [replica.host: replica.address]).run(
+            .list(replica),
+            state: ""
+        )
+        guard let listed = outcomes.first?.outcome.listed else {
+            throw AdminFailure(.failed, "node \(replica.address) sent no list")
+        }
+        return listed
+    }
+
     func take(_ name: String, _ keyspaces: [String], _ tables: [String]) async throws -> SnapshotMade {
         let step = SnapshotJobs.Step.take(name: name, keyspaces: keyspaces, tables: tables)
         let outcomes = try await run(step, state: "Other nodes may have the snapshot.")
@@ -154,7 +171,10 @@ struct ClusterSnapshots: Sendable {
         outcomes.sort { $0.host < $1.host }
         for (host, outcome) in outcomes {
             guard let failure = outcome.failure else { continue }
-            throw AdminFailure(failure.kind, "node \(addresses[host] ?? host): \(failure.error)\n\(state)")
+            throw AdminFailure(
+                failure.kind,
+                "node \(addresses[host] ?? host): \(failure.error)" + (state.isEmpty ? "" : "\n\(state)")
+            )
         }
         return outcomes
     }

@@ -7,7 +7,7 @@ internal import Node
 import Storage
 import Synchronization
 
-/// This node's part of the snapshot commands with `--cluster`.
+/// This node's part of the snapshot commands with `--cluster`, and of a backup of files.
 ///
 /// A member must answer a question at once. So the first question starts a job, and the same question later returns its outcome.
 final class SnapshotJobs: Sendable {
@@ -26,6 +26,8 @@ final class SnapshotJobs: Sendable {
         case take(name: String, keyspaces: [String], tables: [String])
         case clear(name: String?, keyspaces: Set<String>)
         case restore(SnapshotRestore.Request)
+        /// From feature level 8.
+        case list(ReplicaFiles)
     }
 
     struct Outcome: Codable, Sendable {
@@ -49,6 +51,7 @@ final class SnapshotJobs: Sendable {
         var cleared: SnapshotList?
         var restored: SnapshotRestored?
         var parts: [Part] = []
+        var listed: BackupFiles?
     }
 
     private static let finishedMax: Int = 64
@@ -91,6 +94,7 @@ final class SnapshotJobs: Sendable {
         case .take(let name, let keyspaces, let tables):
             outcome.made = try await context.takeSnapshot(name, keyspaces, tables)
         case .clear(let name, let keyspaces): outcome.cleared = try await NodeCommand.clearSnapshots(name, keyspaces, context)
+        case .list(let replica): outcome.listed = try await replica.list(context)
         case .restore(let request):
             let snapshots = try await SavedTable.all(for: request, context)
             outcome.restored = try await SnapshotRestore(snapshots: snapshots, request: request, context: context).run()

@@ -157,7 +157,7 @@ final class SSTableSource: Sendable {
     }
 
     /// Keeps files for whoever has asked for them; nil if too many do.
-    private func open(_ files: [OutgoingSSTable]) -> UInt64? {
+    func open(_ files: [OutgoingSSTable]) -> UInt64? {
         // Not a count: after a restart, who asks for a file of before must not get another.
         let id = node.environment.random.next()
         let (isFull, isLookDue) = state.withLock { state in

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import Bytes
+internal import Cluster
+internal import ControlPlane
+import Model
+internal import Node
+
+/// The node's side of `tholos admin backup --files`.
+enum FileBackupCommands {
+    private typealias Argument = AdminCommandDescription.Argument
+
+    static let all: [NodeCommand] = [
+        .backupStep(
+            "backupfiles",
+            "Repair some of a table's tokens on one replica, and list its SSTables for a backup.",
+            [
+                Argument("table", .text, "The table's encoded schema, in base64. Without it, only check that files can be saved."),
+                Argument("ranges", .texts, "The tokens that are not saved yet, each as FIRST..LAST."),
+                Argument("majority", .flag, "Go on if a minority of the replicas is down."),
+            ]
+        ) { try await files($0, $1) },
+        .backupStep(
+            "backuppiece",
+            "Return some bytes of an SSTable that backupfiles has listed. The answer is not JSON.",
+            [
+                Argument("host", .text, "The list's host."), Argument("session", .text, "The list's session."),
+                Argument("file", .text, "The file's index in the list."), Argument("offset", .text, "The first byte."),
+                Argument("count", .text, "The number of bytes."), Argument("end", .flag, "End the session instead."),
+            ]
+        ) { try await piece($0, $1) },
+    ]
+
+    private static func check(_ arguments: AdminArguments, _ node: Node) throws {
+        guard node.privileges(of: arguments.principal).isSuperuser else {
+            let reason = "files hold overwritten values and dropped columns"
+            throw AdminFailure(.failed, "--files needs a superuser, because \(reason); log in as one, or leave it out")
+        }
+        guard node.proxy.isEnabled(.transferUnits) else {
+            let advice = "run 'tholos admin raisefeaturelevel' once all nodes are upgraded, or leave it out"
+            throw AdminFailure(.failed, "--files needs feature level 8; \(advice)")
+        }
+    }
+
+    private static func files(_ arguments: AdminArguments, _ context: AdminContext) async throws -> BackupFiles {
+        let node = context.node
+        try check(arguments, node)
+        guard arguments.text("table") != nil else { return BackupFiles() }
+        let table = try BackupCommands.unchangedTable(arguments.savedTable(), on: node)
+        let replica = try ReplicaFiles(
+            choosingFor: ranges(arguments),
+            of: table,
+            acceptsMajority: arguments.flag("majority"),
+            context
+        )
+        let files: BackupFiles
+        do {
+            files =
+                try await replica.host == node.hostID.description ? replica.list(context) : ClusterSnapshots.list(replica, context)
+        } catch {
+            throw AdminFailure(.unavailable, "cannot list the files of \(table.qualifiedName): \(AdminFailure(error).error)")
+        }
+        // The next `backuptime` must cover these rows, of which some may not be acknowledged yet.
+        if table.collection != nil, TrackedKeyspace(table.keyspace, in: node.schema) != nil {
+            node.clock.raise(to: files.latestTime)
+        }
+        return files
+    }
+
+    private static func ranges(_ arguments: AdminArguments) throws -> [TokenRange] {
+        var ranges: [TokenRange] = []
+        for text in arguments.texts("ranges") {
+            let ends = text.split(separator: ".").map { Int64($0) }
+            guard ends.count == 2, let first = ends[0], let last = ends[1], first <= last,
+                ranges.last.map({ $0.last.value < first }) != false
+            else { throw AdminFailure(.badRequest, "ranges: expected ascending FIRST..LAST, got \(AdminService.quoted(text))") }
+            ranges.append(TokenRange(values: first...last))
+        }
+        return ranges.isEmpty ? [.all] : ranges
+    }
+
+    private static func piece(_ arguments: AdminArguments, _ context: AdminContext) async throws -> BinaryAnswer {
+        try check(arguments, context.node)
+        guard let host = arguments.text("host").flatMap({ UUID($0) }),
+            let session = arguments.text("session").flatMap({ UInt64($0) })
+        else { throw AdminFailure(.badRequest, "expected the host and session of an answer to backupfiles") }
+        func number(_ name: String, atMost limit: Int) throws -> Int {
+            let text = arguments.text(name) ?? "0"
+            if let value = Int(text), (0...limit).contains(value) { return value }
+            throw AdminFailure(.badRequest, "\(name): expected 0 to \(limit), got \(AdminService.quoted(text))")
+        }
+        let index = try number("file", atMost: 1 << 30)
+        let offset = try number("offset", atMost: 1 << 60)
+        let end = try offset + number("count", atMost: BackupFiles.pieceSize)
+        do {
+            if arguments.flag("end") {
+                try await context.fileExport.end(session, on: host)
+                return BinaryAnswer(bytes: [])
+            }
+            return BinaryAnswer(bytes: try await context.fileExport.read(offset..<end, ofFile: index, in: session, on: host))
+        } catch {
+            throw AdminFailure(.unavailable, "cannot read an SSTable of the node \(host): \(error)")
+        }
+    }
+}
