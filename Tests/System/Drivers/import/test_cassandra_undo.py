@@ -142,6 +142,28 @@ def test_a_failed_increment_of_a_counter_that_has_changed_since_is_left_to_the_u
     assert move.rows("SELECT * FROM u")[1] == [(1, 4)]
 
 
+@pytest.mark.parametrize("failed", ["repair", "undo"])
+def test_an_unconfirmed_increment_is_judged_by_all_replicas(move, failed):
+    move.both("CREATE TABLE u (p int PRIMARY KEY, n counter)", "UPDATE u SET n = n + 3 WHERE p = 1")
+    move.target.execute("UPDATE u SET n = n + 7 WHERE p = 1")
+
+    def failing(part):
+        return move.relayed(lambda request, reply: error(request, 0x2200, b"down") if part in request else reply, side="host")
+
+    if failed == "repair":
+        with failing(b"BATCH"):
+            move.run(*AT_ONCE)
+    else:
+        move.run(*AT_ONCE)
+        with failing(b"BATCH"):
+            move.undo(*move.undo_files(), code=3)
+    # A statement is followed by its consistency level, and ALL is 5.
+    with failing(b"LIMIT 1\x00\x05"):
+        assert "only all replicas can tell" in move.undo(*move.undo_files(), code=3)
+        assert "the present total decides" in move.undo(*move.undo_files(), "--force")
+    assert move.rows("SELECT * FROM u")[1] == [(1, 10)]
+
+
 def test_compact_tables_streams_and_spellings_of_decimals_are_restored(move):
     move.both(
         "CREATE TABLE a (p int, c int, v int, PRIMARY KEY (p, c)) WITH COMPACT STORAGE",

@@ -42,6 +42,24 @@ struct CounterUndo: Sendable {
         return changes.map { change in row.columns.first { $0.column.name == change.column.name }.flatMap { Self.total($0.cells) } }
     }
 
+    /// The totals for `judge`. An unconfirmed increment may be on a single replica, so a row in doubt is read from all.
+    ///
+    /// - Parameter hasBegun: whether an interrupted undo may have written.
+    func totalsToJudge(in target: ComparedCluster, hasBegun: Bool, isForced: Bool) async throws -> Totals {
+        guard hasBegun || !isConfirmed else { return try await totals(in: target) }
+        var replicas = target
+        replicas.consistency = .all
+        do {
+            return try await totals(in: replicas)
+        } catch ImportError.failure(let problem) {
+            if isForced { return try await totals(in: target) }
+            throw ImportError.failure(
+                "\(problem); only all replicas can tell whether an increment of \(table.text(of: key)) was applied. "
+                    + "Repeat the command when they are up, or pass --force and check the named rows later"
+            )
+        }
+    }
+
     /// An increment leaves no trace but its total. So if a crash has hidden its outcome, only the totals can tell.
     ///
     /// - Parameter begun: the totals before an interrupted undo may have written.

@@ -33,7 +33,7 @@ final class RepairUndo {
     private var progress: UndoProgress
 
     var pace: RowPace { RowPace(options, migration.environment) }
-    private var isForced: Bool { migration.arguments.comparison.force }
+    var isForced: Bool { migration.arguments.comparison.force }
     private var folder: String { FilePath.parent(of: path) ?? "." }
 
     /// Returns the exit code.

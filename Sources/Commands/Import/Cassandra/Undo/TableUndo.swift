@@ -108,7 +108,10 @@ final class TableUndo {
                 batch.append(CounterUndo(row, at: offset, isConfirmed: isConfirmed, of: table, columns: columns))
             }
             guard !batch.isEmpty else { return advance(to: section.range.upperBound) }
-            let totals = try await job.pace.map(batch) { [target = job.target] in try await $0.totals(in: target) }
+            let begun = Set(state.steps.keys)
+            let totals = try await job.pace.map(batch) { [target = job.target, isForced = job.isForced] in
+                try await $0.totalsToJudge(in: target, hasBegun: begun.contains($0.offset), isForced: isForced)
+            }
             let due = zip(batch, totals).filter { isDue($0, $1) }
             try save()
             try await write(due)

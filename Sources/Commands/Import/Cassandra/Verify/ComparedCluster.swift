@@ -36,7 +36,7 @@ struct ComparedCluster: Sendable {
     let name: String
     let user: String?
     let connection: DatabaseConnection
-    let consistency: Consistency
+    var consistency: Consistency
     let clock: any Clock
 
     /// - Parameter folder: an embedded database to open instead of the cluster of `settings`.
