@@ -164,6 +164,16 @@ def test_an_unconfirmed_increment_is_judged_by_all_replicas(move, failed):
     assert move.rows("SELECT * FROM u")[1] == [(1, 10)]
 
 
+def test_a_repair_of_counters_warns_of_a_missing_replica(move):
+    move.both("CREATE TABLE u (p int PRIMARY KEY, n counter)")
+    move.source.execute("UPDATE u SET n = n + 3 WHERE p = 1")
+    assert "will count twice" not in move.run(*AT_ONCE, "--dry-run", code=1)
+    at_all = b"LIMIT 1\x00\x05"
+    with move.relayed(lambda request, reply: error(request, 0x2200, b"down") if at_all in request else reply, side="host"):
+        assert "will count twice" in move.run(*AT_ONCE)
+    move.assert_equal("SELECT * FROM u")
+
+
 def test_compact_tables_streams_and_spellings_of_decimals_are_restored(move):
     move.both(
         "CREATE TABLE a (p int, c int, v int, PRIMARY KEY (p, c)) WITH COMPACT STORAGE",

@@ -15,6 +15,7 @@ struct TableRepair {
     /// Nil once the user has confirmed the losses, or has been warned of them.
     private var losses: LossGuard?
     private var isSaving: Bool = false
+    private var lacksReplicas: Bool = false
 
     init(_ table: ComparedTable, keepsEmptyRows: Bool, _ job: CassandraVerification) {
         self.table = table
@@ -31,6 +32,7 @@ struct TableRepair {
         let differing = try await job.differences(at: table.withStaticKeys(suspects), of: table)
         guard !differing.isEmpty else { return [] }
         let keys = differing.map(\.key)
+        if table.hasCounters, !lacksReplicas { try await spreadIncrements(at: keys) }
         let sightings = try await job.pace.map(keys, rows.inspect)
         let planned = sightings.filter(\.isRepairable)
         if let survey { try checkLosses(of: planned, survey) }
@@ -53,6 +55,23 @@ struct TableRepair {
             "a later write or deletion has overruled the repair"
             + (rows.rules.raisesTimes ? "" : "; \(RepairPlan.lastRun) --ignore-write-times")
         return left.map { ($0.key, "\($0.text): \(reasons[$0.key] ?? overruled)") }
+    }
+
+    /// A failed increment may be on a single replica, and would be sent twice. A read of all replicas gives it to the others.
+    private mutating func spreadIncrements(at keys: [ComparedTable.RowKey]) async throws {
+        var replicas = job.target
+        replicas.consistency = .all
+        do {
+            _ = try await job.pace.map(keys) { [table, replicas] in
+                try await RowVersion(at: $0, of: table, in: replicas, isTarget: true)
+            }
+        } catch ImportError.failure(let problem) {
+            lacksReplicas = true
+            job.migration.say(
+                "warning: \(problem); an increment that only a missing replica has will count twice. "
+                    + "Before the move ends, repair \(table.name) again with all nodes up, with --consistency ALL and without --keys"
+            )
+        }
     }
 
     private mutating func checkLosses(of planned: [RowRepair.Sighting], _ survey: SourceSurvey) throws {
