@@ -32,6 +32,8 @@ struct Recipe: Equatable {
 
     /// The kind of its files; see `kind(of:)`.
     let input: String
+    /// That of its first file, if it was CSV.
+    let delimiter: String?
     let steps: [Step]
 
     /// Nil if no such option is given.
@@ -39,6 +41,7 @@ struct Recipe: Equatable {
         steps = Self.steps(of: options)
         guard !steps.isEmpty, let file = files.first else { return nil }
         input = Self.kind(of: file)
+        delimiter = Self.delimiterText(of: file)
     }
 
     /// Nil if the text is damaged, or from a later release.
@@ -47,6 +50,7 @@ struct Recipe: Equatable {
             let input = document["input"]?.asString, let list = document["steps"]?.asArray
         else { return nil }
         self.input = input
+        delimiter = document["delimiter"]?.asString
         steps = list.compactMap { entry in
             guard let step = entry.asDocument, let option = step["option"]?.asString.flatMap(Option.init) else { return nil }
             return Step(option: option, field: step["field"]?.asString, value: step["value"]?.asString)
@@ -59,7 +63,14 @@ struct Recipe: Equatable {
             let fields: [(String, String?)] = [("option", step.option.rawValue), ("field", step.field), ("value", step.value)]
             return .document(Document(fields.compactMap { name, text in text.map { (name, Value.string($0)) } }))
         }
-        return ExtendedJSON.text(["version": .int64(Self.version), "input": .string(input), "steps": .array(list)])
+        var members: [(String, Value)] = [("version", .int64(Self.version)), ("input", .string(input)), ("steps", .array(list))]
+        if let delimiter { members.append(("delimiter", .string(delimiter))) }
+        return ExtendedJSON.text(Value.document(Document(members)))
+    }
+
+    static func delimiterText(of file: InputFile) -> String? {
+        guard kind(of: file) == "csv", file.sheet == nil else { return nil }
+        return String(Unicode.Scalar(file.dialect.delimiter))
     }
 
     /// A sheet counts as CSV, as its rejected records do.

@@ -348,6 +348,29 @@ def test_a_stored_recipe_is_read_by_its_version(load, db, version, expected):
     assert values(db.t, "price") == [expected]
 
 
+@pytest.mark.parametrize(
+    ("options", "first", "second", "expected"),
+    [
+        ("--decimal ,", "id;v\n1;7,5\n", "id,v\n2,1.125\n", "1.125"),
+        ("--null -", "id,v\n1,5\n", "id,v\n2,NA\n", "None"),
+        ("--documents --null -", "id,v\n1,5\n", "id,v\n2,7\n3,NA\n", "7"),
+        ("--time-unit s --type v=timestamp", "id,v\n1,1700000000\n", "id,v\n2,1700000000000\n", "2023-11-14 22:13:20"),
+        ("--map v=id --map w=v", "v,w\n1,5\n", "id,v\n2,7\n", "7"),
+    ],
+)
+def test_a_recipe_is_not_forced_on_another_programs_file(load, db, options, first, second, expected):
+    load(f"{options} t.csv", first)
+    assert "which this import does not use" in load("--append t.csv", second)
+    assert str(db.t.find_one({"id": 2}).get("v")) == expected
+
+
+def test_a_recipe_drops_no_field_that_has_got_a_column(load, db, table_tools):
+    load("--map note=- t.csv", "id,v,note\n1,5,x\n")
+    table_tools.query("ALTER TABLE t ADD note text")
+    load("--append t.csv", "id,v,note\n2,5,kept\n")
+    assert values(db.t, "note") == [None, "kept"]
+
+
 def random_lines(chance):
     """Sales whose first lines promise keys and types that the later ones break."""
     stores = chance.randint(3, 12)
