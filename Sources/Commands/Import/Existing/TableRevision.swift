@@ -160,8 +160,9 @@ struct TableRevision {
         if field.inference.areCodes, ValueConverter(column.type).isInteger { return }
         func option(_ type: CQLType) -> String { "--type " + TableProposal.argument("\(column.name)=\(type)") }
         let comma = field.inference.hasCommaNumbers ? "--decimal , or --decimal . names its decimal separator" : nil
+        let nulls = (job.options.nulls ?? []).map { Recipe.Step(option: .null, value: $0).text + " " }.joined()
         let choices =
-            "--null TEXT reads such a value as null, \(option(column.type)) rejects its record, "
+            "\(nulls)--null TEXT reads such a value as null, \(option(column.type)) rejects its record, "
             + "and \(option(.text)) turns all stored values into text"
         let advice = field.inference.spelling.advice(field: field.name) ?? comma ?? choices
         throw .usage("the column \(column.name) is \(column.type.withArticle), which \(value) is not; \(advice)")

@@ -35,6 +35,10 @@ struct RecipeFit {
             }
             if fits { options.reuse(step) } else { doubtful.append(step) }
         }
+        // Whoever names one more text for null seldom means that the earlier ones are values now.
+        if let given = job.options.nulls {
+            doubtful += recipe.steps.filter { $0.option == .null && !given.contains($0.value ?? "") }
+        }
     }
 
     private func isOverridden(_ step: Recipe.Step) -> Bool {

@@ -371,6 +371,14 @@ def test_a_recipe_drops_no_field_that_has_got_a_column(load, db, table_tools):
     assert values(db.t, "note") == [None, "kept"]
 
 
+def test_another_null_does_not_end_that_of_the_recipe_in_silence(load, db):
+    load("--null -999 t.csv", "id,v\n1,5\n")
+    assert "--null '-999' --null TEXT" in load("--append t.csv", "id,v\n2,N/A\n3,-999\n", code=2)
+    assert "--null '-999', which this import does not use" in load("--append --dry-run --null N/A t.csv")
+    assert load("--append --null -999 --null N/A t.csv") == ""
+    assert values(db.t, "v") == [5, None, None]
+
+
 def random_lines(chance):
     """Sales whose first lines promise keys and types that the later ones break."""
     stores = chance.randint(3, 12)
