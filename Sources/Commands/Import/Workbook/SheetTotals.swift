@@ -11,6 +11,8 @@ struct SheetTotals {
         var number: Int = 0
         var textCount: Int = 0
         var hasLabel: Bool = false
+        /// Whether more words follow "Total", as in a name.
+        var mayBeName: Bool = false
         var hasConstant: Bool = false
         var sumsOwnColumn: Bool = false
     }
@@ -33,6 +35,7 @@ struct SheetTotals {
     private var sums: [Sums] = []
     /// The most texts in a row with numbers.
     private var textCountMax: Int = 0
+    private var numberRowCount: Int = 0
 
     /// The addresses must ascend.
     mutating func add(_ value: CellValue, at address: CellAddress, hasFormula: Bool, sumsOwnColumn: Bool) {
@@ -58,13 +61,16 @@ struct SheetTotals {
         guard label.count >= 5 else { return }
         let beginsWithWord = label.count > 5 && label[5] == 0x20 && label.prefix(5).isWord("total")
         if beginsWithWord || label.dropFirst(label.count - 5).isWord("total") { row.hasLabel = true }
+        if beginsWithWord { row.mayBeName = true }
     }
 
     private mutating func endRow() {
         let isLabelled = row.hasLabel && !numbers.isEmpty
+        // The second record often has a number of the first.
+        let mayBeRecord = row.mayBeName && numberRowCount < 2
         // A total leaves some text columns empty, if there are several.
         let addsUp =
-            isLabelled && row.textCount < max(textCountMax, 2)
+            isLabelled && !mayBeRecord && row.textCount < max(textCountMax, 2)
             && numbers.count { sums[$0.column].contains($0.value) } * 2 >= numbers.count
         let isTotal = addsUp || (row.sumsOwnColumn && (row.hasLabel || (!row.hasConstant && row.textCount < 2)))
         if isTotal {
@@ -76,7 +82,10 @@ struct SheetTotals {
             let old = sums[column]
             sums[column] = isTotal ? Sums(all: old.all) : Sums(all: old.all + value, group: old.group + value)
         }
-        if !numbers.isEmpty { textCountMax = max(textCountMax, row.textCount) }
+        if !numbers.isEmpty {
+            textCountMax = max(textCountMax, row.textCount)
+            numberRowCount += 1
+        }
         row = Row()
         numbers.removeAll(keepingCapacity: true)
     }

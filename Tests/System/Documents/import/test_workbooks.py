@@ -279,6 +279,11 @@ def test_records_that_resemble_totals_stay(load, db):
     assert db.book.count_documents({}) == 3
 
 
+def test_a_record_that_ties_with_the_first_is_no_total(load, db):
+    load("-k @ --skip-totals book.xlsx", workbook([["film", "n"], ["Alien", 1], ["Total Recall", 1], ["Up", 4], ["Total", 6]]))
+    assert sorted(row["film"] for row in db.book.find()) == ["Alien", "Total Recall", "Up"]
+
+
 def test_the_zeros_of_a_format_can_be_kept(load, db):
     book = workbook([["id", "zip"], [1, ('s="4"', "<v>2035</v>")], [2, ('s="4"', "<v>90210</v>")]])
     assert "B2 lose the leading zeros of their format; --keep-zeros" in load("-k @ --dry-run book.xlsx", book)
