@@ -30,6 +30,8 @@ struct BackupSeries {
     private var others: [Member] = []
     /// Why some backups cannot be read.
     private var problems: [String] = []
+    /// Why some folders cannot be listed. They may be backups that another user has made.
+    private var closedFolders: [String] = []
     /// Names the backups of other clusters.
     private(set) var warnings: [String] = []
 
@@ -44,8 +46,7 @@ struct BackupSeries {
                 let origin = BackupOrigin(manifest.cluster, schema)
                 all.append(Member(folder: folder, manifest: manifest, origin: origin, hasRoles: !schema.roles.isEmpty))
             } catch let error as FileError where error.operation == .list {
-                // A folder such as lost+found is not ours to read.
-                continue
+                closedFolders.append("\(error)")
             } catch let error as S3Error {
                 throw error
             } catch {
@@ -93,6 +94,9 @@ struct BackupSeries {
     /// The SSTables that the backups in the folder list, in any series, except for those at the `deleted` paths.
     func sstableNames(without deleted: [String]) throws -> Set<String> {
         try requireAllReadable()
+        if let problem = closedFolders.first {
+            throw BackupError.wrongFolder("a folder may need their SSTables: \(problem); make it readable, or move it away")
+        }
         return Set((members + others).filter { !deleted.contains($0.folder.store.path) }.flatMap { $0.manifest.sstableNames })
     }
 

@@ -2,13 +2,14 @@
 """`backup --files`. test_nightly_drill.py takes such backups of a cluster that changes."""
 
 import json
+import os
 import pathlib
 import random
 import shutil
 
 import pytest
 from command_line import Tools
-from nodes import BINARY
+from nodes import BINARY, output_of
 from object_storage import MinIO, check_restore, fill
 from recovery import admin, contents, following, intercepting, kill_after, now
 
@@ -128,6 +129,19 @@ def test_no_file_is_deleted_that_a_backup_may_need(node, db, tmp_path):
     replace_files()
     admin(node, *NIGHTLY, "--keep", 2, tmp_path / "3", db.name)
     assert stored(tmp_path) == listed(tmp_path / "2") | listed(tmp_path / "3")
+
+
+def test_a_backup_that_cannot_be_listed_keeps_its_files(node, db, tmp_path):
+    db.a.insert_one({})
+    admin(node, *NIGHTLY, tmp_path / "0", db.name)
+    db.b.insert_one({})
+    db.a.drop()
+    (tmp_path / "0").chmod(0)
+    unprivileged = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.getuid() == 0 else []
+    text = output_of(*unprivileged, BINARY, "admin", "--port", node.admin_port, *NIGHTLY, "--keep", 9, tmp_path / "1", db.name)
+    (tmp_path / "0").chmod(0o700)
+    admin(None, "verifybackup", tmp_path / "0")
+    assert "make it readable" in text
 
 
 def test_a_series_changes_its_kind(node, db, tmp_path):
