@@ -144,6 +144,18 @@ def test_a_backup_that_cannot_be_listed_keeps_its_files(node, db, tmp_path):
     assert "make it readable" in text
 
 
+def test_no_file_is_deleted_behind_a_link(node, db, tmp_path):
+    db.a.insert_one({})
+    admin(node, *NIGHTLY, tmp_path / "monthly/0", db.name)
+    db.b.insert_one({})
+    db.a.drop()
+    (tmp_path / "daily").mkdir()
+    (tmp_path / "daily/sstables").symlink_to(tmp_path / "monthly/sstables")
+    report = admin(node, *NIGHTLY, "--keep", 9, tmp_path / "daily/0", db.name)
+    admin(None, "verifybackup", tmp_path / "monthly/0")
+    assert "symbolic link" in report["warnings"][-1]
+
+
 def test_a_series_changes_its_kind(node, db, tmp_path):
     for night, options in enumerate([["--incremental"], ["--files"], ["--incremental"], NIGHTLY[1:]]):
         db.a.insert_one({"_id": night})

@@ -20,6 +20,8 @@ final class SSTablePool {
     /// The bytes that this run has added.
     private(set) var addedSize: Int = 0
     private let store: any BackupStore
+    /// The path of a symbolic link to it. Backups in other folders may use it too.
+    private let link: String?
     /// The names of its files, by identity.
     private var stored: [String: String] = [:]
 
@@ -29,7 +31,10 @@ final class SSTablePool {
             throw BackupError.wrongFolder("\(text), which therefore cannot be \(backup.path); name another folder")
         }
         self.name = name
-        store = Self.store(of: backup, named: name)
+        let store = Self.store(of: backup, named: name)
+        self.store = store
+        let folders: [any BackupStore] = [backup.parent.child(Self.folderName), store]
+        link = folders.first(where: { $0.isLink })?.path
     }
 
     /// Backups of other keyspaces or clusters get other pools, so that they can run at the same time.
@@ -89,6 +94,10 @@ final class SSTablePool {
 
     /// Deletes the files that no backup needs.
     func removeAll(except needed: Set<String>) throws {
+        if let link {
+            let text = "\(link) is a symbolic link, so backups in other folders may need its files"
+            throw BackupError.wrongFolder("\(text); link the folder of the whole series instead")
+        }
         for name in try store.list() ?? [] where !needed.contains(name) && SavedSSTable.identity(in: name) != nil {
             if try store.removeIfPermitted(name) { continue }
             throw BackupError.wrongFolder("\(store.path(of: name)) may not be deleted with these credentials")
