@@ -243,6 +243,13 @@ struct BackupScan {
             try pool.requireFiles(of: manifest)
         }
         try output.commit(manifest)
+        if let pool, pool.name != nil {
+            do { try pool.requireFiles(of: manifest) } catch {
+                // A run that has taken the pool over may have seen this backup as incomplete, and so deletes its files.
+                _ = try? output.store.begin()
+                throw error
+            }
+        }
         return (manifest, schema)
     }
 

@@ -156,6 +156,19 @@ def test_no_file_is_deleted_behind_a_link(node, db, tmp_path):
     assert "symbolic link" in report["warnings"][-1]
 
 
+def test_a_run_that_is_overtaken_at_its_end_fails(node, db, tmp_path):
+    def overtake(method, path):
+        if method == "PUT" and path.endswith("manifest.json"):
+            db.a.drop()
+            minio.admin(node, *NIGHTLY, "--keep", "9", "s3://backups/series/1", db.name)
+
+    db.a.insert_one({})
+    db.b.insert_one({})
+    with MinIO(tmp_path) as minio, minio.proxy(overtake) as url:
+        minio.admin(node, *NIGHTLY, "s3://backups/series/0", db.name, code=1, AWS_ENDPOINT_URL=url)
+        assert "is incomplete" in minio.admin(None, "verifybackup", "s3://backups/series/0", code=1)
+
+
 def test_a_series_changes_its_kind(node, db, tmp_path):
     for night, options in enumerate([["--incremental"], ["--files"], ["--incremental"], NIGHTLY[1:]]):
         db.a.insert_one({"_id": night})

@@ -84,7 +84,7 @@ final class SSTablePool {
         return SavedSSTable(name: name, bytes: file.size, ranges: file.ranges)
     }
 
-    /// Call it just before the backup is marked as complete. In S3, a deletion of an earlier run may have arrived late.
+    /// Call it before and after the backup is marked as complete. In S3, another run may have deleted some.
     func requireFiles(of manifest: BackupManifest) throws {
         if let name = manifest.sstableNames.subtracting(try store.list() ?? []).min() {
             throw AdminFailure(.failed, "\(store.path(of: name)) was deleted during the backup")
