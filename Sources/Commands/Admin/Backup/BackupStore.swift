@@ -39,7 +39,7 @@ protocol BackupStore: AnyObject {
     func createAtomically(_ name: String) throws -> BackupOutput
     /// A local path at which a file can be written and checked, for `adopt`.
     func scratchPath() -> String
-    /// Moves or copies a synced file into the store, where it appears whole and durably.
+    /// Moves a synced file into the store, where it appears whole and durably.
     func adopt(_ scratchPath: String, as name: String) throws
     /// Continues the file that a checkpoint left with `size` bytes; nil if these are gone.
     func resume(_ name: String, size: Int) throws -> BackupOutput?

@@ -157,7 +157,10 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
                 progress.uploads[name] = nil
             }
         }
-        let file = try POSIXFileSystem().open(scratchPath)
+        let fileSystem = POSIXFileSystem()
+        let file = try fileSystem.open(scratchPath)
+        // Otherwise a kill during the upload would leave the rows in TMPDIR.
+        try fileSystem.remove(scratchPath)
         try copy(size: file.size, to: name) { try file.bytes(at: $0, count: $1) }
     }
 

@@ -186,6 +186,7 @@ def test_a_killed_upload_keeps_its_whole_files(node, db, tmp_path):
         minio.variables["TMPDIR"] = str(tmp_path)
         for address, options in ("s3://backups/alone", ["--files"]), ("s3://backups/series/0", NIGHTLY[1:]):
             minio.kill_backup(node, *options, address, db.name, before="partNumber=2")
+            assert list(tmp_path.glob("tholos-backup-*")) == []
             report = minio.admin(node, "backup", *options, address, db.name)
             assert report["bytes"] - report["copied"] > 1 << 20
             minio.admin(None, "verifybackup", address)
