@@ -116,6 +116,10 @@ struct BackupFolder {
         guard names.isEmpty || names.contains(Self.incomplete) && names.allSatisfy(Self.isOwn) else {
             throw BackupError.wrongFolder("\(store.path) is not empty; name a new or empty folder")
         }
+        // A pool looks like an interrupted backup, whose files the commit would delete.
+        if SSTablePool.isShared(store), names.contains(where: { SavedSSTable.identity(in: $0) != nil }) {
+            throw BackupError.wrongFolder("\(store.path) has the SSTables of a series; name a new or empty folder")
+        }
         return try store.begin()
     }
 

@@ -35,6 +35,7 @@ struct ListBackupsCommand: ConnectedCommand {
             do {
                 let names: [String] = try backup.list() ?? []
                 guard BackupFolder.isBackup(names) else { return nil }
+                if SSTablePool.isShared(backup.store), !names.contains(BackupFolder.manifest) { return nil }
                 guard !names.contains(BackupFolder.incomplete) else { return }
                 let opened = try Backup(backup)
                 let report: BackupReport = BackupReport(opened.manifest, opened.schema, folder: folder)

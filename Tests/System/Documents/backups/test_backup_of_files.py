@@ -169,6 +169,15 @@ def test_a_run_that_is_overtaken_at_its_end_fails(node, db, tmp_path):
         assert "is incomplete" in minio.admin(None, "verifybackup", "s3://backups/series/0", code=1)
 
 
+def test_a_pool_is_not_taken_for_an_interrupted_backup(node, db, tmp_path):
+    db.a.insert_one({})
+    admin(node, *NIGHTLY, tmp_path / "0", db.name)
+    (pool,) = tmp_path.glob("sstables/*")
+    assert "SSTables of a series" in admin(node, "backup", pool, db.name, code=2)
+    assert admin(None, "listbackups", pool.parent)["backups"] == []
+    admin(None, "verifybackup", tmp_path / "0")
+
+
 def test_a_series_changes_its_kind(node, db, tmp_path):
     for night, options in enumerate([["--incremental"], ["--files"], ["--incremental"], NIGHTLY[1:]]):
         db.a.insert_one({"_id": night})

@@ -46,6 +46,11 @@ final class SSTablePool {
         name.map { backup.parent.child(folderName).child($0) } ?? backup
     }
 
+    /// Whether a folder has the place and the name of a series' pool. A date has fewer digits than a hash.
+    static func isShared(_ store: any BackupStore) -> Bool {
+        store.name.utf8.count > 12 && UInt64(store.name, radix: 16) != nil && store.parent.name == folderName
+    }
+
     /// Call it once the backup's folder is prepared.
     func begin() throws {
         if name != nil { _ = try store.begin() }
