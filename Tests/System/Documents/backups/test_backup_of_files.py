@@ -178,6 +178,20 @@ def test_a_pool_is_not_taken_for_an_interrupted_backup(node, db, tmp_path):
     admin(None, "verifybackup", tmp_path / "0")
 
 
+def test_a_replica_with_a_damaged_file_is_left_out(cluster, tmp_path):
+    tools = Tools(tmp_path, "damaged", cluster[0])
+    statements = """CREATE KEYSPACE damaged WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3};
+        CREATE TABLE damaged.t (k int PRIMARY KEY); CONSISTENCY ALL; INSERT INTO damaged.t (k) VALUES (1)"""
+    tools.shell("-e", statements)
+    cluster[1].admin("flush", "damaged")
+    (file,) = cluster[1].data.glob("data/damaged/t-*/*.sst")
+    flip(file, 40)
+    assert "some replicas did not answer" in admin(cluster[0], *NIGHTLY, tmp_path / "0", "damaged")["warnings"][-1]
+    admin(cluster[0], "restore", tmp_path / "0", "damaged.t", "--as", "damaged.u")
+    assert tools.query("SELECT k FROM u") == [{"k": 1}]
+    tools.shell("-e", "DROP KEYSPACE damaged")
+
+
 def test_a_series_changes_its_kind(node, db, tmp_path):
     for night, options in enumerate([["--incremental"], ["--files"], ["--incremental"], NIGHTLY[1:]]):
         db.a.insert_one({"_id": night})

@@ -48,24 +48,46 @@ enum FileBackupCommands {
         try check(arguments, node)
         guard arguments.text("table") != nil else { return BackupFiles() }
         let table = try BackupCommands.unchangedTable(arguments.savedTable(), on: node)
-        let replica = try ReplicaFiles(
-            choosingFor: ranges(arguments),
-            of: table,
-            acceptsMajority: arguments.flag("majority"),
-            context
-        )
-        let files: BackupFiles
-        do {
-            files =
-                try await replica.host == node.hostID.description ? replica.list(context) : ClusterSnapshots.list(replica, context)
-        } catch {
-            throw AdminFailure(.unavailable, "cannot list the files of \(table.qualifiedName): \(AdminFailure(error).error)")
-        }
+        let files = try await list(ranges(arguments), of: table, acceptsMajority: arguments.flag("majority"), context)
         // The next `backuptime` must cover these rows, of which some may not be acknowledged yet.
         if table.collection != nil, TrackedKeyspace(table.keyspace, in: node.schema) != nil {
             node.clock.raise(to: files.latestTime)
         }
         return files
+    }
+
+    /// Goes on without the replicas that have a damaged file or a full disk, as long as a majority remains.
+    private static func list(
+        _ tokens: [TokenRange],
+        of table: TableSchema,
+        acceptsMajority: Bool,
+        _ context: AdminContext
+    ) async throws -> BackupFiles {
+        var failing: Set<NodeID> = []
+        var replica = try ReplicaFiles(choosingFor: tokens, of: table, acceptsMajority: acceptsMajority, without: [], context)
+        while true {
+            do {
+                if replica.host == context.node.hostID.description { return try await replica.list(context) }
+                return try await ClusterSnapshots.list(replica, context)
+            } catch {
+                let reason = AdminFailure(error).error
+                let blamed = failingNodes(after: reason, context.node).subtracting(failing)
+                failing.formUnion(blamed)
+                guard acceptsMajority, !blamed.isEmpty,
+                    let next = try? ReplicaFiles(choosingFor: tokens, of: table, acceptsMajority: true, without: failing, context)
+                else { throw AdminFailure(.unavailable, "cannot list the files of \(table.qualifiedName): \(reason)") }
+                replica = next
+            }
+        }
+    }
+
+    /// A repair reports only a sentence, which quotes each replica that has refused (`Coordinator.sentence`).
+    private static func failingNodes(after reason: String, _ node: Node) -> Set<NodeID> {
+        guard let member = node.member else { return [] }
+        let failing = member.coordinator.view.nodes.filter {
+            reason.contains(" \($0.address) says: ") || member.diskOutage(of: $0.id) != nil
+        }
+        return Set(failing.map(\.id))
     }
 
     private static func ranges(_ arguments: AdminArguments) throws -> [TokenRange] {

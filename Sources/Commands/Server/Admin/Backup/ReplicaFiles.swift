@@ -23,7 +23,14 @@ struct ReplicaFiles: Codable, Sendable {
     /// Chooses the replica that has most of the `wanted` tokens, in this data center if it can.
     ///
     /// The same ring always gives the same choice, so that the next backup finds the files that this one has stored.
-    init(choosingFor wanted: [TokenRange], of table: TableSchema, acceptsMajority: Bool, _ context: AdminContext) throws {
+    /// The `failing` nodes count as down.
+    init(
+        choosingFor wanted: [TokenRange],
+        of table: TableSchema,
+        acceptsMajority: Bool,
+        without failing: Set<NodeID>,
+        _ context: AdminContext
+    ) throws {
         host = context.node.hostID.description
         address = context.address
         definition = .encoded(table.encode)
@@ -34,7 +41,7 @@ struct ReplicaFiles: Codable, Sendable {
         guard !view.isAlone, let map = view.placement(of: table.keyspace)?.map else { return }
         let parts = wanted.flatMap { map.ranges(in: $0) }
         let replicas = Set(parts.flatMap { $0.replicas.natural })
-        let absent = replicas.filter { $0 != view.local && !coordinator.peers.isReachable($0) }
+        let absent = replicas.filter { failing.contains($0) || $0 != view.local && !coordinator.peers.isReachable($0) }
         var shares: [NodeID: Double] = [:]
         for part in parts {
             let owners = part.replicas.natural
