@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A collection exports in parts, by token ranges."""
 
+import duckdb_cli
 import pyarrow.parquet as pq
 import pytest
 from command_line import Tools
@@ -39,7 +40,8 @@ def test_the_parts_have_each_document_once(any_node, tmp_path, ending, options):
     assert len(whole) == 190 and all(parts) and sorted(line for part in parts for line in part) == sorted(whole)
 
 
-def test_parts_of_parquet_keep_their_columns(remote_tools, db, tmp_path):
+def test_parts_of_parquet_keep_their_columns(remote_tools, db, tmp_path, monkeypatch):
+    monkeypatch.setenv("THOLOS_DUCKDB", f"{duckdb_cli.__path__[0]}/duckdb")
     documents = [{"_id": n, "v": 0.5 if n == 0 else n} for n in range(30)]
     db.c.insert_many(documents)
     export(remote_tools, "out", "--parts", "3", "--format", "parquet")
