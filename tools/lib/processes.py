@@ -3,6 +3,8 @@
 
 from __future__ import annotations
 
+import os
+import signal
 import subprocess
 import time
 from collections.abc import Callable
@@ -88,6 +90,11 @@ class Process:
         if self.process:
             self.process.kill()
             self.process.wait()
+
+    def freeze(self) -> None:
+        """Sends SIGSTOP and waits for its effect, since threads can go on answering for a moment on a busy machine."""
+        self.started.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.started.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def cpu_seconds(self) -> float:
         return cpu_seconds(self.started.pid)

@@ -69,7 +69,7 @@ def test_a_second_cluster_stops_serving_and_keeps_its_data(new_node):
         node.settings["seeds"] = f"127.0.0.1:{first.storage_port}"
         node.launch()
     wait_until_all_are_up([first, second])
-    second.process.send_signal(signal.SIGSTOP)
+    second.freeze()
     lose_data(first)
     with first.start().connect() as client:
         client.shop.orders.insert_one({"_id": 7})

@@ -101,7 +101,7 @@ def test_a_node_that_hangs_in_its_commits_stalls_nothing(nodes):
             thread.start()
         try:
             wait_for(lambda: healthy.shop.c.count_documents({"n": {"$gt": 1}}) == 4, "commits through the third node")
-            nodes[2].started.send_signal(signal.SIGSTOP)
+            nodes[2].freeze()
             stop.set()
             start = time.monotonic()
             for key in range(5):
@@ -123,7 +123,7 @@ def test_no_node_misses_that_a_table_becomes_tracked(nodes, table, option):
         run(f"CREATE TABLE tracked.{table} (id int PRIMARY KEY)")
         run(f"CREATE TABLE tracked.new_{table} (id int PRIMARY KEY) WITH {option}")
         alter = f"ALTER TABLE tracked.{table} WITH {option}"
-        nodes[2].started.send_signal(signal.SIGSTOP)
+        nodes[2].freeze()
         try:
             with pytest.raises(ConfigurationException, match=f"a node does not answer .127.0.0.1:{nodes[2].storage_port}"):
                 run(alter)

@@ -64,7 +64,7 @@ def prompt():
 @contextlib.contextmanager
 def frozen(*nodes):
     for node in nodes:
-        node.process.send_signal(signal.SIGSTOP)
+        node.freeze()
     try:
         yield
     finally:

@@ -210,7 +210,7 @@ def test_an_admin_command_overrides_the_cluster_until_its_next_change(cluster):
 def test_timeouts_change_and_a_node_that_was_down_catches_up(cluster):
     first, other, last = cluster
     with cluster_settings(first, read_request_timeout="50ms", write_request_timeout="50ms"):
-        last.process.send_signal(signal.SIGSTOP)
+        last.freeze()
         start = time.monotonic()
         for statement in ["INSERT INTO shop.rows (id) VALUES (1)", "SELECT * FROM shop.rows WHERE id = 1"]:
             assert "Timeout" in other.cql(statement, consistency="ALL", status=400)["error"]

@@ -149,7 +149,7 @@ def test_a_request_passes_a_storm_of_handshakes(new_node, authority, port):
         # It is accepted last, so the others are on their loop once it has an answer.
         client = stack.enter_context(connect(node, port, context))
         assert answers(client, port)
-        node.started.send_signal(signal.SIGSTOP)
+        node.freeze()
         for connection in newcomers:
             connection.sendall(hello)
         client.sendall(EXCHANGES[port][0])

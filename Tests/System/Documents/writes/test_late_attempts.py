@@ -157,7 +157,7 @@ def test_a_frozen_node_does_not_undo_a_later_insert(cluster):
     deployment = Deployment(cluster)
     deployment.db.create_collection("c")
     command = deployment.retryable(delete({"_id": "cart"}))
-    cluster[-1].process.send_signal(signal.SIGSTOP)
+    cluster[-1].freeze()
     try:
         deployment.late.send(command)
         assert deployment.retry.run(command)["n"] == 0

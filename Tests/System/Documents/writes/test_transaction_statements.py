@@ -145,7 +145,7 @@ def test_other_nodes_give_way_unless_the_node_of_the_transaction_hangs(cluster):
         with first.start_session() as session, second.start_session() as later:
             session.start_transaction()
             first.intents.c.update_one({"_id": 0}, INCREMENT, session=session)
-            cluster[0].started.send_signal(signal.SIGSTOP)
+            cluster[0].freeze()
             try:
                 with pymongo.timeout(20):
                     later.with_transaction(lambda each: second.intents.c.update_one({"_id": 0}, INCREMENT, session=each))
