@@ -46,8 +46,20 @@ package struct SSTableCommand: ParsableCommand {
         @Flag(help: "Print one JSON object per line.")
         var json = false
 
-        /// The folders of the named collections' hidden tables. Scripts count the rows of listings, so those leave them out.
+        /// The folders of the named collections' hidden tables.
         var hiddenPaths: [String] = []
+
+        var allPaths: [String] { paths + hiddenPaths }
+
+        /// The paths for a listing. Scripts count and add up the lines of JSON, so that only names the hidden tables.
+        func listedPaths() -> [String] { json ? pathsNamingHidden() : allPaths }
+
+        func pathsNamingHidden() -> [String] {
+            let note = "note: unique indexes and other hidden tables are left out; to see them, add "
+            let folders = hiddenPaths.map { "'\($0)'" }.joined(separator: " ")
+            if !hiddenPaths.isEmpty { ReportOutput(descriptor: 2).note(note + folders) }
+            return paths
+        }
 
         mutating func validate() throws {
             let found = try TableArguments.paths(paths, POSIXFileSystem())
@@ -57,13 +69,12 @@ package struct SSTableCommand: ParsableCommand {
 
         /// Does `body` with the files that are meant; ends the process when a path means none, or can't be read.
         func run(
+            on paths: [String],
             withSnapshots: Bool = true,
-            withHidden: Bool = false,
             allowsNone: Bool = false,
             _ body: (_ files: [String], any FileSystem, ReportOutput) -> Bool
         ) throws {
             let fileSystem = POSIXFileSystem()
-            let paths = paths + (withHidden ? hiddenPaths : [])
             let files = try TableRun.reportingErrors {
                 try SSTableLocator.files(paths, fileSystem: fileSystem, withSnapshots: withSnapshots, allowsNone: allowsNone)
             }
@@ -87,7 +98,7 @@ package struct SSTableCommand: ParsableCommand {
 
         func run() throws {
             if let report = try CassandraReport(common) { return try report.info() }
-            try common.run { files, fileSystem, output in
+            try common.run(on: common.listedPaths()) { files, fileSystem, output in
                 InfoReport(fileSystem: fileSystem, output: output, isJSON: common.json).run(files)
             }
         }
@@ -108,7 +119,7 @@ package struct SSTableCommand: ParsableCommand {
         @OptionGroup var common: Common
 
         func run() throws {
-            try common.run(withSnapshots: false) { files, fileSystem, output in
+            try common.run(on: common.listedPaths(), withSnapshots: false) { files, fileSystem, output in
                 ListReport(fileSystem: fileSystem, output: output, isJSON: common.json).run(files)
             }
         }
@@ -128,8 +139,8 @@ package struct SSTableCommand: ParsableCommand {
         @OptionGroup var common: Common
 
         func run() throws {
-            let missing = try TableRun.reportingErrors { try MissingFiles(below: common.paths + common.hiddenPaths, POSIXFileSystem()).problems }
-            try common.run(withHidden: true, allowsNone: !missing.isEmpty) { files, fileSystem, output in
+            let missing = try TableRun.reportingErrors { try MissingFiles(below: common.allPaths, POSIXFileSystem()).problems }
+            try common.run(on: common.allPaths, allowsNone: !missing.isEmpty) { files, fileSystem, output in
                 var report = VerifyReport(
                     fileSystem: fileSystem,
                     output: output,
@@ -179,7 +190,7 @@ package struct SSTableCommand: ParsableCommand {
 
         func run() throws {
             let donor = try TableRun.reportingErrors { try schemaFrom.map { try SchemaSearch.at($0, POSIXFileSystem()) } }
-            try common.run(withHidden: true) { files, fileSystem, report in
+            try common.run(on: common.allPaths) { files, fileSystem, report in
                 SalvageReport(
                     fileSystem: fileSystem,
                     output: report,

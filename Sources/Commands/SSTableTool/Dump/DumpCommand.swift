@@ -84,9 +84,11 @@ struct DumpCommand: ParsableCommand {
         options.isTombstonesOnly = tombstones
         options.now = SystemClock().secondsSinceEpoch()
         if let report = try CassandraReport(common) { return try report.dump(options) }
-        if merged { return try TableRun.run(common.paths, isJSON: common.json) { try Self.dumpMerged($0, options) } }
+        // The entries of a unique index would pass for documents.
+        let paths: [String] = common.pathsNamingHidden()
+        if merged { return try TableRun.run(paths, isJSON: common.json) { try Self.dumpMerged($0, options) } }
         var hasUsageError: Bool = false
-        try common.run { files, fileSystem, output in
+        try common.run(on: paths) { files, fileSystem, output in
             let report: DumpReport = DumpReport(fileSystem: fileSystem, output: output, options: options)
             let isSound: Bool = report.run(files)
             hasUsageError = report.hasUsageError

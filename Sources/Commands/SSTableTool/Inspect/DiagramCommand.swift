@@ -30,7 +30,7 @@ struct DiagramCommand: ParsableCommand {
     }
 
     func run() throws {
-        try TableRun.run(common.paths, isJSON: common.json) { run in
+        try TableRun.run(common.listedPaths(), isJSON: common.json) { run in
             var isFirst: Bool = true
             run.forEachTable { table in
                 let diagram: LevelDiagram = LevelDiagram(table)

@@ -25,7 +25,7 @@ struct IndexFacts {
             return IndexFacts(
                 name: index?.title,
                 target: index?.specification?["key"].map { ExtendedJSON.text($0) }
-                    ?? index.flatMap { index in table?.target(of: index) { $0 } },
+                    ?? index.flatMap { index in index.isRecordIndex ? "record id" : table?.target(of: index) { $0 } },
                 id: entry.index,
                 termCount: entry.termCount,
                 postingCount: entry.postingCount,

@@ -31,7 +31,7 @@ struct TopCommand: ParsableCommand {
     }
 
     func run() throws {
-        try TableRun.run(common.paths, isJSON: common.json) { run in
+        try TableRun.run(common.listedPaths(), isJSON: common.json) { run in
             var largest: PartitionRanking = PartitionRanking(limit: limit) { $0.size }
             var deleted: PartitionRanking = PartitionRanking(limit: limit) { $0.tombstones + $0.expired }
             run.forEachTable { (table) throws(StorageError) in

@@ -13,7 +13,7 @@ extension IndexSchema {
     }
 
     /// The name that its user knows it by.
-    var title: String { specification?["name"]?.asString ?? name }
+    var title: String { isRecordIndex ? "insertion order" : specification?["name"]?.asString ?? name }
 }
 
 extension TableSchema {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Arguments
+internal import Documents
 internal import Environment
 internal import Model
 internal import Node
@@ -15,6 +16,7 @@ struct WhyKeptCommand: ParsableCommand {
         discussion: """
             Checks each tombstone and expired cell against the grace period, older data in other files, and the commit \
             log. A file in a data folder is compared with all live files of its table, under the table's current options.
+            Notes name the snapshots, the history and the commit log that can still hold a deleted row.
 
             EXAMPLES
               tholos sstable why-kept ./data/data/demo
@@ -25,7 +27,7 @@ struct WhyKeptCommand: ParsableCommand {
     @OptionGroup var common: SSTableCommand.Common
 
     func run() throws {
-        try TableRun.run(common.paths + common.hiddenPaths, isJSON: common.json) { run in
+        try TableRun.run(common.allPaths, isJSON: common.json) { run in
             var logs: [String: [UUID: Int64]] = [:]
             run.forEachTable(withSiblings: true) { table in
                 var oldestLogged: Int64 = .max
@@ -35,21 +37,36 @@ struct WhyKeptCommand: ParsableCommand {
                     oldestLogged = min(oldestLogged, writes[table.schema.storageID] ?? .max)
                 }
                 Self.report(table, oldestLogged: oldestLogged, run)
-                Self.noteSnapshots(of: table, run)
+                Self.noteCopies(of: table, isLogged: oldestLogged != .max, run)
             }
         }
     }
 
-    /// No compaction frees the files of a snapshot.
-    private static func noteSnapshots(of table: OpenTable, _ run: TableRun) {
+    /// Names the other places that can hold a deleted row. No compaction of the table frees them.
+    private static func noteCopies(of table: OpenTable, isLogged: Bool, _ run: TableRun) {
         let folders = table.folders.map { FilePath.join(TableFiles.folder(table.schema, in: $0.root), "snapshots") }
         let names = Set(folders.flatMap { (try? run.fileSystem.list($0)) ?? [] }).sorted()
-        guard !names.isEmpty else { return }
         run.output.flush()
-        run.errors.note(
-            "note: the snapshots of \(table.title) keep rows that were deleted later: \(names.joined(separator: ", ")); "
-                + "'tholos admin clearsnapshot -t NAME' deletes one"
-        )
+        if !names.isEmpty {
+            run.errors.note(
+                "note: the snapshots of \(table.title) keep rows that were deleted later: \(names.joined(separator: ", ")); "
+                    + "'tholos admin clearsnapshot -t NAME' deletes one"
+            )
+        }
+        let keyspace = table.schema.keyspace
+        let isRecorded = table.schema.collection == nil ? table.schema.options.isTracked : !CollectionTables.isHidden(table.schema)
+        if isRecorded, table.folders.contains(where: { $0.schema.table(keyspace, TableSchema.historyName) != nil }) {
+            run.errors.note(
+                "note: the history of \(keyspace) keeps deleted and overwritten rows of \(table.title) for "
+                    + "document_history_retention; 'tholos admin historystats' shows how far back it reaches"
+            )
+        }
+        if isLogged {
+            run.errors.note(
+                "note: the commit log has writes to \(table.title), which may include deleted rows; "
+                    + "a restart or 'tholos admin cleanup' releases it"
+            )
+        }
     }
 
     private static func loggedWrites(_ folder: FolderContents, _ run: TableRun) -> [UUID: Int64] {

@@ -109,3 +109,35 @@ def test_damaged_indexes_snapshots_and_wrapped_sums_are_reported(new_node, tmp_p
         file.write(b"damage")
     assert path in sstable("verify", node.data, "users", code=1).stdout
     sstable("verify", node.data, "t")
+
+
+def test_a_collection_is_shown_with_its_hidden_tables_options_and_copies(new_node, tmp_path):
+    node = new_node().start()
+    tools = Tools(tmp_path, "shop", node)
+    tools.query(
+        "db.createCollection('users', {insertionOrder: true, validator: {mail: {$type: 'string'}}});"
+        "db.users.createIndex({mail: 1}, {unique: true}); db.users.insertOne({mail: 'a'});"
+        "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t (id) VALUES (1)"
+    )
+    node.admin("flush")
+
+    def sstable(command, *options, name="users"):
+        return tools.run([BINARY, "sstable", command, *options, node.data, name])
+
+    for command in ["ls", "info", "top", "diagram", "why-kept"]:
+        assert "unique index mail_1" in sstable(command).stdout, command
+    for words in [["ls", "--json"], ["dump"], ["dump", "--merged"]]:
+        done = sstable(*words)
+        assert "claims" not in done.stdout and "claims" in done.stderr, words
+    assert "insertion order on record id" in sstable("info").stdout
+    options, index = (json.loads(line.partition(": ")[2]) for line in sstable("schema").stdout.splitlines()[1:3])
+    assert options["validator"] == {"mail": {"$type": "string"}} and options["insertionOrder"]
+    assert index["key"] == {"mail": 1} and index["unique"]
+
+    said = sstable("why-kept").stderr
+    assert "the commit log has writes to shop.users," in said and "history" not in said
+    node.admin("enablehistory", "shop")
+    assert sstable("why-kept").stderr.count("the history of shop") == 1
+    assert "history" not in sstable("why-kept", name="t").stderr
+    assert node.terminate() == 0
+    assert "commit log" not in sstable("why-kept").stderr
