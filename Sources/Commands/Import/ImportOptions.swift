@@ -39,6 +39,8 @@ package struct ImportOptions: Equatable, Sendable {
     var arrayPath: String?
     /// The name or number of the sheet to read of each workbook.
     var sheet: String?
+    /// Other values of `--sheet`, which came before it.
+    var overriddenSheets: [String] = []
     /// Whether the rows of a sheet that sum other rows are left out.
     var skipsTotals: Bool = false
     /// Whether a sheet's numbers get the leading zeros that their format shows.

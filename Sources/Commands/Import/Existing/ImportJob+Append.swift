@@ -29,9 +29,10 @@ extension ImportJob {
             return try await append(files, to: try await allow(change, in: stored))
         }
         for text in revision.changes + revision.warnings { output.warn("\(options.table): \(text)") }
-        if !revision.changes.isEmpty { _ = try await checkReplaceable() }
+        let added = revision.onlyAddedColumns
+        if !revision.changes.isEmpty, added.isEmpty { _ = try await checkReplaceable() }
         if options.dryRun { return try await load(numbered, sample: nil, into: revision.table) }
-        if !revision.changes.isEmpty { try await rebuild(revision) }
+        if !revision.changes.isEmpty, try await !add(added) { try await rebuild(revision) }
         var last = 0
         if let name = revision.addedNumber {
             try await StoredTable(self)?.forEachRow(selecting: [CQLIdentifier.quotedIfNeeded(name)]) { row in
@@ -40,6 +41,20 @@ extension ImportJob {
             }
         }
         return try await load(numbered: try revision.numberedFiles(from: min(last, .max - 1) + 1))
+    }
+
+    /// New columns need no copy, so a table with a view or `cdc` takes them too. Returns false if the table must be copied.
+    private func add(_ columns: [ImportColumn]) async throws(ImportError) -> Bool {
+        guard !columns.isEmpty else { return false }
+        let definitions = columns.map { "\(CQLIdentifier.quotedIfNeeded($0.name)) \($0.type)" }
+        do {
+            try await execute("ALTER TABLE \(options.table.cql) ADD (\(definitions.joined(separator: ", ")))")
+            return true
+        } catch {
+            // A column that was dropped cannot come back with another type.
+            guard (try? await checkReplaceable()) != nil else { throw error }
+            return false
+        }
     }
 
     /// Asks before a key changes that a user may have chosen, and returns the table with the consent in its comment.

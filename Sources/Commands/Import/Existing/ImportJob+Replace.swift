@@ -197,10 +197,10 @@ extension ImportJob {
             // CQL lists a collection like a table, so only the refusal tells.
             if error.description.contains("is a document collection"), documents != nil || options.dryRun { return true }
             let isOld = error.description.contains("Unknown property")
-            throw .usage(
-                (options.appends ? "--append: " : "--replace: ")
-                    + (isOld ? "the node is older than Tholos 0.5.0; drop the table instead" : "\(error)")
-            )
+            let reason = isOld ? "the node is older than Tholos 0.5.0; drop the table instead" : "\(error)"
+            // Who appends wants to keep the stored rows.
+            let keeping = reason.replacing("or use TRUNCATE", with: "or import the file into a new table")
+            throw .usage(options.appends ? "--append: " + keeping : "--replace: " + reason)
         }
     }
 

@@ -45,6 +45,12 @@ struct TableRevision {
 
     var table: ImportTable { ImportTable(name: stored.table.name, columns: columns) }
 
+    /// The new columns, if they are all of its changes and need no new type; otherwise none.
+    var onlyAddedColumns: [ImportColumn] {
+        let added = Array(columns.dropFirst(stored.table.columns.count))
+        return added.count == changes.count && added.allSatisfy { !$0.role.isKey && !$0.type.isComposed } ? added : []
+    }
+
     var hasKnownField: Bool { !proposed.isEmpty }
 
     /// The column whose numbers the import must add to the records.

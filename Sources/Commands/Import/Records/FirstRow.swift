@@ -51,6 +51,12 @@ struct FirstRow {
         records.count { $0[column].isEmpty || DialectDetector.isNumber($0[column]) } * 2 > records.count
     }
 
+    private func isSequence(_ row: [String], in columns: [Int]) -> Bool {
+        let numbers = columns.compactMap { Int16(row[$0]) }.map { Int($0) }
+        let steps = zip(numbers, numbers.dropFirst())
+        return numbers.count == columns.count && (steps.allSatisfy { $1 == $0 - 1 } || steps.allSatisfy { $1 == $0 % 12 + 1 })
+    }
+
     /// Columns are also named by their places, by years or dates, or by a scale such as ages.
     private func mayBeLabels(_ columns: [Int]) -> Bool {
         func isYear(_ text: String) -> Bool { (1800...2200).contains(Int(text) ?? 0) }
@@ -70,6 +76,12 @@ struct FirstRow {
         // A pivot table has distinct codes in any order. A single one must be long, such as the month 202401.
         if columns[0] > 0, Set(whole).count == columns.count, columns.count > 1 || whole[0] >= 10_000,
             columns.allSatisfy({ isUnlikeValues($0, digits: columns.count > 2 ? 1 : 2) })
+        {
+            return true
+        }
+        // Ratings count down, and the months of a financial year start over.
+        if columns[0] > 0, columns.count > 3, isSequence(fields, in: columns),
+            !records.contains(where: { isSequence($0, in: columns) })
         {
             return true
         }

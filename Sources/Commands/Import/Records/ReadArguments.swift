@@ -87,7 +87,7 @@ package struct ReadArguments: ParsableArguments {
     var array: String?
 
     @Option(help: ArgumentHelp("The sheet of an .xlsx workbook, by name or number. (default: the first)", valueName: "name"))
-    var sheet: String?
+    var sheet: [String] = []
 
     @Flag(help: "Workbooks: leave out the rows that sum other rows.")
     var skipTotals: Bool = false
@@ -120,7 +120,8 @@ package struct ReadArguments: ParsableArguments {
     func apply(to options: inout ImportOptions) throws(ImportError) {
         options.format = format
         options.arrayPath = array
-        options.sheet = sheet
+        options.sheet = sheet.last
+        options.overriddenSheets = sheet.filter { $0 != sheet.last }
         options.skipsTotals = skipTotals
         options.keepsZeros = keepZeros
         if let rowNumber { options.rowNumber = try RowNumber(rowNumber) }

@@ -138,7 +138,12 @@ struct WorkbookInput {
             if let number = Int(wanted), number > 0, number <= sheets.count { return (sheets[number - 1], []) }
             throw ImportError.usage("--sheet: \(path) has no sheet \"\(wanted)\"; its sheets are \(list(sheets))")
         }
-        var filled = try sheets.filter(workbook.hasValues)
+        // Each look into a sheet reads the archive's whole directory. So beyond some, sheets that are not chosen count as filled.
+        var filled: [Workbook.Sheet] = []
+        for (place, sheet) in sheets.enumerated() {
+            let isPassedOver = place >= 100 && filled.contains { !$0.isHidden }
+            if try isPassedOver || workbook.hasValues(sheet) { filled.append(sheet) }
+        }
         guard !filled.isEmpty else { throw ImportError.usage("\(path) has no sheet with values") }
         let sheet = filled.remove(at: filled.firstIndex { !$0.isHidden } ?? 0)
         let warning = "warning: only the sheet \(list([sheet])) is read, and not \(list(filled)); --sheet NAME chooses one"
@@ -218,6 +223,10 @@ extension ImportJob {
     func checkWorkbookOptions(against files: [InputFile]) throws(ImportError) {
         let count = files.count { $0.sheet != nil }
         if options.sheet != nil, count == 0 { throw .usage("--sheet is for .xlsx workbooks, but \(files[0].path) is none") }
+        if let sheet = options.sheet, !options.overriddenSheets.isEmpty {
+            let others = FieldName.list(options.overriddenSheets.map { "\"\($0)\"" })
+            output.warn("only the last --sheet, \"\(sheet)\", is read, and not \(others); import each sheet by itself")
+        }
         if options.skipsTotals || options.keepsZeros, count == 0 {
             throw .usage("--skip-totals and --keep-zeros are for .xlsx workbooks, but \(files[0].path) is none")
         }

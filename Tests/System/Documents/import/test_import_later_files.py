@@ -128,6 +128,21 @@ def test_replace_changes_a_chosen_key_only_when_allowed(load, db, table_tools):
     assert values(db.t, "sold") == [1, 2, 3, 4]
 
 
+def test_append_adds_a_column_to_a_table_that_cannot_be_copied(load, db, table_tools):
+    load("t.csv", MONDAY)
+    table_tools.query("ALTER TABLE t WITH cdc = true")
+    assert "the column tip is added" in load("--append @.t t.csv", "store,day,sold,tip\nD,2024-03-05,4,1\n")
+    assert values(db.t, "tip") == [1, None, None, None]
+    said = load("--append @.t t.csv", "store,day,sold\nE,2024-03-05,4.5\n", code=2)
+    assert "cdc" in said and "TRUNCATE" not in said
+
+
+@pytest.mark.parametrize("header", ["product,5,4,3,2,1", "branch,10,11,12,1,2,3"])
+def test_ratings_and_months_can_be_a_header(load, db, header):
+    load("t.csv", header + "".join(f"\n{name}" + ",7,12,9,3,11,2"[: -2 if "5" in header else None] for name in "ab"))
+    assert values(db.t, header.split(",")[0]) == ["a", "b"]
+
+
 def test_a_renamed_field_gets_a_warning(load):
     load("--documents t.csv", "at.town,amount\nOslo,5\n")
     assert load("--append t.csv", "at.town,amount,tax\nOslo,5,1\n") == ""

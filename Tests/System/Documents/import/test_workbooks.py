@@ -164,6 +164,12 @@ def test_a_sheet_is_chosen_by_name_or_number(load, db):
     assert [stored(db[name])[0][1] for name in ["book", "book_returns", "c"]] == ["Sales", "Returns", "Secret"]
     assert 'its sheets are "Blank", "Secret"' in load("-k @ --sheet 5 book.xlsx", code=2)
     assert "is empty" in load("-k @ --sheet Blank book.xlsx", code=2)
+    assert 'the last --sheet, "Sales", is read, and not "Returns"' in load("-k @ --sheet Returns --sheet Sales --dry-run book.xlsx")
+
+
+def test_the_first_filled_sheet_is_found_among_many(load, db):
+    sheets = {f"S{number}": [["id", "v"], [1, number]] if number > 110 else [] for number in range(120)}
+    assert 'only the sheet "S111" is read' in load("--documents @.c book.xlsx", zipped(Writer().parts(**sheets)))
 
 
 def test_doubtful_cells_are_named(load, db):
