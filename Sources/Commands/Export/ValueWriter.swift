@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
-internal import Model
+package import Bytes
+package import Model
 
 /// Appends the text of CQL values, without allocating for the common types.
-enum ValueWriter {
+package enum ValueWriter {
     /// Scalars without quotes; collections, tuples and user-defined types as CQL literals.
-    static func append(_ value: ByteView, _ type: CQLType, isShellStyle: Bool = false, to out: inout ByteWriter) {
+    package static func append(_ value: ByteView, _ type: CQLType, isShellStyle: Bool = false, to out: inout ByteWriter) {
         switch type {
         case .text, .ascii: out.append(value)
         case .int where value.count == 4: append(Int64(value.loadBigEndian(0, as: Int32.self)), to: &out)
@@ -26,7 +26,7 @@ enum ValueWriter {
     }
 
     /// Appends a decimal number, padded with zeros to `width` digits.
-    static func append(_ number: Int64, width: Int = 1, to out: inout ByteWriter) {
+    package static func append(_ number: Int64, width: Int = 1, to out: inout ByteWriter) {
         if number < 0 { out.append(UInt8(ascii: "-")) }
         var (rest, count) = (number.magnitude / 10, 1)
         while rest > 0 { (rest, count) = (rest / 10, count + 1) }
@@ -41,7 +41,7 @@ enum ValueWriter {
         }
     }
 
-    static func appendHex(_ bytes: ByteView, to out: inout ByteWriter) {
+    package static func appendHex(_ bytes: ByteView, to out: inout ByteWriter) {
         let digits: StaticString = "0123456789abcdef"
         for byte in bytes.buffer {
             out.append(digits.utf8Start[Int(byte >> 4)])

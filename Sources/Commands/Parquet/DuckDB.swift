@@ -22,13 +22,13 @@ package enum ParquetError: Error, CustomStringConvertible {
     }
 }
 
-/// One run of DuckDB's command-line program, which reads and writes Parquet.
+/// One run of DuckDB's command-line program, which reads and writes Parquet and answers the shell's SQL.
 ///
 /// A child process keeps DuckDB's C++ runtime and its crashes out of this one. Releasing the object ends the process.
-/// It can open only its input, its output and the file of its job. Its script must hold no text of a user; see `constant`.
+/// Its script must hold no text of a user; see `constant`.
 package final class DuckDB {
     /// Nothing is downloaded or spilled. One thread keeps the order of the rows, and holds one row group in memory.
-    private static let settings: String = """
+    static let settings: String = """
         SET autoinstall_known_extensions = false; SET autoload_known_extensions = false;
         SET threads = 1; SET temp_directory = ''; SET enable_geoparquet_conversion = false;
         """
@@ -47,13 +47,15 @@ package final class DuckDB {
     private let errors: OpenFile
     /// The files that the process reads through their descriptors.
     private let files: [OpenFile]
-    private let interruption: Interruption
+    private let isInterrupted: () -> Bool
+    private let leadsGroup: Bool
     private let output: Int32
     private var input: Int32
     /// 0 once the process has ended.
     private var process: pid_t = 0
 
-    init(
+    /// Runs statements that can open only the input, the output and `file`.
+    convenience init(
         running statements: String,
         settings: String = "",
         reading file: OpenFile? = nil,
@@ -61,7 +63,7 @@ package final class DuckDB {
     ) throws(ParquetError) {
         // Safe mode turns off the commands that run programs or write files.
         let text = """
-            \(Self.settings) \(settings)
+            \(DuckDB.settings) \(settings)
             SET allowed_paths = ['\(file?.path ?? "/dev/stdin")', '/dev/stdout']; SET enable_external_access = false;
             .safe_mode
             \(statements)
@@ -69,9 +71,25 @@ package final class DuckDB {
             """
         let script = try OpenFile()
         try script.append(Array(text.utf8))
+        try self.init(for: "Parquet", arguments: ["-f", script.path], files: [script] + (file.map { [$0] } ?? [])) {
+            interruption.isRequested
+        }
+    }
+
+    /// Without arguments, the program takes its statements from its input.
+    ///
+    /// - Parameter group: the process group to join; 0 for one of its own.
+    init(
+        for purpose: String,
+        arguments: [String] = [],
+        files: [OpenFile] = [],
+        group: pid_t = 0,
+        isInterrupted: @escaping () -> Bool
+    ) throws(ParquetError) {
         errors = try OpenFile()
-        files = [script] + (file.map { [$0] } ?? [])
-        self.interruption = interruption
+        self.files = files
+        self.isInterrupted = isInterrupted
+        leadsGroup = group == 0
         var inward: [Int32] = [-1, -1]
         var outward: [Int32] = [-1, -1]
         guard pipe(&inward) == 0, pipe(&outward) == 0 else { throw .system("cannot create a pipe") }
@@ -82,13 +100,20 @@ package final class DuckDB {
         input = inward[1]
         output = outward[0]
         defer { for descriptor in [inward[0], outward[1]] { close(descriptor) } }
-        let arguments = ["-init", "/dev/null", "-batch", "-bail", "-list", "-noheader", "-f", script.path]
-        process = try Self.spawn(arguments, descriptors: [inward[0], outward[1], errors.descriptor])
+        let program = getenv("THOLOS_DUCKDB").map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 } ?? "duckdb"
+        let command = [program, "-init", "/dev/null", "-batch", "-bail", "-list", "-noheader"] + arguments
+        let code = ChildProcess.spawn(command, descriptors: [inward[0], outward[1], errors.descriptor], group: group, as: &process)
+        guard code == 0 else {
+            throw .unavailable(
+                "\(purpose) needs DuckDB 1.4 or later, but \(program) cannot be run (\(String(cString: strerror(code)))). "
+                    + "Install it with `pip install duckdb-cli`, or name the program in THOLOS_DUCKDB"
+            )
+        }
     }
 
     deinit {
         if process != 0 {
-            kill(-process, SIGKILL)
+            kill(leadsGroup ? -process : process, SIGKILL)
             _ = waitForExit()
         }
         closeInput()
@@ -98,34 +123,8 @@ package final class DuckDB {
     /// The SQL expression for any text. Quoting would not do, because the program acts on control characters even inside quotes.
     static func constant(_ text: String) -> String { "decode(from_hex('\(TextDigits.hexadecimal(text.utf8))'))" }
 
-    /// - Parameter descriptors: its standard input, output and error.
-    private static func spawn(_ arguments: [String], descriptors: [Int32]) throws(ParquetError) -> pid_t {
-        let program = getenv("THOLOS_DUCKDB").map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 } ?? "duckdb"
-        // If the parent has ignored this signal, Linux would discard the exit status.
-        signal(SIGCHLD, SIG_DFL)
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        for (target, descriptor) in descriptors.enumerated() {
-            posix_spawn_file_actions_adddup2(&actions, descriptor, Int32(target))
-        }
-        // In a group of its own it gets no Ctrl-C, and ends together with the launcher that pip installs.
-        var attributes = posix_spawnattr_t()
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETPGROUP))
-        let words = ([program] + arguments).map { strdup($0) }
-        defer { for word in words { free(word) } }
-        var process: pid_t = 0
-        let code = posix_spawnp(&process, program, &actions, &attributes, words + [nil], __environ)
-        guard code == 0 else {
-            throw .unavailable(
-                "Parquet needs DuckDB 1.4 or later, but \(program) cannot be run (\(String(cString: strerror(code)))). "
-                    + "Install it with `pip install duckdb-cli`, or name the program in THOLOS_DUCKDB"
-            )
-        }
-        return process
-    }
+    /// The start of what it has written to its standard error.
+    func errorOutput() throws(ParquetError) -> [UInt8] { try errors.read(0..<64 << 10) }
 
     /// Reads its output. Returns 0 only after the process has ended without an error.
     package func read(into buffer: UnsafeMutableRawBufferPointer) throws(ParquetError) -> Int {
@@ -162,7 +161,7 @@ package final class DuckDB {
     }
 
     /// The next bytes of its output; empty at the end.
-    private func read() throws(ParquetError) -> [UInt8] {
+    func read() throws(ParquetError) -> [UInt8] {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 1)
         defer { buffer.deallocate() }
         return Array(buffer.prefix(try read(into: buffer)))
@@ -196,17 +195,13 @@ package final class DuckDB {
         var waiting = [pollfd(fd: output, events: Int16(POLLIN), revents: 0)]
         if toWrite { waiting.append(pollfd(fd: input, events: Int16(POLLOUT), revents: 0)) }
         while poll(&waiting, toWrite ? 2 : 1, 200) <= 0 {
-            if interruption.isRequested { throw .interrupted }
+            if isInterrupted() { throw .interrupted }
         }
         return waiting[0].revents != 0
     }
 
     private func waitForExit() -> Int32? {
         defer { process = 0 }
-        var status: Int32 = 0
-        while waitpid(process, &status, 0) < 0 {
-            guard errno == EINTR else { return nil }
-        }
-        return status
+        return ChildProcess.wait(for: process)
     }
 }

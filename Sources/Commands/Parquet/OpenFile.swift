@@ -10,7 +10,9 @@ import Glibc
 package final class OpenFile {
     let descriptor: Int32
 
-    var path: String { "/proc/\(getpid())/fd/\(descriptor)" }
+    package var path: String { "/proc/\(getpid())/fd/\(descriptor)" }
+
+    static var temporaryFolder: String { getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp" }
 
     package init(path: String) throws(ParquetError) {
         descriptor = open(path, O_RDONLY | O_CLOEXEC)
@@ -19,7 +21,7 @@ package final class OpenFile {
 
     /// Creates a temporary file without a name, so that no crash leaves it behind.
     package init() throws(ParquetError) {
-        let folder = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
+        let folder = Self.temporaryFolder
         var template = Array((folder + "/tholos-parquet-" + String(repeating: "X", count: 6)).utf8CString)
         descriptor = mkstemp(&template)
         guard descriptor >= 0 else { throw .system("cannot create a temporary file in \(folder) (TMPDIR)") }
@@ -31,6 +33,12 @@ package final class OpenFile {
 
     package func append(_ bytes: [UInt8]) throws(ParquetError) {
         if let reason = StandardOutput.write(bytes, to: descriptor) { throw .failure("cannot write a file in TMPDIR: \(reason)") }
+    }
+
+    package func removeAll() throws(ParquetError) {
+        guard ftruncate(descriptor, 0) == 0, lseek(descriptor, 0, SEEK_SET) == 0 else {
+            throw .system("cannot empty a file in TMPDIR")
+        }
     }
 
     package var size: Int { max(lseek(descriptor, 0, SEEK_END), 0) }

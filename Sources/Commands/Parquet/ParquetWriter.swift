@@ -4,11 +4,7 @@ internal import BSON
 package import Bytes
 package import ToolSupport
 
-/// Turns lines of JSON into the bytes of a Parquet file.
-///
-/// A row or record is an object whose fields are named by their places: `f0`, `f1` and so on. A map is a list of such records.
-/// A timestamp is its milliseconds and a date its days since 1970. Other numbers that are no integers are strings, and a blob is
-/// a string of hexadecimal digits.
+/// Turns `JSONLines` into the bytes of a Parquet file.
 ///
 /// DuckDB never sees the names of the fields, which users choose. It writes placeholders, and `finish` replaces them in the footer.
 package final class ParquetWriter {
@@ -30,15 +26,11 @@ package final class ParquetWriter {
             )
         }
         var names: [String: String] = [:]
-        let values = Self.placeholders(for: columns, names: &names).enumerated().map {
-            "\(Self.value("f\($0)", $1.type, depth: 0)) AS \($1.name)"
-        }
+        let fields = Self.placeholders(for: columns, names: &names).enumerated().map { (key: "f\($0)", field: $1) }
         self.names = names
-        let types = columns.enumerated().map { "f\($0): '\(Self.jsonType($1.type))'" }
         schema = ParquetType.record(columns).description
         let statement = """
-            COPY (SELECT \(values.joined(separator: ", ")) FROM read_json('/dev/stdin', format = 'newline_delimited',
-            maximum_object_size = 50000000, columns = {\(types.joined(separator: ", "))}))
+            COPY (\(JSONLines.select(fields, from: "/dev/stdin", lineSizeMax: 50_000_000)))
             TO '/dev/stdout' (FORMAT parquet, COMPRESSION \(codec), USE_TMP_FILE false, ROW_GROUP_SIZE_BYTES '64MB');
             """
         process = try DuckDB(running: statement, settings: "SET preserve_insertion_order = false;", interruption: interruption)
@@ -88,40 +80,6 @@ package final class ParquetWriter {
             let placeholder = "n\(names.count)"
             names[placeholder] = field.name
             return ParquetType.Field(placeholder, renamed(field.type))
-        }
-    }
-
-    private static func jsonType(_ type: ParquetType) -> String {
-        switch type {
-        case .scalar(.timestamp): "BIGINT"
-        case .scalar(.date): "INTEGER"
-        case .scalar(let scalar) where scalar == .boolean || scalar.integerBits != nil: scalar.rawValue
-        case .scalar, .decimal: "VARCHAR"
-        case .list(let element): jsonType(element) + "[]"
-        case .map(let key, let value): "STRUCT(f0 \(jsonType(key)), f1 \(jsonType(value)))[]"
-        case .record(let fields):
-            "STRUCT(" + fields.enumerated().map { "f\($0) \(jsonType($1.type))" }.joined(separator: ", ") + ")"
-        }
-    }
-
-    /// The SQL that turns a value of `jsonType` into one of `type`.
-    private static func value(_ json: String, _ type: ParquetType, depth: Int) -> String {
-        let element = "e\(depth)"
-        func field(_ index: Int, of record: String, _ type: ParquetType) -> String {
-            value("struct_extract_at(\(record), \(index + 1))", type, depth: depth + 1)
-        }
-        switch type {
-        case .scalar(.timestamp): return "make_timestamptz(\(json) * 1000)"
-        case .scalar(.date): return "DATE '1970-01-01' + \(json)"
-        case .scalar(.blob): return "from_hex(\(json))"
-        case .scalar, .decimal: return "\(json)::\(type.stored)"
-        case .list(let type): return "list_transform(\(json), lambda \(element): \(value(element, type, depth: depth + 1)))"
-        case .map(let keyType, let valueType):
-            let entry = "struct_pack(key := \(field(0, of: element, keyType)), value := \(field(1, of: element, valueType)))"
-            return "map_from_entries(list_transform(\(json), lambda \(element): \(entry)))"
-        case .record(let fields):
-            let members = fields.enumerated().map { "\($1.name) := \(field($0, of: json, $1.type))" }
-            return "CASE WHEN \(json) IS NOT NULL THEN struct_pack(\(members.joined(separator: ", "))) END"
         }
     }
 }

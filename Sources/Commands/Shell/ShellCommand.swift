@@ -76,7 +76,7 @@ package struct ShellCommand: AsyncParsableCommand {
     @Flag(help: "CSV: put an apostrophe before text that a spreadsheet would take for a formula, a number or a date.")
     var spreadsheet: Bool = false
 
-    @Flag(help: "Answer a SELECT that is SQL but not CQL, even by reading the whole table. (default: on a terminal)")
+    @Flag(help: "Answer a SELECT that is SQL but not CQL, even by reading whole tables. Joins need DuckDB. (default: on a terminal)")
     var sql: Bool = false
 
     @Flag(

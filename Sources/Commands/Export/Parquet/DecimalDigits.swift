@@ -3,7 +3,7 @@
 internal import Parquet
 
 /// A decimal number taken apart, because a Parquet column has one scale for all its values.
-struct DecimalDigits {
+package struct DecimalDigits {
     private let isNegative: Bool
     /// Without leading zeros.
     private let digits: Substring
@@ -11,7 +11,7 @@ struct DecimalDigits {
     private let scale: Int
 
     /// Reads a number such as `-1.50` or `1.5E+7`; nil for NaN and the infinities.
-    init?(_ text: String) {
+    package init?(_ text: String) {
         let parts = text.split { $0 == "E" || $0 == "e" }
         guard let number = parts.first, number.last?.isNumber == true, let exponent = parts.count > 1 ? Int(parts[1]) : 0 else {
             return nil
@@ -21,12 +21,15 @@ struct DecimalDigits {
         scale = number.drop { $0 != "." }.dropFirst().count - exponent
     }
 
+    /// How many digits stand before the point, and how many behind it.
+    package var digitCounts: (whole: Int, scale: Int) { (size.wholeCount, size.scale) }
+
     var size: DecimalSize {
         DecimalSize(wholeCount: digits.isEmpty ? 0 : max(digits.count - scale, 0), scale: max(scale, 0), leastScale: scale)
     }
 
     /// The number without an exponent; nil if a column of that scale cannot hold it.
-    func text(forScale columnScale: Int) -> String? {
+    package func text(forScale columnScale: Int) -> String? {
         guard size.scale <= columnScale, size.wholeCount + columnScale <= ParquetType.precisionMax else { return nil }
         guard !digits.isEmpty else { return "0" }
         let sign = isNegative ? "-" : ""

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 internal import CQLProtocol
-internal import Model
+package import Model
 internal import Parquet
 
 /// Writes CQL values as the JSON that `ParquetWriter` takes.
-enum ParquetRows {
+package enum ParquetRows {
     /// The columns of a file. It reads all decimals to find their scales, and the tuples of keys to find short ones.
     ///
     /// - Parameter statement: returns a SELECT that has at least the named columns.
@@ -82,7 +82,7 @@ enum ParquetRows {
     }
 
     /// The types of the values inside one, which follow each other in turn.
-    static func partTypes(_ type: CQLType) -> [CQLType] {
+    package static func partTypes(_ type: CQLType) -> [CQLType] {
         switch type {
         case .list(let element, _), .set(let element, _), .vector(let element, _): [element]
         case .map(let key, let value, _): [key, value]
@@ -90,7 +90,7 @@ enum ParquetRows {
         }
     }
 
-    static func reader(_ value: ByteView, _ type: CQLType) throws(MalformedBytes) -> ElementReader {
+    package static func reader(_ value: ByteView, _ type: CQLType) throws(MalformedBytes) -> ElementReader {
         switch type {
         case .list, .set: try ElementReader(collection: value)
         case .map: try ElementReader(map: value)

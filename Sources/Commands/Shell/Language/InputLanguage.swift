@@ -30,6 +30,8 @@ enum InputLanguage {
             self = .javaScript
         } else if bytes.first == UInt8(ascii: "\\") {
             self = .neither
+        } else if Self.isSQL(bytes, names: names) {
+            self = .cql
         } else if word.isEmpty {
             self = bytes.first ?? 0 <= 0x20 || bytes.starts(withAny: [";", "?", "--", "//", "/*"]) ? .cql : .javaScript
         } else if Self.cqlWords.contains(word.uppercased()) {
@@ -58,6 +60,16 @@ enum InputLanguage {
 
     static func word(_ bytes: some Collection<UInt8>) -> String {
         String(decoding: bytes.prefix { $0 < 0x80 && $0.isIdentifierPart }, as: UTF8.self)
+    }
+
+    /// Whether it begins with `WITH name` or `(SELECT`, which no JavaScript does.
+    private static func isSQL(_ bytes: ArraySlice<UInt8>, names: Set<String>) -> Bool {
+        let inner: ArraySlice<UInt8> = bytes.drop { $0 == UInt8(ascii: "(") || ($0 == 0x20 && bytes.first != 0x20) }
+        let word: String = Self.word(inner)
+        guard !names.contains(word), ["WITH", "SELECT"].contains(word.uppercased()) else { return false }
+        let rest: ArraySlice<UInt8> = skippingBlanks(inner.dropFirst(word.utf8.count))
+        if word.uppercased() == "SELECT" { return inner.count < bytes.count && !rest.starts(withAny: ["=", ".", ",", ")"]) }
+        return rest.isEmpty || rest.first == UInt8(ascii: "\"") || !Self.word(rest).isEmpty
     }
 
     private static func skippingBlanks(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> { bytes.drop { $0 <= 0x20 && $0 != 0x0A } }

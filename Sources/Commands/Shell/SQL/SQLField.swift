@@ -131,11 +131,15 @@ struct SQLField {
         return .string(try type.parse(text: whole).withView(type.display))
     }
 
-    /// Takes only the forms that CQL and SQL read alike.
     private func date(_ text: String) throws -> Value? {
+        guard Self.isPlainTime(text, of: type) else { return nil }
+        return try CQLType.timestamp.parse(text: text).withView { Int64(cql: $0) }.map(Value.date)
+    }
+
+    /// Whether CQL and SQL read this text alike as a date or a timestamp.
+    static func isPlainTime(_ text: String, of type: CQLType) -> Bool {
         let form = String(text.map { $0.isNumber ? "0" : $0 == "T" ? " " : $0 })
         let times = type == .date ? [""] : ["", " 00:00", " 00:00:00", " 00:00:00Z", " 00:00:00.000", " 00:00:00.000Z"]
-        guard times.contains(where: { form == "0000-00-00" + $0 }) else { return nil }
-        return try CQLType.timestamp.parse(text: text).withView { Int64(cql: $0) }.map(Value.date)
+        return times.contains { form == "0000-00-00" + $0 }
     }
 }

@@ -77,7 +77,7 @@ struct SQLParser {
     // MARK: Conditions
 
     private mutating func condition(depth: Int) throws -> SQLSelect.Condition {
-        .any(try list("OR") { .all(try $0.list("AND") { try $0.factor(depth: depth) }) })
+        .either(try list("OR") { .all(try $0.list("AND") { try $0.factor(depth: depth) }) })
     }
 
     private mutating func factor(depth: Int) throws -> SQLSelect.Condition {

@@ -27,15 +27,17 @@ final class SQLReader {
         guard try await shell.documents.isListed(source.table, in: source.keyspace) else {
             throw .usage("the document port does not have \(source.name)")
         }
-        var first = try await open([["$limit": .integer(source.isCollection ? SQLSource.sampleSize : 1)]])
         var count = 0
-        while try await runner.refill(&first) {
-            for document in first.take(.max) where source.isCollection {
-                source.addColumns(of: document)
-                count += 1
-            }
+        try await readSample { document in
+            if source.isCollection { source.addColumns(of: document) }
+            count += 1
         }
         if count == SQLSource.sampleSize { source.isExact = false }
+    }
+
+    func readSample(_ visit: (Document) -> Void) async throws(ShellError) {
+        var first = try await open(pipeline: [["$limit": .integer(source.isCollection ? SQLSource.sampleSize : 1)]])
+        while try await runner.refill(&first) { first.take(.max).forEach(visit) }
     }
 
     /// Looks in the whole collection for a field that has no value in the sample.
@@ -48,7 +50,9 @@ final class SQLReader {
 
     /// SQL has one value of one type for a column. Operators pass over other types, and each treats arrays in its own way.
     /// Neither must happen in silence.
-    func warnOfMixedTypes(in columns: [SQLSource.Column]) async throws(ShellError) {
+    ///
+    /// - Parameter ids: a filter on `_id`, if the statement reads only those documents.
+    func warnOfMixedTypes(in columns: [SQLSource.Column], among ids: Value?) async throws(ShellError) {
         guard !columns.allSatisfy(source.isUniform) else { return }
         let others = columns.compactMap { column -> Value? in
             column.kind.map { [column.name: ["$ne": .null, "$not": ["$type": .string($0)]]] }
@@ -57,7 +61,7 @@ final class SQLReader {
         let arrays = columns.flatMap { SQLArrayField.candidates(for: $0.name).dropLast($0.kind == BSONType.array.name ? 1 : 0) }
         let tests = arrays.map { field -> Value in ["$isArray": .string("$" + field.array)] }
         let withoutArrays: Value = ["$cond": [["$or": .array(tests)], .null, "$$ROOT"]]
-        let results = try await maxima(of: tests + [withoutArrays], matchingAny: others + arrays.map(\.filter))
+        let results = try await maxima(of: tests + [withoutArrays], matchingAny: others + arrays.map(\.filter), among: ids)
         var warned: Set<String> = []
         for (field, result) in zip(arrays, results) where result == .bool(true) && warned.insert(field.name).inserted {
             let consequence =
@@ -76,52 +80,59 @@ final class SQLReader {
 
     /// The next rows of a translation's result. The first call runs it.
     func nextPage(of translation: SQLTranslation, size: Int) async throws(ShellError) -> ShellRows {
-        var open = if let cursor { cursor } else { try await self.open(translation.pipeline) }
+        var open = if let cursor { cursor } else { try await self.open(pipeline: translation.pipeline) }
         defer { cursor = open }
         var documents: [Document] = []
         while try await runner.refill(&open), documents.count < size { documents += open.take(size - documents.count) }
-        if translation.selectsAll, source.isCollection, !hasWarnedOfField,
-            let name = documents.lazy.compactMap(source.unknownField).first
-        {
+        return page(of: documents, columns: translation.columns, selectsAll: translation.selectsAll, isLast: open.batch.isEmpty)
+    }
+
+    func page(of documents: [Document], columns: [SQLTranslation.Output], selectsAll: Bool, isLast: Bool) -> ShellRows {
+        if selectsAll, source.isCollection, !hasWarnedOfField, let name = documents.lazy.compactMap(source.unknownField).first {
             hasWarnedOfField = true
             shell.warn("* shows the fields of the first documents; select others, such as \(name), by name")
         }
-        let columns = translation.columns
         let cells = documents.map { document in columns.map { Self.cell($0.place.value(in: document) ?? .null, of: $0.place.type) }
         }
-        var page = ShellRows(
-            columns: columns.map {
-                ColumnSpecification(keyspace: source.keyspace, table: source.table, name: $0.title, type: $0.place.type)
-            },
-            rows: cells.map { $0.map(\.bytes) },
-            pagingState: open.batch.isEmpty ? nil : []
-        )
-        page.cellTypes = cells.map { $0.map(\.type) }
-        return page
+        return ShellRows(columns: specifications(of: columns), cells: cells, isLast: isLast)
+    }
+
+    func specifications(of columns: [SQLTranslation.Output]) -> [ColumnSpecification] {
+        columns.map { ColumnSpecification(keyspace: source.keyspace, table: source.table, name: $0.title, type: $0.place.type) }
     }
 
     func close() async { await runner.discard(cursor.take()) }
 
     /// The largest value of each expression among the matching documents; empty if none matches.
-    private func maxima(of expressions: [Value], matchingAny filters: [Value]) async throws(ShellError) -> [Value] {
+    private func maxima(
+        of expressions: [Value],
+        matchingAny filters: [Value],
+        among ids: Value? = nil
+    ) async throws(ShellError) -> [Value] {
         let fields = expressions.enumerated().map { index, value -> (String, Value) in ("value\(index)", ["$max": value]) }
         // Even where any match will do, a group spares the scan the order of `_id`.
         let group: Value = ["$group": .document(Document([("_id", .null)] + fields))]
-        var found = try await open([["$match": ["$or": .array(filters)]], group])
+        let any: Value = ["$or": .array(filters)]
+        var found = try await open(pipeline: [["$match": ids.map { ["$and": [$0, any]] } ?? any], group])
         guard try await runner.refill(&found), let result = found.batch.first else { return [] }
         return fields.map { name, _ in result[name] ?? .null }
     }
 
-    private func open(_ pipeline: [Value]) async throws(ShellError) -> DocumentCursor {
-        var command: Document = ["aggregate": .string(source.table), "pipeline": .array(pipeline), "cursor": .document(Document())]
-        if ![.one, .localOne].contains(shell.settings.consistency) {
-            command = command.merging(["readConcern": ["level": "majority"]])
-        }
-        return DocumentCursor(try await shell.documents.send(command, to: source.keyspace))
+    private func open(pipeline: [Value]) async throws(ShellError) -> DocumentCursor {
+        try await open(["aggregate": .string(source.table), "pipeline": .array(pipeline), "cursor": .document(Document())])
+    }
+
+    func open(_ command: Document) async throws(ShellError) -> DocumentCursor { DocumentCursor(try await send(command)) }
+
+    /// Runs a read with the session's consistency.
+    func send(_ command: Document) async throws(ShellError) -> Document {
+        let isOne = [.one, .localOne].contains(shell.settings.consistency)
+        let concern: Document = isOne ? Document() : ["readConcern": ["level": "majority"]]
+        return try await shell.documents.send(command.merging(concern), to: source.keyspace)
     }
 
     /// A value as CQL has it. Its type may differ from its column's, as that of a sum or of a collection's field does.
-    private static func cell(_ value: Value, of type: CQLType) -> (bytes: [UInt8]?, type: CQLType) {
+    static func cell(_ value: Value, of type: CQLType) -> ShellRows.Cell {
         switch value {
         case .null, .undefined: (nil, type)
         case .int32(let number): (ValueCoding.int32(number), .int)

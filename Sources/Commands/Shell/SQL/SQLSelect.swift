@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Model
+
 /// A SELECT of one table in SQL, which may have clauses that CQL lacks.
 struct SQLSelect {
-    /// The statement has no exact translation. The user has the server's error already, so no reason is given.
+    /// The statement has no exact translation. Another route answers it or says why not, so no reason is given.
     struct Unsupported: Error {}
 
     struct UnknownColumn: Error {
@@ -39,6 +41,14 @@ struct SQLSelect {
         case number(String)
         case string(String)
         case boolean(Bool)
+
+        var text: String {
+            switch self {
+            case .number(let digits): digits
+            case .string(let text): CQLIdentifier.stringLiteral(text)
+            case .boolean(let flag): "\(flag)"
+            }
+        }
     }
 
     /// The raw values are MongoDB's operators.
@@ -49,6 +59,17 @@ struct SQLSelect {
         case lessOrEqual = "$lte"
         case greater = "$gt"
         case greaterOrEqual = "$gte"
+
+        var sign: String {
+            switch self {
+            case .equal: "="
+            case .notEqual: "<>"
+            case .less: "<"
+            case .lessOrEqual: "<="
+            case .greater: ">"
+            case .greaterOrEqual: ">="
+            }
+        }
 
         var opposite: Comparison {
             switch self {
@@ -75,6 +96,18 @@ struct SQLSelect {
         case not(Condition)
         case test(Term, Predicate)
         case compare(Term, Comparison, Term)
+
+        /// `a = 1 OR a = 2` becomes `a IN (1, 2)`, which can use a key.
+        static func either(_ parts: [Condition]) -> Condition {
+            var (subject, values): (Term?, [Literal]) = (nil, [])
+            for part in parts.map(\.conjuncts) {
+                guard part.count == 1, case .test(let term, .oneOf(let listed)) = part[0], term == subject ?? term else {
+                    return .any(parts)
+                }
+                (subject, values) = (term, values + listed)
+            }
+            return subject.map { .test($0, .oneOf(values)) } ?? .any(parts)
+        }
 
         /// The conditions that must all hold.
         var conjuncts: [Condition] {
@@ -121,8 +154,10 @@ struct SQLSelect {
     }
 
     /// The columns whose values the filter lists.
-    var fixedColumns: [String] {
-        (filter?.conjuncts ?? []).compactMap { if case .test(.name(let name), .oneOf) = $0 { unqualified(name) } else { nil } }
+    var fixedColumns: [String] { (filter?.conjuncts ?? []).compactMap(fixedColumn) }
+
+    func fixedColumn(of condition: Condition) -> String? {
+        if case .test(.name(let name), .oneOf) = condition { unqualified(name) } else { nil }
     }
 
     /// A column's name without that of the table or its alias.

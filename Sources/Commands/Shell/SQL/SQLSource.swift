@@ -3,6 +3,7 @@
 internal import BSON
 internal import CQLProtocol
 internal import Model
+import ShellLanguage
 
 /// The table or collection that an SQL statement reads.
 struct SQLSource {
@@ -14,8 +15,13 @@ struct SQLSource {
         var kind: String?
         /// Whether any value seen so far is an array.
         var hasArray: Bool = false
+        /// Whether any value seen so far is of another `kind`.
+        var isMixed: Bool = false
 
         var name: String { path.joined(separator: ".") }
+
+        /// Its SQL, for a table that is called `t`.
+        var quotedPath: String { "t." + path.map { CQLIdentifier.quoted($0) }.joined(separator: ".") }
 
         func value(in document: Document) -> Value? { path.reduce(Optional(Value.document(document))) { $0?.asDocument?[$1] } }
     }
@@ -36,17 +42,51 @@ struct SQLSource {
     /// The indexes of `columns` in the order of `*`.
     private var order: [Int] = []
 
-    /// Takes the columns of CQL's `SELECT *`.
-    init?(_ found: [ColumnSpecification], isCollection: Bool) {
-        guard let first = found.first else { return nil }
-        keyspace = first.keyspace
-        table = first.table
-        self.isCollection = isCollection
-        if !isCollection { columns = found.map { Column(path: [$0.name], type: $0.type) } }
+    /// Without `columns`, it is a collection.
+    private init(keyspace: String, table: String, columns found: [ColumnSpecification]? = nil) {
+        self.keyspace = keyspace
+        self.table = table
+        isCollection = found == nil
+        columns = (found ?? []).map { Column(path: [$0.name], type: $0.type) }
         order = Array(columns.indices)
     }
 
+    /// Asks CQL for a table or collection, whose name may follow that of its keyspace. Throws unless the role may read it.
+    static func find(_ name: [String], _ shell: ShellSession) async throws(ShellError) -> SQLSource {
+        var options = StatementOptions()
+        options.keyspace = shell.settings.keyspace
+        let table = name.map { CQLIdentifier.quoted($0) }.joined(separator: ".")
+        guard case .rows(let rows) = try await shell.backend.execute("SELECT * FROM \(table) LIMIT 1", options: options).body,
+            let first = rows.columns.first
+        else { throw .usage("\(table) has no columns") }
+        var isCollection = rows.columns.map(\.name) == collectionColumns
+        // A table may have the same two columns.
+        if isCollection, case .rows(let found)? = try? await shell.backend.execute("DESCRIBE TABLE \(table)", options: options).body
+        {
+            isCollection = !found.rows.contains { found.text($0, "create_statement")?.hasPrefix("CREATE") == true }
+        }
+        return SQLSource(keyspace: first.keyspace, table: first.table, columns: isCollection ? nil : rows.columns)
+    }
+
+    /// The only table whose keyspace and name differ from these in case, or else a collection that CQL lacks, such as a view.
+    static func find(resembling name: [String], _ shell: ShellSession) async -> SQLSource? {
+        shell.catalog.isStale = true
+        await shell.refreshCatalog()
+        let all = shell.catalog.names.tables.flatMap { keyspace, tables in tables.map { [keyspace, $0] } }
+        let similar = all.contains(name) ? [name] : all.filter { $0.map(\.foldingCase) == name.map(\.foldingCase) }
+        if similar.count == 1, let source = try? await find(similar[0], shell) { return source }
+        guard (try? await shell.documents.isListed(name[1], in: name[0])) == true else { return nil }
+        return SQLSource(keyspace: name[0], table: name[1])
+    }
+
     var name: String { "\(keyspace).\(table)" }
+    var quotedName: String { CQLIdentifier.quoted(keyspace) + "." + CQLIdentifier.quoted(table) }
+
+    /// Continues its name in an error.
+    var columnList: String {
+        guard !columns.isEmpty else { return "is empty" }
+        return "has " + columns.prefix(30).map(\.name).joined(separator: ", ") + (columns.count > 30 ? ", …" : "")
+    }
 
     /// The columns of `*`. A generated `_id` is not part of the user's data.
     var starColumns: [Column] {
@@ -91,7 +131,7 @@ struct SQLSource {
                 columns[place].type = Self.type(of: value)
             }
             if value.type == .array { columns[place].hasArray = true }
-            if columns[place].kind != kind { isExact = false }
+            if columns[place].kind != kind { (isExact, columns[place].isMixed) = (false, true) }
         }
     }
 

@@ -1,41 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
-internal import Bytes
+internal import CQL
 internal import CQLProtocol
 internal import Model
 import ShellLanguage
-internal import TextFormat
 
-/// A SELECT that the shell can answer, although CQL does not.
+/// A SELECT of one table that the shell's own parser understands.
 final class SQLStatement {
-    /// A person is asked before so many bytes are read.
-    private static let largeSize: Int = 256 << 20
+    /// An error after which no other route may be tried: rows have been shown, or the person has stopped the statement.
+    struct Stop: Error {
+        let error: ShellError
+    }
+
     private static let sizeMax: Int = 16 << 10
 
     private let text: String
     private let select: SQLSelect
     private let shell: ShellSession
     private let reader: SQLReader
-    private var isAnnounced: Bool = false
 
     /// Nil unless the shell knows this SQL, and the role may read its table.
     init?(_ text: String, _ shell: ShellSession) async {
         guard let words = Self.words(of: text), let select = try? SQLParser.parse(words) else { return nil }
-        var options = StatementOptions()
-        options.keyspace = shell.settings.keyspace
-        func rows(of query: String) async -> ShellRows? {
-            if case .rows(let found)? = try? await shell.backend.execute(query, options: options).body { found } else { nil }
-        }
-        let table = select.table.map { CQLIdentifier.quoted($0) }.joined(separator: ".")
-        guard let columns = await rows(of: "SELECT * FROM \(table) LIMIT 1")?.columns else { return nil }
-        var isCollection = columns.map(\.name) == SQLSource.collectionColumns
-        // A table may have the same two columns.
-        if isCollection, let description = await rows(of: "DESCRIBE TABLE \(table)") {
-            isCollection = !description.rows.contains { description.text($0, "create_statement")?.hasPrefix("CREATE") == true }
-        }
-        guard let source = SQLSource(columns, isCollection: isCollection),
-            let spelled = try? SQLParser.parse(words, keepsCase: isCollection)
+        guard let source = try? await SQLSource.find(select.table, shell),
+            let spelled = try? SQLParser.parse(words, keepsCase: source.isCollection)
         else { return nil }
         self.text = text
         self.select = spelled
@@ -59,74 +48,96 @@ final class SQLStatement {
         return "With --sql, the shell answers this. This gives the answer too:\n\(database).\(table).\(call)"
     }
 
-    /// Shows the answer. Returns false, with no rows shown, if the outcome of CQL stands.
-    ///
-    /// - Parameter refusal: CQL's error; nil if it has answered.
-    func answer(refusedWith refusal: ShellError?) async throws(ShellError) -> Bool {
-        guard refusal != nil || source.isCollection else { return false }
-        let canFilter = refusal?.asksForFiltering == true && select.filtersAsCQL && !source.isCollection
-        // CQL needs no document port, and applies masks. But it has other aggregates and another `round`.
-        if canFilter, select.selectors.allSatisfy(\.term.isName), !select.isGrouped, !select.isDistinct, select.orderBy.isEmpty {
-            return try await answerByFiltering()
-        }
-        let translation: SQLTranslation
+    /// Whether CQL gives its filter the meaning of SQL. CQL needs no document port, and applies masks.
+    var filtersAsCQL: Bool { select.filtersAsCQL && !source.isCollection }
+
+    /// Whether it computes nothing, where CQL has other aggregates and another `round`.
+    var isPlainFilter: Bool {
+        select.selectors.allSatisfy(\.term.isName) && !select.isGrouped && !select.isDistinct && select.orderBy.isEmpty
+    }
+
+    /// It may end with a comment.
+    private var filteringText: String { text + "\nALLOW FILTERING" }
+
+    /// The first page with ALLOW FILTERING; nil if CQL refuses that too.
+    func filter() async throws(ShellError) -> ShellResult? {
+        try await announce()
         do {
-            translation = try await translate(searches: refusal != nil)
-        } catch let error as ShellError where error.name == "Interrupted" {
-            throw error
+            return try await shell.firstPage(ofSelect: filteringText)
         } catch {
-            if canFilter { return try await answerByFiltering() }
-            try explain(error, after: refusal)
+            guard error.isRefusal else { throw error }
+            return nil
+        }
+    }
+
+    /// Shows the rows that begin with a page of `filter`.
+    func show(_ first: ShellResult) async throws(ShellError) { try await shell.showRows(of: filteringText, from: first) }
+
+    /// Answers a statement that CQL has taken for one about its own columns of a collection. Returns false if that outcome stands.
+    func answerAboutFields() async throws(ShellError) -> Bool {
+        guard source.isCollection else { return false }
+        do {
+            let translation = try await translate(searches: false)
+            guard !translation.columns.isEmpty else { return false }
+            try await answer(by: translation)
+            return true
+        } catch let stop as Stop {
+            throw stop.error
+        } catch {
+            warnOfHiddenFields()
             return false
         }
-        guard !translation.columns.isEmpty else { return false }
-        try await announce()
-        try await reader.warnOfMixedTypes(in: translation.typedColumns)
+    }
+
+    /// Shows the answer. After any error but `Stop`, nothing has been shown.
+    func answer(by translation: SQLTranslation) async throws {
+        guard !translation.columns.isEmpty else { throw SQLSelect.Unsupported() }
+        var isShown = false
         do throws(ShellError) {
+            try await announce()
+            if await !namesKey(), let shortcut = await DuckDBShortcut(translation, reader, shell) {
+                isShown = true
+                if try await shortcut.answer() { return }
+                isShown = false
+            }
+            try await reader.warnOfMixedTypes(in: translation.typedColumns, among: translation.idFilter)
             let size = shell.pageSize
-            try await shell.show(pagesFrom: reader.nextPage(of: translation, size: size)) { (_) async throws(ShellError) in
+            let first = try await reader.nextPage(of: translation, size: size)
+            isShown = true
+            try await shell.show(pagesFrom: first) { (_) async throws(ShellError) in
                 try await reader.nextPage(of: translation, size: size)
             }
         } catch {
             await reader.close()
+            if isShown || error.isInterruption || error.name == "Timeout" { throw Stop(error: error) }
             throw error
         }
         await reader.close()
-        return true
     }
 
-    private func answerByFiltering() async throws(ShellError) -> Bool {
-        try await announce()
-        // The statement may end with a comment.
-        try await shell.showRows(of: text + "\nALLOW FILTERING")
-        return true
-    }
-
-    /// Throws a better error than that of CQL, if there is one.
-    private func explain(_ error: any Error, after refusal: ShellError?) throws(ShellError) {
-        guard let refusal else { return warnOfHiddenFields() }
-        if let failure = error as? ShellError {
-            throw ShellError(
+    /// Why there is no answer, given what has kept the translation from one. It is better than CQL's error, if it can be.
+    func explain(_ obstacle: any Error, after refusal: ShellError) -> ShellError {
+        if let failure = obstacle as? ShellError {
+            return ShellError(
                 name: refusal.name,
                 message: refusal.message + "\nThe shell cannot answer it as SQL: \(failure.message)"
             )
         }
-        if let field = error as? SQLArrayField {
-            throw .usage(field.message(in: source, consequence: "and the shell's SQL cannot read the elements of an array"))
+        if let field = obstacle as? SQLArrayField {
+            return .usage(field.message(in: source, consequence: "and the shell's own SQL cannot read the elements of an array"))
         }
         // CQL knows no field of a collection, so its error would blame one that exists.
-        if error is SQLSelect.Unsupported, source.isCollection, refusal.message.contains("Undefined column") {
+        if obstacle is SQLSelect.Unsupported, source.isCollection, refusal.message.contains("Undefined column") {
             let fields = source.columns.prefix(30).map { "\($0.name) (\($0.kind ?? "null"))" }.joined(separator: ", ")
-            throw .usage(
+            return .usage(
                 "the shell cannot answer this as SQL. Values and functions must fit a column's type, and beside an aggregate "
                     + "each column must be in GROUP BY. \(source.name) has \(fields)\(source.columns.count > 30 ? ", …" : "")"
             )
         }
-        guard let unknown = error as? SQLSelect.UnknownColumn, source.isCollection || refusal.name == "SyntaxException" else {
-            return
+        guard let unknown = obstacle as? SQLSelect.UnknownColumn, source.isCollection || refusal.name == "SyntaxException" else {
+            return refusal
         }
-        let names = source.columns.prefix(30).map(\.name).joined(separator: ", ") + (source.columns.count > 30 ? ", …" : "")
-        throw .usage("\(source.name) has no column \(unknown.name); " + (names.isEmpty ? "it is empty" : "it has \(names)"))
+        return .usage("\(source.name) has no column \(unknown.name); it \(source.columnList)")
     }
 
     /// CQL's own columns of a collection hide the fields of the same names.
@@ -142,7 +153,15 @@ final class SQLStatement {
     }
 
     /// With `searches`, a field that the first documents lack is looked for in the whole collection.
-    private func translate(searches: Bool) async throws -> SQLTranslation {
+    func translate(searches: Bool) async throws -> SQLTranslation {
+        do {
+            return try await translateOrFail(searches: searches)
+        } catch let error as ShellError where error.isInterruption {
+            throw Stop(error: error)
+        }
+    }
+
+    private func translateOrFail(searches: Bool) async throws -> SQLTranslation {
         guard source.isCollection else {
             let translation = try SQLTranslation(select, on: source)
             try await reader.sample()
@@ -155,44 +174,24 @@ final class SQLStatement {
                 return try SQLTranslation(select, on: source)
             } catch let unknown as SQLSelect.UnknownColumn {
                 guard searches, !source.isExact, searched.insert(unknown.name).inserted else { throw unknown }
-                try await announce(readsAll: true)
+                try await shell.announceRead(of: source)
                 try await reader.search(for: unknown.name)
             }
         }
     }
 
-    /// Says once that the whole table is read, and throws if a person does not want that.
-    private func announce(readsAll: Bool = false) async throws(ShellError) {
-        guard !isAnnounced, readsAll || !select.readsFewRows else { return }
-        isAnnounced = true
-        await shell.refreshCatalog()
-        let key = shell.catalog.styles[source.name, default: [:]].filter { $0.value == .partitionKey }.keys
-        guard source.isCollection || key.isEmpty || !key.allSatisfy(select.fixedColumns.contains) else { return }
-        let subject = "the whole \(source.isCollection ? "collection" : "table") \(source.name)"
-        guard shell.console.isInteractive else { return shell.note("This reads \(subject).") }
-        let size = await estimatedSize()
-        guard size >= Self.largeSize else { return shell.note("This reads \(subject); Ctrl-C stops it.") }
-        shell.note("This reads \(subject), about \(Text.size(size)).")
-        // A line that was pasted behind the statement is no answer.
-        guard !shell.console.isInputWaiting,
-            case .line(let reply)? = try? shell.console.readLine(prompt: "Go on? [y/N] ", completion: .nothing),
-            ["y", "yes"].contains(reply.lowercased().filter { !$0.isWhitespace })
-        else { throw ShellError(interrupted: "the read was not confirmed, so the statement was not run") }
+    private func announce() async throws(ShellError) {
+        if !select.readsFewRows, await !namesKey() { try await shell.announceRead(of: source) }
     }
 
-    /// The table's bytes in the whole cluster, judged by this node's part of the ring; 0 if that is unknown.
-    private func estimatedSize() async -> Int {
-        let names = [source.keyspace, source.table].map { name in ValueCoding.text(name).withView { CQLType.text.literal($0) } }
-        let query =
-            "SELECT range_start, range_end, cast(partitions_count AS text), cast(mean_partition_size AS text) "
-            + "FROM system.size_estimates WHERE keyspace_name = \(names[0]) AND table_name = \(names[1])"
-        var bytes = 0.0
-        var share = 0.0
-        for row in await shell.schemaRows(query, 4) {
-            let numbers = row.map { Int64($0) ?? 0 }
-            share += (Double(UInt64(bitPattern: numbers[1] &- numbers[0] &- 1)) + 1) / 0x1p64
-            bytes += Double(numbers[2]) * Double(numbers[3])
-        }
-        return bytes > 0 ? Int(min(bytes / share, 0x1p62)) : 0
+    /// Whether the filter lists the partitions or the documents to read.
+    private func namesKey() async -> Bool {
+        let key = source.isCollection ? ["_id"] : await shell.keyColumns(of: source).partition.map(\.name)
+        return !key.isEmpty && key.allSatisfy(select.fixedColumns.contains)
     }
+}
+
+extension ShellResult {
+    /// Whether CQL has warned that its arithmetic gives another value than that of SQL.
+    var differsFromSQL: Bool { warnings.contains { AggregateWarning.isOnlyForPeople($0) || $0.contains("wrapped around") } }
 }

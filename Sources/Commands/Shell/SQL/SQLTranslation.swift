@@ -8,13 +8,20 @@ import ShellLanguage
 ///
 /// Where SQL databases disagree, it follows DuckDB: nulls sort last in both directions, and text compares by its bytes.
 final class SQLTranslation {
+    /// A heading of the result, and where documents have its values.
+    typealias Output = (title: String, place: SQLSource.Column)
+
     /// The field under which computed values are kept for a filter or a sort.
-    private static let scratch: String = "_sql"
+    static let scratch: String = "_sql"
 
     let source: SQLSource
     /// The columns that are compared, grouped or computed with, so that their types matter.
     private(set) var typedColumns: [SQLSource.Column] = []
-    private let select: SQLSelect
+    let select: SQLSelect
+    /// Whether the sort needs no computed value, so that the scan itself can do it.
+    private(set) var sortsStoredFields: Bool = false
+    /// The part of a collection's filter that lists values of `_id`.
+    private(set) var idFilter: Value?
     private var grouping: SQLGrouping?
     /// All but the final projection.
     private var stages: [Value] = []
@@ -31,6 +38,9 @@ final class SQLTranslation {
         self.select = select
         self.source = source
         let filter = try matchStages(select.filter) { $0 }
+        if source.isCollection, let ids = select.filter?.conjuncts.first(where: { select.fixedColumn(of: $0) == "_id" }) {
+            idFilter = try match(ids, is: true) { $0 }
+        }
         grouping = try groupKeys().map { try SQLGrouping(keys: $0.map { try field($0) }) }
         let having = try matchStages(select.having, resolve: preferringColumn)
         let sorting = try sortStages()
@@ -45,14 +55,15 @@ final class SQLTranslation {
 
         if !numberChecks.isEmpty { stages.append(["$set": .document(numberChecks)]) }
         stages += filter + (grouping?.stages ?? []) + having + sorting
+        sortsStoredFields = !stages.contains { $0.asDocument?["$set"] != nil }
         if let offset = select.offset { stages.append(["$skip": .integer(offset)]) }
         if let limit = select.limit { stages.append(["$limit": .integer(limit)]) }
     }
 
     var selectsAll: Bool { outputs.isEmpty }
 
-    /// The headings of the result, and where the documents of `pipeline` have their values.
-    var columns: [(title: String, place: SQLSource.Column)] {
+    /// For the documents of `pipeline`.
+    var columns: [Output] {
         guard !selectsAll else { return source.starColumns.map { ($0.name, $0) } }
         return outputs.enumerated().map { ($1.title, SQLSource.Column(path: ["column\($0 + 1)"], type: $1.type)) }
     }
@@ -145,6 +156,12 @@ final class SQLTranslation {
 
     // MARK: Names
 
+    /// Nil unless the term is the name of a column.
+    func column(_ term: SQLSelect.Term) -> SQLSource.Column? {
+        guard case .name(let name) = term else { return nil }
+        return source.column(select.unqualified(name)) ?? source.column(name)
+    }
+
     /// Where a term's value is: in the rows, or in the groups once there is a grouping.
     ///
     /// - Parameter allowsArray: Whether the value is only shown or tested for null, which works for an array too.
@@ -165,7 +182,7 @@ final class SQLTranslation {
 
     private func rowField(_ term: SQLSelect.Term, allowsArray: Bool = false) throws -> SQLField {
         guard case .name(let name) = term else { return try scalarFunction(term) { try rowField($0) } }
-        guard let column = source.column(select.unqualified(name)) ?? source.column(name) else {
+        guard let column = column(term) else {
             if let inside = source.arrayField(select.unqualified(name)) ?? source.arrayField(name) { throw inside }
             throw SQLSelect.UnknownColumn(name: select.unqualified(name))
         }
@@ -196,7 +213,7 @@ final class SQLTranslation {
     }
 
     /// In ORDER BY, an alias hides a column of the same name.
-    private func preferringAlias(_ term: SQLSelect.Term) -> SQLSelect.Term {
+    func preferringAlias(_ term: SQLSelect.Term) -> SQLSelect.Term {
         switch term {
         case .position(let position) where select.selectors.indices.contains(position - 1): select.selectors[position - 1].term
         case .name(let name): select.selectors.first { $0.alias?.lowercased() == name.lowercased() }?.term ?? term
@@ -211,7 +228,7 @@ final class SQLTranslation {
     }
 
     /// False for a name that would mean something else in a pipeline.
-    private static func isPlain(_ name: String) -> Bool {
+    static func isPlain(_ name: String) -> Bool {
         !["", scratch].contains(name) && name.utf8.first != UInt8(ascii: "$") && !name.utf8.contains(where: ".\0".utf8.contains)
     }
 }

@@ -2,21 +2,35 @@
 
 internal import CQLProtocol
 internal import Model
+internal import Parquet
 import ShellLanguage
 
 extension ShellError {
     /// Whether CQL has refused the statement itself, and has read nothing.
     var isRefusal: Bool { name == "SyntaxException" || name == "InvalidRequest" }
     var asksForFiltering: Bool { message.contains("use ALLOW FILTERING") }
+    var isInterruption: Bool { name == "Interrupted" }
     fileprivate var lacksKeyspace: Bool { message.hasPrefix("No keyspace has been specified") }
+    fileprivate var lacksTable: Bool { lacksKeyspace || ["unconfigured table", "Keyspace '"].contains { message.contains($0) } }
+
+    static var stopped: ShellError { ShellError(interrupted: "Ctrl-C stopped the statement") }
+
+    /// Takes an error from the reads for DuckDB, or from its process.
+    init(fromSQL error: any Error) {
+        if case ParquetError.interrupted = error {
+            self = .stopped
+        } else {
+            self = error as? ShellError ?? ShellError(name: "SQLError", message: "\(error)")
+        }
+    }
 }
 
 extension ShellSession {
     /// Runs a statement up to its first page. Nil if the shell has answered it as SQL instead.
     func firstPageUnlessSQL(of statement: String, options: inout StatementOptions) async throws(ShellError) -> ShellResult? {
-        guard settings.answersSQL, let words = SQLStatement.words(of: statement), words.first?.matches("SELECT") == true else {
-            return try await firstPage(of: statement, options: options)
-        }
+        guard settings.answersSQL, Self.isQuery(statement) else { return try await firstPage(of: statement, options: options) }
+        (announcedReads, installAdvice) = ([], nil)
+        let words = SQLStatement.words(of: statement) ?? []
         // `show tables` lists the tables of `db` even before a keyspace is chosen.
         if settings.keyspace == nil, let table = Self.unqualifiedTable(in: words),
             await keyspaces(with: table).contains(documents.database)
@@ -28,15 +42,24 @@ extension ShellSession {
         do {
             result = try await firstPage(of: statement, options: options)
         } catch {
-            guard error.isRefusal, try await SQLStatement(statement, self)?.answer(refusedWith: error) == true else { throw error }
+            guard error.isRefusal else { throw error }
+            try await SQLRoute(text: statement, refusal: error, shell: self).answer()
             return nil
         }
         guard await mayMeanFields(words, result) else { return result }
-        return try await SQLStatement(statement, self)?.answer(refusedWith: nil) == true ? nil : result
+        return try await SQLStatement(statement, self)?.answerAboutFields() == true ? nil : result
+    }
+
+    /// Whether it begins as a SELECT does in SQL.
+    private static func isQuery(_ statement: String) -> Bool {
+        ["SELECT", "WITH"].contains(InputLanguage.word(statement.utf8.drop { $0 <= 0x20 || $0 == UInt8(ascii: "(") }).uppercased())
     }
 
     /// What to do about a refused statement that is SQL, or that lacks its keyspace.
     func advice(on statement: String, refusedWith error: ShellError) async -> String? {
+        if let advice = installAdvice.take(), !error.lacksTable {
+            return await suggestion(for: error.message, in: statement) ?? advice
+        }
         guard error.isRefusal, let words = SQLStatement.words(of: statement) else { return nil }
         if error.lacksKeyspace, let table = Self.unqualifiedTable(in: words) {
             let names = await keyspaces(with: table).prefix(3).map {
@@ -44,19 +67,14 @@ extension ShellSession {
             }
             return names.isEmpty ? nil : "Did you mean \(names.joined(separator: " or "))?"
         }
-        guard let first = words.first, first.matches("SELECT") || first.matches("WITH") else { return nil }
+        guard !settings.answersSQL, Self.isQuery(statement) else { return nil }
         func has(_ keywords: String...) -> Bool { words.dropFirst().contains { keywords.contains(where: $0.matches) } }
-        let isAboutColumn = error.message.contains("Undefined column") || (error.name == "InvalidRequest" && has("GROUP"))
-        let isUnknownSQL = settings.answersSQL && isAboutColumn && (try? SQLParser.parse(words)) == nil
-        if isUnknownSQL || has("JOIN", "SELECT", "WHEN", "OVER") {
-            if isUnknownSQL, let correction = await suggestion(for: error.message, in: statement) { return correction }
-            return
-                "The shell's SQL has no joins, subqueries, CASE or arithmetic, and few functions. For those, export to Parquet with "
-                + "`tholos export KEYSPACE.TABLE FILE.parquet`, and ask a tool such as DuckDB."
+        if has("JOIN", "SELECT", "WHEN", "OVER") {
+            return "With --sql, the shell answers joins, subqueries and CASE, using DuckDB."
         }
         // For a plain filter, the server's own advice is better: an index, or ALLOW FILTERING.
         let isPlainFilter = error.asksForFiltering && !has("GROUP", "ORDER", "DISTINCT", "IS", "NOT", "!")
-        guard !settings.answersSQL, !isPlainFilter, backend.documents != nil else { return nil }
+        guard !isPlainFilter, backend.documents != nil else { return nil }
         return await SQLStatement(statement, self)?.advice()
     }
 

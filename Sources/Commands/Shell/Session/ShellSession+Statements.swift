@@ -144,14 +144,19 @@ extension ShellSession {
         return isChosen && settings.isPaging ? settings.pageSize : ShellSettings.pageSizeStreaming
     }
 
-    /// Runs a SELECT of CQL and shows its rows.
-    func showRows(of statement: String) async throws(ShellError) {
+    /// Runs a SELECT that the shell has made of another statement, and so has no trace.
+    func firstPage(ofSelect statement: String) async throws(ShellError) -> ShellResult {
         var options = options(for: .other)
         options.isTraced = false
-        let first = try await firstPage(of: statement, options: options)
+        return try await firstPage(of: statement, options: options)
+    }
+
+    /// Shows the rows of such a SELECT.
+    func showRows(of statement: String, from first: ShellResult) async throws(ShellError) {
+        var options = options(for: .other)
+        options.isTraced = false
         show(warnings: first.warnings)
         if case .rows(let rows) = first.body { try await show(rows, of: statement, kind: .other, options: &options) }
-        await statementWarnings.check(statement)
     }
 
     /// Shows the first page of rows and fetches the others.

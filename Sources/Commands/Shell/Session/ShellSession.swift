@@ -63,6 +63,10 @@ package final class ShellSession {
     private(set) var previousEntry: String = ""
     /// Whether the person knows that the server records no traces.
     var hasExplainedTracing = false
+    /// The tables of which the running statement has said that it reads all rows.
+    var announcedReads: Set<String> = []
+    /// How to install DuckDB, if the last statement has failed without it.
+    var installAdvice: String?
 
     package init(
         backend: any ShellBackend,

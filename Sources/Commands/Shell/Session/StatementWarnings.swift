@@ -21,7 +21,7 @@ final class StatementWarnings {
         switch statement.prefix(while: \.isLetter).uppercased() {
         case "INSERT": await checkInserts(StatementWord.split(String(statement.prefix(Self.headSize).prefix { $0 != "(" })))
         case "BEGIN": await checkInserts(SQLStatement.words(of: statement) ?? [])
-        case "SELECT", "DELETE": await checkYears(SQLStatement.words(of: statement) ?? [])
+        case "SELECT", "DELETE": if let warning = await yearWarning(in: statement) { shell.warn(warning) }
         case "CREATE", "ALTER", "DROP": (checkedKeys, columnTypes) = ([], [:])
         default: break
         }
@@ -49,13 +49,14 @@ final class StatementWarnings {
     }
 
     /// CQL reads digits as a count of days or milliseconds, so every date is after '2021'.
-    private func checkYears(_ words: [StatementWord]) async {
+    func yearWarning(in statement: String) async -> String? {
+        let words = SQLStatement.words(of: statement) ?? []
         let filter = words.drop { !$0.matches("WHERE") }.prefix {
             !["GROUP", "ORDER", "LIMIT", "USING"].contains(where: $0.matches)
         }
         guard filter.contains(where: Self.beginsWithYear), let from = words.firstIndex(where: { $0.matches("FROM") }),
             let table = table(after: from, in: words)
-        else { return }
+        else { return nil }
         if columnTypes[table] == nil {
             let rows = await schema(["column_name", "type"], from: "columns", of: table)
             columnTypes[table] = Dictionary(rows.map { ($0[0], $0[1]) }) { first, _ in first }
@@ -64,11 +65,10 @@ final class StatementWarnings {
         for word in filter {
             if word.isName, let type = columnTypes[table]?[word.name] { column = (word.name, type) }
             guard Self.beginsWithYear(word), let (name, type) = column, type == "date" || type == "timestamp" else { continue }
-            return shell.warn(
-                "\(name) is a \(type), so CQL reads \(word.text) as a number of \(type == "date" ? "days" : "milliseconds"), "
-                    + "and the filter may match all rows or none; write a whole date, such as '\(word.text.prefix(4))-01-01'"
-            )
+            return "\(name) is a \(type), so CQL reads \(word.text) as a number of \(type == "date" ? "days" : "milliseconds"), "
+                + "and the filter may match all rows or none; write a whole date, such as '\(word.text.prefix(4))-01-01'"
         }
+        return nil
     }
 
     /// Whether it is like 2021, 202103 or 20210305.

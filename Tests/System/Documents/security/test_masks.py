@@ -4,6 +4,7 @@
 import contextlib
 import json
 
+import duckdb_cli
 import pytest
 from cassandra import InvalidRequest, Unauthorized
 from cassandra.auth import PlainTextAuthProvider
@@ -167,7 +168,7 @@ def test_bulk_describe_leaves_out_the_key_of_paging_states(root, clerk):
     assert clerk.execute("BULK DESCRIBE m.cards").one() == (plain,)
 
 
-def test_tools_and_documents_show_no_clear_values(node, root, clerk):
+def test_tools_and_documents_show_no_clear_values(node, root, clerk, monkeypatch):
     login = ["--user", "clerk", "--password-file", node.folder / "password"]
     run_tool(node, "export", *login, "m.members", "members.csv")
     exported = (node.folder / "members.csv").read_text()
@@ -175,7 +176,14 @@ def test_tools_and_documents_show_no_clear_values(node, root, clerk):
     assert PHONE not in exported
     grouped = ["-e", "SELECT phone FROM m.members GROUP BY phone"]
     assert "db." not in run_tool(node, "shell", *login, *grouped, code=1)
+    monkeypatch.setenv("THOLOS_DUCKDB", "absent")
     assert "UNMASK" in run_tool(node, "shell", *login, "--sql", *grouped, code=1)
+    monkeypatch.setenv("THOLOS_DUCKDB", f"{duckdb_cli.__path__[0]}/duckdb")
+    shown = run_tool(node, "shell", *login, "--sql", *grouped)
+    assert MASKED in shown and PHONE not in shown
+    assert "(0 rows)" in run_tool(
+        node, "shell", *login, "--sql", "-e", "SELECT id FROM m.members WHERE phone LIKE '555%' OR pay > 9"
+    )
     assert MASKED in run_tool(node, "shell", *login, "--sql", "-e", "SELECT phone FROM m.members WHERE name = 'Ann'")
     assert "no UNMASK permission" in run_tool(node, "admin", *login, "backup", "saved", "m", code=1)
     for table in ["system.paxos", "system.batches", "system_traces.sessions"]:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The shell answers everyday SQL on imported files, at a terminal or with --sql. DuckDB is the reference."""
+"""The shell answers everyday SQL on imported files, at a terminal or with --sql, without DuckDB. That is the reference."""
 
 import json
 import os
@@ -38,6 +38,11 @@ STATEMENTS = [
     "SELECT digit, min(price), avg(cast(sold AS double)) FROM {t} WHERE {where} GROUP BY 1 HAVING round(avg(sold)) > min(price)",
 ]
 WHOLE = ["SELECT sum(volume) FROM {t}", "SELECT avg(sold) FROM {t}", "SELECT max(id) FROM {t}", "SELECT count(*) FROM {t}"]
+
+
+@pytest.fixture(autouse=True)
+def without_duckdb(monkeypatch):
+    monkeypatch.setenv("THOLOS_DUCKDB", "absent")
 
 
 def load(tools, name, text, *arguments):
@@ -123,8 +128,9 @@ def test_sql_reads_a_collection_and_says_what_it_passes_over(tools):
     ]
     done = tools.shell("-k", tools.database, "--sql", "--format", "csv", "--keep-going", "-e", ";".join(statements), code=1)
     assert done.stdout.split() == ["a.b,sum(Tip)", "1,105", "max(late)", "5", "_id,Tip,a.b", "210,NA,", "_id,Tip,a.b", "0,1,0"]
-    for message in ["mixes types", "such as late", "no column tips; it has _id, Tip, a.b", "Tip (number)", "export to Parquet"]:
+    for message in ["mixes types", "such as late", "no column tips; it has _id, Tip, a.b", "Tip (number)"]:
         assert done.stderr.count(message) == 1, done.stderr
+    assert done.stderr.endswith("THOLOS_DUCKDB\n")
     assert done.stderr.count("This reads the whole collection") == 4
 
     script = tools.shell("-k", tools.database, "--format", "csv", "-e", f"{statements[3]}; {statements[0]}", code=1)
@@ -199,11 +205,11 @@ def test_bare_years_and_logarithms_of_integers_have_a_warning(tmp_path):
     tools = Tools(tmp_path, "test")
     load(tools, "t.csv", "id,day,at,n\n1,2015-05-01,2015-05-01 10:00,9000\n2,2022-05-01,2022-05-01 10:00,100\n")
 
-    def warnings(filters, select):
+    def warnings(filters, select, code=0):
         script = "".join(f"SELECT {what} FROM t WHERE {where};" for what in ("*", "count(*)") for where in filters)
-        return tools.shell("--sql", "-e", script + select).stderr
+        return tools.shell("--sql", "--keep-going", "-e", script + select, code=code).stderr
 
-    said = warnings(["day >= '2021'", "n > 1 AND at < 20210305", "at > '2021' ALLOW FILTERING"], "SELECT log10(n) FROM t")
+    said = warnings(["day >= '2021'", "n > 1 AND at < 20210305", "at > '2021' ALLOW FILTERING"], "SELECT log10(n) FROM t", 1)
     assert said.count("such as '2021-01-01'") == 6 and "of an integer has dropped a fraction" in said
     exact = "SELECT log10(n), log(cast(n AS double)) FROM t WHERE id = 2"
     assert "Warning" not in warnings(["day > '2021-01-01' AND n < 2021", "day > '2021-01-01' LIMIT 2000"], exact)

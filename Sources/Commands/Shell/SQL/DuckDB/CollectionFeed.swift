@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Model
+internal import MongoProtocol
+internal import Parquet
+import ShellLanguage
+
+/// Reads a collection through the document port. Its top-level fields are the columns.
+final class CollectionFeed: RowFeed {
+    /// A field's values do not allow the use that `needsPlainValues` stands for.
+    struct OddValues: Error {}
+
+    private static let batchSize: Value = 10_000
+
+    let rows: RowFile
+    /// Whether the documents must come in their natural order, which costs a sort.
+    var needsOrder: Bool = true
+    /// Ends the read as soon as a field is not `FieldShape.isPlain`.
+    var needsPlainValues: Bool = false
+    private let reader: SQLReader
+    private let root: FieldShape
+    /// The top-level fields to fetch; nil for all.
+    private let fetched: [String]?
+    private let namesID: Bool
+    /// The values of `_id` to read; nil for the whole collection.
+    private var ids: [Value]?
+    private let shell: ShellSession
+
+    /// - Parameters:
+    ///   - paths: the fields that the query names, in any case.
+    ///   - sendsAll: whether DuckDB gets the other fields too.
+    ///   - stored: the top-level fields for the stored rows, which are documents; empty for all, and nil for no such rows.
+    init(_ reader: SQLReader, paths: [[String]], sendsAll: Bool, storing stored: [String]? = nil, _ shell: ShellSession) throws {
+        self.reader = reader
+        self.shell = shell
+        root = FieldShape(paths: sendsAll ? nil : paths)
+        rows = try RowFile(storesRows: stored != nil)
+        let names = paths.map { $0[0] }
+        namesID = names.contains { $0.foldingCase == "_id" }
+        // A projection heeds case, so it also gets the spellings of the sample.
+        let spellings = reader.source.columns.map { $0.path[0] }.filter { names.map(\.foldingCase).contains($0.foldingCase) }
+        let all = Set(names + spellings + (stored ?? [])).sorted()
+        fetched = sendsAll || stored?.isEmpty == true || !all.allSatisfy(SQLTranslation.isPlain) ? nil : all
+    }
+
+    var source: SQLSource { reader.source }
+    var readsAll: Bool { ids == nil }
+    var losses: [String] { root.fields.flatMap(\.losses) }
+
+    /// In the order of the shell's own `*`, and likewise without a generated `_id`.
+    var columns: [RowFile.Column] {
+        let order = source.starColumns.map { $0.path[0] }
+        func rank(_ place: Int) -> Int { order.firstIndex(of: root.fields[place].name) ?? order.count + place }
+        return root.fields.indices.sorted { rank($0) < rank($1) }.compactMap { place in
+            let field = root.fields[place]
+            if field.name == "_id", field.isObjectID, !namesID, root.fields.count > 1 { return nil }
+            return ("f\(place)", .init(field.name.isEmpty ? "(no name)" : field.name, field.duckType))
+        }
+    }
+
+    /// Reads only the documents that the query names, if it names them wherever it uses the collection.
+    func narrow(to uses: [QuerySyntax.TableUse]) async throws {
+        guard let id = source.column("_id"), !id.isMixed else { return }
+        var values: [Value] = []
+        for use in uses {
+            guard let literals = use.values(of: "_id") else { return }
+            for literal in literals {
+                guard let value = Self.value(of: literal, for: id) else { return }
+                values.append(value)
+            }
+        }
+        ids = values
+        // The fields need their types even if those documents lack them.
+        try await reader.readSample { root.append(fieldsOf: $0, to: &rows.out) }
+    }
+
+    private static func value(of literal: SQLSelect.Literal, for id: SQLSource.Column) -> Value? {
+        switch literal {
+        case .number(let text) where id.kind == "number": Int64(text).map(Value.int64)
+        case .string(let text) where id.type == .text: .string(text)
+        case .string(let text) where id.type == .uuid: (try? id.type.parse(text: text)).map { .binary(subtype: 4, $0) }
+        case .string(let text) where id.kind == BSONType.objectID.name: ObjectID(hex: text).map(Value.objectID)
+        default: nil
+        }
+    }
+
+    func read() async throws {
+        _ = root.takeOutdated()
+        repeat {
+            try rows.removeAll()
+            try await readOnce()
+        } while root.takeOutdated()
+        try rows.flush()
+    }
+
+    private func readOnce() async throws {
+        var cursor = try await open()
+        do {
+            while true {
+                try append(cursor.take(.max))
+                guard let getMore = cursor.getMore else { return }
+                try shell.checkInterrupt()
+                cursor = DocumentCursor(
+                    try await shell.documents.send(getMore.merging(["batchSize": Self.batchSize]), to: source.keyspace)
+                )
+            }
+        } catch {
+            await shell.documents.plainRunner.discard(cursor)
+            throw error
+        }
+    }
+
+    private func open() async throws(ShellError) -> DocumentCursor {
+        var find: Document = ["find": .string(source.table), "batchSize": Self.batchSize]
+        if let fetched {
+            let wanted = Document(fetched.map { ($0, Value.int32(1)) })
+            find = find.merging(["projection": .document((["_id": fetched.isEmpty ? 1 : 0] as Document).merging(wanted))])
+        }
+        if let ids { return try await reader.open(find.merging(["filter": ["_id": ["$in": .array(ids)]]])) }
+        guard !needsOrder else { return try await reader.open(find) }
+        do {
+            return try await reader.open(find.merging(["tokenRange": [.int64(.min), .int64(.max)]]))
+        } catch {
+            // Nodes of earlier releases lack it.
+            guard error.message.contains("tokenRange") else { throw error }
+            return try await reader.open(find)
+        }
+    }
+
+    private func append(_ documents: ArraySlice<Document>) throws {
+        let (rows, root) = (self.rows, self.root)
+        for document in documents {
+            rows.beginRow()
+            root.append(fieldsOf: document, to: &rows.out)
+            if rows.storesRows { rows.stored.append(document.bytes) }
+            try rows.endRow()
+        }
+        guard root.fields.count <= FieldShape.fieldCountMax else {
+            throw ShellError.usage(
+                "\(source.name) has more than \(FieldShape.fieldCountMax) different fields; name those that you need instead of *"
+            )
+        }
+        if needsPlainValues, !root.isPlain { throw OddValues() }
+    }
+}

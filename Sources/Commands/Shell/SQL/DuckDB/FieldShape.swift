@@ -1,0 +1,226 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Export
+internal import Model
+internal import Parquet
+
+/// Writes the values of a collection's field as `JSONLines`, and finds DuckDB's type for them in the same pass.
+///
+/// Numbers are written so that any wider number can read them. Where other types meet, the field becomes text,
+/// and what was written before is outdated.
+final class FieldShape {
+    /// The numbers come first, each before those that can stand for it.
+    private enum Kind: Int {
+        case int32, int64, decimal, double
+        case none, boolean, text, objectID, uuid, blob, timestamp, array, document
+        /// Shown as Extended JSON.
+        case other
+
+        var isNumber: Bool { rawValue <= Kind.double.rawValue }
+    }
+
+    /// More fields in an embedded document are probably data, such as the keys of a map.
+    private static let embeddedFieldCountMax: Int = 200
+    static let fieldCountMax: Int = 2000
+    /// Each level of nested arrays doubles DuckDB's time to plan a query.
+    private static let depthMax: Int = 12
+
+    let name: String
+    private let nameBytes: [UInt8]
+    /// The paths below it that are read, in folded case; nil for all.
+    private let wanted: [[[UInt8]]]?
+    private let depth: Int
+    private var kind: Kind = .none
+    /// The type of the first value.
+    private var firstType: BSONType = .null
+    private var scalars: ScalarWriter = ScalarWriter()
+    private var hasDecimals: Bool = false
+    /// Set once all of its values are written as text.
+    private var reasonForText: String?
+    private var isOutdated: Bool = false
+    private var element: FieldShape?
+    private(set) var fields: [FieldShape] = []
+    private var documentCount: Int = 0
+    /// The parent's `documentCount` at its last value.
+    private var lastDocument: Int = 0
+
+    /// The shape of whole documents, of which only some paths are read; all if that is nil.
+    convenience init(paths: [[String]]?) {
+        self.init(name: [], wanted: paths?.map { $0.map { $0.utf8.map(\.foldingCase) } }, depth: 0)
+    }
+
+    private init(name: [UInt8], wanted: [[[UInt8]]]?, depth: Int) {
+        self.name = String(decoding: name, as: UTF8.self)
+        nameBytes = name
+        self.wanted = wanted
+        self.depth = depth
+    }
+
+    private var children: [FieldShape] { reasonForText != nil ? [] : element.map { [$0] } ?? fields }
+
+    /// The type for the values so far.
+    var duckType: ParquetType {
+        guard reasonForText == nil else { return .scalar(.text) }
+        return switch kind {
+        case .int32: .scalar(.int32)
+        case .int64: .scalar(.int64)
+        case .decimal: scalars.decimalType ?? .scalar(.double)
+        case .double: .scalar(.double)
+        case .boolean: .scalar(.boolean)
+        case .uuid: .scalar(.uuid)
+        case .blob: .scalar(.blob)
+        case .timestamp: .scalar(.timestamp)
+        case .array: .list(element?.duckType ?? .scalar(.text))
+        case .document where !fields.isEmpty: .record(fields.map { .init($0.name, $0.duckType) })
+        case .none, .text, .objectID, .document, .other: .scalar(.text)
+        }
+    }
+
+    var isObjectID: Bool { kind == .objectID && reasonForText == nil }
+
+    /// Whether DuckDB orders and compares all values as MongoDB does, apart from null and NaN.
+    var isPlain: Bool { kind != .array && kind != .other && ownLoss == nil && children.allSatisfy(\.isPlain) }
+
+    /// How DuckDB's values differ from the stored ones, each in a clause that begins with a path.
+    var losses: [String] {
+        let inner = children.flatMap(\.losses).map { element == nil ? "\(name).\($0)" : name + $0 }
+        return (ownLoss.map { ["\(name) \($0)"] } ?? []) + inner
+    }
+
+    private var ownLoss: String? {
+        if scalars.hasInvalidText { return ScalarWriter.invalidTextLoss }
+        if let reasonForText { return reasonForText + ", so the statement reads all of its values as text" }
+        let isRounded = kind == .double ? hasDecimals || scalars.largest > 1 << 53 : scalars.decimalType == nil
+        return isRounded ? ScalarWriter.roundingLoss : nil
+    }
+
+    /// Whether a field has become text since the last call.
+    func takeOutdated() -> Bool {
+        defer { isOutdated = false }
+        return children.map { $0.takeOutdated() }.contains(true) || isOutdated
+    }
+
+    /// Appends the wanted fields, without braces.
+    func append(fieldsOf document: Document, to out: inout ByteWriter) {
+        documentCount += 1
+        let start = out.count
+        var next = 0
+        for field in document {
+            // Of fields with one name, the first counts.
+            guard let place = place(of: field.nameBytes, from: next), fields[place].lastDocument != documentCount else { continue }
+            fields[place].lastDocument = documentCount
+            ScalarWriter.append(key: place, isFirst: out.count == start, to: &out)
+            fields[place].append(field, to: &out)
+            next = place + 1
+        }
+    }
+
+    /// Nil for a field that is not read. Most documents have their fields in one order, so the search begins at `next`.
+    private func place(of name: ByteView, from next: Int) -> Int? {
+        for step in fields.indices {
+            let place = next + step < fields.count ? next + step : next + step - fields.count
+            if fields[place].nameBytes.withView({ $0.equals(name) }) { return place }
+        }
+        func leads(_ path: [[UInt8]]) -> Bool {
+            path[0].count == name.count && path[0].elementsEqual(name.buffer) { $0 == $1.foldingCase }
+        }
+        guard wanted?.contains(where: leads) != false, fields.count <= Self.fieldCountMax else { return nil }
+        let below = wanted?.filter(leads).map { Array($0.dropFirst()) }
+        fields.append(FieldShape(name: name.array, wanted: below?.contains([]) == true ? nil : below, depth: depth + 1))
+        if depth > 0, fields.count > Self.embeddedFieldCountMax {
+            becomeText("has more than \(Self.embeddedFieldCountMax) different fields")
+        } else if depth > 0, ParquetWriter.unwritableName(in: fields.map(\.name)) != nil {
+            becomeText("has fields whose names are empty or differ only in case")
+        }
+        return fields.count - 1
+    }
+
+    private func append(_ field: Field, to out: inout ByteWriter) {
+        let found = Self.kind(of: field)
+        guard found != .none else { return out.append(utf8: "null") }
+        if found != kind, reasonForText == nil { admit(found, field.type) }
+        guard reasonForText == nil else { return appendText(field, to: &out) }
+        let payload = field.payload
+        switch found {
+        case .int32: scalars.append(integer: Int64(payload.loadLittleEndian(0, as: Int32.self)), to: &out)
+        case .int64: scalars.append(integer: payload.loadLittleEndian(0, as: Int64.self), to: &out)
+        case .double: ScalarWriter.append(floating: Double(bitPattern: payload.loadLittleEndian(0, as: UInt64.self)), to: &out)
+        case .decimal: if case .decimal(let number) = field.value { append(number, to: &out) }
+        case .boolean: out.append(utf8: payload[0] == 0 ? "false" : "true")
+        case .timestamp: ValueWriter.append(payload.loadLittleEndian(0, as: Int64.self), to: &out)
+        case .uuid, .blob: ScalarWriter.append(hex: payload.dropFirst(5), to: &out)
+        case .array: append(elementsOf: field.container ?? Document(), to: &out)
+        case .document:
+            out.append(UInt8(ascii: "{"))
+            append(fieldsOf: field.container ?? Document(), to: &out)
+            out.append(UInt8(ascii: "}"))
+        case .text, .objectID, .other, .none: appendText(field, to: &out)
+        }
+    }
+
+    private func append(elementsOf array: Document, to out: inout ByteWriter) {
+        let shape = element ?? FieldShape(name: [], wanted: wanted, depth: depth + 1)
+        element = shape
+        out.append(UInt8(ascii: "["))
+        let start = out.count
+        for field in array {
+            if out.count > start { out.append(UInt8(ascii: ",")) }
+            shape.append(field, to: &out)
+        }
+        out.append(UInt8(ascii: "]"))
+    }
+
+    private func append(_ number: Decimal128, to out: inout ByteWriter) {
+        hasDecimals = true
+        if number.isFinite, let digits = Int64(exactly: number.coefficient),
+            scalars.append(unscaled: number.isNegative ? -digits : digits, scale: -number.exponent, to: &out)
+        {
+            return
+        }
+        scalars.append(decimal: number.description, to: &out)
+    }
+
+    private func appendText(_ field: Field, to out: inout ByteWriter) {
+        if let text = field.stringBytes { return scalars.append(text: text, to: &out) }
+        if field.type == .objectID { return ScalarWriter.append(hex: field.payload, to: &out) }
+        let value = field.value
+        if case .decimal(let number) = value { return JSONString.plain.append(number.description, to: &out) }
+        JSONString.plain.append(ExtendedJSON.text(value), to: &out)
+    }
+
+    private func admit(_ found: Kind, _ type: BSONType) {
+        if kind == .none {
+            (kind, firstType) = (found, type)
+            if depth >= Self.depthMax, found == .array || found == .document { becomeText("is nested too deeply") }
+        } else if kind.isNumber, found.isNumber {
+            if found.rawValue > kind.rawValue { kind = found }
+        } else {
+            becomeText("mixes types (\(firstType.name) and \(type.name))")
+        }
+    }
+
+    private func becomeText(_ reason: String) {
+        guard reasonForText == nil else { return }
+        (reasonForText, isOutdated) = (reason, true)
+    }
+
+    private static func kind(of field: Field) -> Kind {
+        switch field.type {
+        case .null, .undefined: .none
+        case .int32: .int32
+        case .int64: .int64
+        case .decimal: .decimal
+        case .double: .double
+        case .bool: .boolean
+        case .string: .text
+        case .objectID: .objectID
+        case .date: .timestamp
+        case .binary: field.payload[4] == 0 ? .blob : field.payload[4] == 4 && field.payload.count == 21 ? .uuid : .other
+        case .array: .array
+        case .document: .document
+        default: .other
+        }
+    }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import CQLProtocol
+internal import Model
+internal import Parquet
+import ShellLanguage
+
+/// Reads a table through CQL, which applies the role's masks.
+final class TableFeed: RowFeed {
+    /// Each partition takes a request, so a longer list is left to a scan.
+    private static let partitionCountMax: Int = 10_000
+
+    let source: SQLSource
+    let rows: RowFile
+    /// The WHERE clause of each partition to read; nil for the whole table.
+    private var partitions: [String]?
+    private let sent: [SQLSource.Column]
+    /// The columns whose cells go to the stored rows, as the fields of a tuple.
+    private let stored: [SQLSource.Column]
+    private let shapes: [ColumnShape]
+    private let shell: ShellSession
+
+    init(
+        _ source: SQLSource,
+        sending sent: [SQLSource.Column],
+        storing stored: [SQLSource.Column] = [],
+        _ shell: ShellSession
+    )
+        throws
+    {
+        self.source = source
+        self.sent = sent
+        self.stored = stored
+        self.shell = shell
+        shapes = sent.map { ColumnShape($0.type) }
+        rows = try RowFile(storesRows: !stored.isEmpty)
+    }
+
+    var readsAll: Bool { partitions == nil }
+    var columns: [RowFile.Column] { sent.indices.map { ("f\($0)", .init(sent[$0].name, shapes[$0].duckType)) } }
+    var losses: [String] { zip(sent, shapes).flatMap { column, shape in shape.losses.map { "\(column.name) \($0)" } } }
+
+    /// Reads only the partitions that the query names, if it names them wherever it uses the table.
+    func narrow(to uses: [QuerySyntax.TableUse]) async {
+        let key = await shell.keyColumns(of: source).partition
+        guard !key.isEmpty else { return }
+        var all: Set<[[UInt8]]> = []
+        for use in uses {
+            var keys: [[[UInt8]]] = [[]]
+            for column in key {
+                guard source.columns.count(where: { $0.name.foldingCase == column.name.foldingCase }) == 1,
+                    let literals = use.values(of: column.name), keys.count * literals.count <= Self.partitionCountMax
+                else { return }
+                let values = literals.compactMap { Self.value(of: $0, as: column.type) }
+                guard values.count == literals.count else { return }
+                keys = keys.flatMap { start in values.map { start + [$0] } }
+            }
+            all.formUnion(keys)
+        }
+        partitions = all.map { values in
+            let tests = zip(key, values).map { "\(CQLIdentifier.quoted($0.name)) = \($1.withView($0.type.literal))" }
+            return " WHERE " + tests.joined(separator: " AND ")
+        }.sorted()
+    }
+
+    /// Nil unless DuckDB finds exactly one stored value equal to the literal, and that can be a key.
+    private static func value(of literal: SQLSelect.Literal, as type: CQLType) -> [UInt8]? {
+        switch literal {
+        case .number(let text) where [.tinyint, .smallint, .int, .bigint, .varint].contains(type): try? type.parse(text: text)
+        case .string(let text) where [.text, .ascii, .uuid, .timeuuid, .inet].contains(type) && (1...1000).contains(text.count):
+            try? type.parse(text: text)
+        case .string(let text) where [.date, .timestamp].contains(type) && SQLField.isPlainTime(text, of: type):
+            try? type.parse(text: text)
+        default: nil
+        }
+    }
+
+    func read() async throws {
+        var selected = sent + stored.filter { column in !sent.contains { $0.path == column.path } }
+        if selected.isEmpty { selected = Array(source.columns.prefix(1)) }
+        let storedPlaces = stored.compactMap { column in selected.firstIndex { $0.path == column.path } }
+        let select = "SELECT \(selected.map { CQLIdentifier.quoted($0.name) }.joined(separator: ", ")) FROM \(source.quotedName)"
+        for clause in partitions ?? [""] {
+            var options = StatementOptions()
+            (options.consistency, options.pageSize) = (shell.settings.consistency, ShellSettings.pageSizeStreaming)
+            repeat {
+                try shell.checkInterrupt()
+                let page = try await shell.backend.rows(select + clause, options: options)
+                guard page.metadata.columns.columns.map(\.type) == selected.map(\.type) else {
+                    throw ShellError.usage("the columns of \(source.name) changed during the read; run the statement again")
+                }
+                try append(page, width: selected.count, storing: storedPlaces)
+                options.pagingState = page.metadata.pagingState
+            } while options.pagingState != nil
+        }
+        try rows.flush()
+    }
+
+    private func append(_ page: RowsResult, width: Int, storing storedPlaces: [Int]) throws {
+        var row: [ByteView?] = Array(repeating: nil, count: width)
+        let (rows, shapes) = (self.rows, self.shapes)
+        try page.withCells { cells in
+            while cells.left > 0 {
+                for place in 0..<width { row[place] = cells.next() }
+                rows.beginRow()
+                for place in shapes.indices {
+                    ScalarWriter.append(key: place, isFirst: place == 0, to: &rows.out)
+                    try shapes[place].append(row[place], to: &rows.out)
+                }
+                for place in storedPlaces {
+                    rows.stored.appendBigEndian(Int32(row[place]?.count ?? -1))
+                    rows.stored.append(row[place] ?? .empty)
+                }
+                try rows.endRow()
+            }
+        }
+    }
+}

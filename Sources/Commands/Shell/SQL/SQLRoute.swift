@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Parquet
+import ShellLanguage
+
+/// Chooses who answers a query that CQL has refused. It is the first of these that gives the statement its meaning in SQL:
+///
+/// 1. CQL with ALLOW FILTERING, for a plain filter.
+/// 2. The translation into a pipeline. DuckDB does its large sorts and distinct counts, if it is installed.
+/// 3. CQL with ALLOW FILTERING, for aggregates that the translation lacks and on which CQL agrees with SQL.
+/// 4. DuckDB.
+struct SQLRoute {
+    let text: String
+    let refusal: ShellError
+    let shell: ShellSession
+
+    func answer() async throws(ShellError) {
+        guard let statement = await SQLStatement(text, shell) else { return try await answerByDuckDB(otherwise: refusal) }
+        let misreading = await shell.statementWarnings.yearWarning(in: text)
+        let canFilter = refusal.asksForFiltering && statement.filtersAsCQL && misreading == nil
+        if canFilter, statement.isPlainFilter, let page = try await statement.filter() { return try await statement.show(page) }
+        let obstacle: any Error
+        do {
+            return try await statement.answer(by: statement.translate(searches: true))
+        } catch let stop as SQLStatement.Stop {
+            throw stop.error
+        } catch {
+            obstacle = error
+        }
+        let page = canFilter && !statement.isPlainFilter ? try await statement.filter() : nil
+        if let page, !page.differsFromSQL { return try await statement.show(page) }
+        do {
+            try await answerByDuckDB(otherwise: misreading.map(ShellError.usage) ?? statement.explain(obstacle, after: refusal))
+        } catch {
+            // Without DuckDB, an answer with CQL's warning is better than none.
+            guard let page, shell.installAdvice.take() != nil else { throw error }
+            try await statement.show(page)
+        }
+    }
+
+    /// Throws `failure` if DuckDB is not installed.
+    private func answerByDuckDB(otherwise failure: ShellError) async throws(ShellError) {
+        do {
+            try await DuckDBQuery(text, refusedWith: refusal, shell).answer()
+        } catch ParquetError.unavailable(let advice) {
+            shell.installAdvice = advice
+            throw failure
+        } catch {
+            throw ShellError(fromSQL: error)
+        }
+    }
+}

@@ -1,0 +1,414 @@
+# SPDX-License-Identifier: Apache-2.0
+"""DuckDB answers the SQL that the shell's translation lacks. DuckDB on the original files is the reference."""
+
+import json
+import os
+import pty
+import random
+import re
+import signal
+import subprocess
+from pathlib import Path
+
+import duckdb_cli
+import pytest
+from command_line import Tools
+from nodes import BINARY, wait_for
+
+DUCKDB = os.environ.get("THOLOS_DUCKDB") or duckdb_cli.__path__[0] + "/duckdb"
+KEYSPACE = "CREATE KEYSPACE {} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {}}};"
+UUIDS = ["00000000-0000-1000-8000-000000000001", "f47ac10b-58cc-1372-a567-0e02b2c3d479"]
+# The CQL type, the SQL type and the values of each column.
+SCALARS = {
+    "flag": ("boolean", "BOOLEAN", ["true", "false"]),
+    "tiny": ("tinyint", "TINYINT", ["-128", "3", "127"]),
+    "small": ("smallint", "SMALLINT", ["-32768", "3"]),
+    "n": ("int", "INTEGER", ["-1", "0", "3", "2147483647"]),
+    "big": ("bigint", "BIGINT", ["3", "9007199254740993", "-9223372036854775808"]),
+    "huge": ("varint", "DECIMAL(30, 0)", ["3", "-123456789012345678901234567890"]),
+    "f": ("float", "FLOAT", ["0.1", "7", "NaN"]),
+    "x": ("double", "DOUBLE", ["-0.5", "0.1", "1e300", "0.30000000000000004", "NaN", "Infinity"]),
+    "price": ("decimal", "DECIMAL(25, 2)", ["1.5", "1.50", "-0.25", "12345678901234567890.12"]),
+    "s": ("text", "VARCHAR", ["", "a", "A", "é😀", "it's", '"', "a\n.shell x\n", "\\", "\x03", "null", "$n"]),
+    "plain": ("ascii", "VARCHAR", ["a", "b c"]),
+    "u": ("uuid", "UUID", UUIDS),
+    "tu": ("timeuuid", "UUID", UUIDS),
+    "ip": ("inet", "VARCHAR", ["10.0.0.1", "::1"]),
+    "d": ("date", "DATE", ["1969-12-31", "2024-02-29"]),
+    "tm": ("time", "TIME", ["00:00:00", "09:30:00.000123"]),
+    "ts": ("timestamp", "TIMESTAMPTZ", ["1969-12-31 23:59:59.999Z", "2024-02-29 12:00:01+02:00"]),
+}
+# These have the SQL of their values.
+OTHERS = {
+    "b": ("blob", ["''::BLOB", r"'a\x5C\xFF'::BLOB"]),
+    "span": ("duration", ["INTERVAL '1 year 2 months 3 days 04:05:06.7'", "INTERVAL '90 minutes'"]),
+    "l": ("list<int>", ["[1, 2]", "[3]"]),
+    "tags": ("set<text>", ["['a', 'b\"']"]),
+    "m": ("map<text, decimal>", ["MAP {'$date': 1.25, 'k': 2.00}"]),
+    "pair": ("frozen<tuple<int, date>>", ["{_1: 1, _2: DATE '2024-02-29'}"]),
+    "home": ("frozen<place>", ["{city: 'Oslo', zip: 1}", "{city: 'Rome', zip: NULL}"]),
+    "v": ("vector<float, 2>", ["[0.5::FLOAT, 1]"]),
+}
+# A document has these as a table does.
+FIELDS = ["flag", "tiny", "small", "n", "big", "huge", "x", "price", "s", "plain", "u", "ip", "ts", "b", "l", "tags", "home"]
+FORMS = [
+    "SELECT a.id, {a}, {b} FROM {t} a JOIN {u} b ON a.link = b.id WHERE {filter}",
+    "SELECT a.id, count(b.id) FROM {t} a LEFT JOIN {u} b ON a.{shared} = b.{shared} WHERE {filter} GROUP BY 1",
+    "SELECT a.id, b.id FROM {t} a FULL JOIN {u} b ON a.link = b.id WHERE b.id IN (1, 2) OR b.id = 5",
+    "SELECT id, {a} FROM {t} a WHERE {shared} IN (SELECT {shared} FROM {u} WHERE id < 9) OR {filter}",
+    "SELECT id FROM {t} a WHERE NOT EXISTS (SELECT 1 FROM {u} b WHERE b.{shared} > a.{shared})",
+    "WITH w AS (SELECT {a} AS k, count(*) AS n FROM {t} a GROUP BY a.{column}) SELECT k, n / 2 FROM w",
+    "SELECT id, rank() OVER (PARTITION BY link % 2 ORDER BY {column}), CASE WHEN {filter} THEN {a} END FROM {t} a",
+    "(SELECT {shared} FROM {t}) EXCEPT (SELECT {shared} FROM {u} WHERE id = 3)",
+    "SELECT year(ts), sum(price * 2), sum(n * n), max(home.city), sum(len(l)) FROM {t} a WHERE {filter} GROUP BY 1",
+]
+
+
+def literal(text):
+    return f"decode(from_hex('{text.encode().hex()}'))" if re.search("[\n\x03]", text) else "'" + text.replace("'", "''") + "'"
+
+
+@pytest.fixture(autouse=True)
+def scratch(monkeypatch, tmp_path):
+    """The folder for temporary files, which must be empty in the end."""
+    folder = tmp_path / "scratch"
+    folder.mkdir()
+    monkeypatch.setenv("THOLOS_DUCKDB", DUCKDB)
+    with monkeypatch.context() as patch:
+        patch.setenv("TMPDIR", str(folder))
+        yield folder
+    assert not list(folder.glob("tholos-sql*"))
+
+
+@pytest.fixture
+def spy(monkeypatch, tmp_path):
+    """Returns the queries that DuckDB has got and the lines that it has answered, since the last call."""
+    program, asked, answered = tmp_path / "spy", tmp_path / "asked", tmp_path / "answered"
+    # The first tee would outlast an error of DuckDB, so it must not hold the output open.
+    program.write_text(f'#!/bin/bash\nset -o pipefail\nexec 3< <(tee -a "{asked}")\n"{DUCKDB}" "$@" <&3 | tee -a "{answered}"\n')
+    program.chmod(0o700)
+    monkeypatch.setenv("THOLOS_DUCKDB", str(program))
+
+    def take():
+        texts = [path.read_text() if path.exists() else "" for path in (asked, answered)]
+        asked.write_text("")
+        answered.write_text("")
+        return [bytes.fromhex(digits).decode() for digits in re.findall(r"from_hex\('(\w*)'", texts[0])], texts[1].splitlines()
+
+    return take
+
+
+def ask(tools, *statements, code=0, output="json"):
+    """Returns the lines that each statement prints, and the standard error."""
+    script = "".join(f"db\n{statement};\n" for statement in statements)
+    done = tools.shell("-k", tools.database, "--sql", "--format", output, "--keep-going", input=script, code=code)
+    mark = {"json": '"{}"\n', "csv": "value\n{}\n", "table": "{}\n"}[output].format(tools.database)
+    return [part.split("\n")[:-1] for part in done.stdout.split(mark)[1:]], done.stderr
+
+
+def values(tools, *statements, code=0):
+    answers, said = ask(tools, *statements, code=code)
+    return [[list(json.loads(line).values()) for line in lines] for lines in answers], said
+
+
+def load(tools, *arguments):
+    tools.run([BINARY, "import", "--embedded", "data", *arguments])
+
+
+def load_all_types(tools, draw, place, copies):
+    """Writes rows.parquet, and imports it as the table t and, with some of its columns, as the collection c."""
+    columns = {name: [f"{literal(value)}::{sql}" for value in texts] for name, (_, sql, texts) in SCALARS.items()}
+    columns |= {name: texts for name, (_, texts) in OTHERS.items()}
+    rows = [
+        [
+            str(row),
+            str(draw.randrange(40)),
+            *(texts[row] if row < len(texts) else draw.choice([*texts, "NULL"]) for texts in columns.values()),
+        ]
+        for row in range(30)
+    ]
+    listed = ", ".join(f"({', '.join(row)})" for row in rows)
+    script = f"COPY (FROM (VALUES {listed}) t(id, link, {', '.join(columns)})) TO 'rows.parquet';"
+    tools.run([DUCKDB, "-bail"], input=script + f"COPY (SELECT id, link, {', '.join(FIELDS)} FROM 'rows.parquet') TO 'c.parquet';")
+    definitions = ", ".join(f"{name} {column[0]}" for name, column in (SCALARS | OTHERS).items())
+    tools.shell(
+        input=f"{KEYSPACE.format(tools.database, copies)} USE {tools.database}; CREATE TYPE place (city text, zip int);"
+        f"CREATE TABLE t (id int PRIMARY KEY, link int, {definitions});"
+    )
+    tools.run([BINARY, "import", *place, f"{tools.database}.t", "rows.parquet"])
+    tools.load("c.parquet")
+
+
+def draw_statement(draw, form):
+    """Each value is cast to text, since DuckDB and the shell print many types differently."""
+    t, u = draw.choice(["tt", "tc", "ct", "cc"])
+    names = {"t": [*SCALARS, *OTHERS], "c": FIELDS}
+    column, other = draw.choice(names[t]), draw.choice(names[u])
+    tested = draw.choice([name for name in names[t] if name in SCALARS])
+    condition = f"a.{tested} {draw.choice(['=', '<>', '<', '>='])} {literal(draw.choice(SCALARS[tested][2]))}::{SCALARS[tested][1]}"
+    shared = draw.choice([name for name in FIELDS if name in names[t] and name in names[u]])
+    inner = form.format(t=t, u=u, a=f"a.{column}", b=f"b.{other}", column=column, shared=shared, filter=condition)
+    return inner if draw.random() < 0.3 and "count(b.id)" in form else f"SELECT COLUMNS(*)::VARCHAR FROM ({inner})"
+
+
+@pytest.mark.parametrize("seed", range(6 if os.environ.get("THOLOS_THOROUGH") else 1))
+@pytest.mark.parametrize("node_count", [1, 3])
+def test_answers_are_those_of_duckdb_on_the_original_file(request, tmp_path, seed, node_count):
+    draw = random.Random(10 * seed + node_count)
+    node = request.getfixturevalue("node") if node_count == 1 else request.getfixturevalue("cluster")[seed % 3]
+    tools = Tools(tmp_path, f"joined{seed}", node)
+    load_all_types(tools, draw, ["--host", "127.0.0.1", "--port", str(node.cql_port)], min(node_count, 2))
+    statements = [draw_statement(draw, form) for form in FORMS * 3]
+    statements += [
+        f"SELECT COLUMNS(*)::VARCHAR FROM (SELECT {', '.join(names)} FROM {table})"
+        for table, names in [("t", SCALARS | OTHERS), ("c", FIELDS)]
+    ]
+    (_, *answers), said = values(tools, "CONSISTENCY QUORUM", *statements)
+    assert "Warning" not in said
+    # The shell widens an integer whose product overflows.
+    script = "SET TimeZone = 'UTC';" + "".join(
+        f"CREATE VIEW {name} AS SELECT * REPLACE (n::BIGINT AS n) FROM '{file}.parquet';"
+        for name, file in [("t", "rows"), ("c", "c")]
+    )
+    script += "".join(f"\n.print ---\n{statement};" for statement in statements)
+    reference = tools.run([DUCKDB, "-bail", "-jsonlines"], input=script).stdout.split("---\n")[1:]
+    for statement, answer, lines in zip(statements, answers, reference, strict=True):
+        expected = [list(json.loads(line).values()) for line in lines.split("\n") if line]
+        assert sorted(answer, key=str) == sorted(expected, key=str), statement
+    assert sum(map(bool, answers)) > len(answers) / 2
+    tools.shell("-e", f"DROP KEYSPACE {tools.database}")
+
+
+def test_values_of_every_type_are_shown_as_cql_shows_them(tmp_path):
+    tools = Tools(tmp_path, "k")
+    load_all_types(tools, random.Random(0), ["--embedded", "data"], 1)
+    tools.shell("-k", "k", "-e", "CREATE TABLE hits (id int PRIMARY KEY, n counter); UPDATE hits SET n = n + 7 WHERE id = 1")
+    update = f"UPDATE t SET tm = '23:59:59.123456789', span = -1y2d90m WHERE id IN {tuple(range(0, 30, 2))}"
+    tools.shell("-k", "k", "-e", update)
+    pairs = [(f"SELECT * FROM {name}", f"SELECT * FROM (SELECT * FROM {name})") for name in ["t", "hits"]]
+    for output in ["json", "csv"]:
+        (*answers,), said = ask(tools, *(statement for pair in pairs for statement in pair), output=output)
+        for own, through_duckdb in zip(answers[::2], answers[1::2], strict=True):
+            # A set is a list in DuckDB.
+            assert [re.sub(r"[][{}]", "", line) for line in through_duckdb] == [re.sub(r"[][{}]", "", line) for line in own]
+        assert "Warning" not in said
+    odd = "SELECT TIMESTAMP '2024-01-01 00:00:00.000001', DATE 'infinity', 0.5, 2::HUGEINT ** 0, MAP {[1]: 2}, [NULL, 1], NULL"
+    assert values(tools, odd)[0] == [[["2024-01-01 00:00:00.000001", "infinity", 0.5, 1, "{[1]=2}", [None, 1], None]]]
+
+
+@pytest.fixture
+def shop(tmp_path):
+    """The table `sales`, and the same rows as the collection `docs`."""
+    tools = Tools(tmp_path, "test")
+    (tmp_path / "sales.csv").write_text(
+        "id,shop,price,units,day\n1,North,2.5,4,2023-05-01\n2,North,0.25,8,2024-05-01\n3,South,5.0,1,2024-06-01\n"
+    )
+    load(tools, "--type", "price=float", "sales.csv")
+    load(tools, "--documents", "--type", "day=date", "test.docs", "sales.csv")
+    return tools
+
+
+def test_everyday_sql_is_answered(shop):
+    asked = {
+        "SELECT sum(price * units) FROM {} WHERE shop = 'North'": [[12]],
+        "SELECT sum(price) FROM {} GROUP BY shop ORDER BY 1": [[2.75], [5]],
+        "SELECT count(DISTINCT(shop)) FROM test.{} WHERE price > .5": [[2]],
+        "SELECT count(*) FROM {} WHERE shop.lower() = 'north' ALLOW FILTERING": [[2]],
+        "SELECT count(*) FROM {} GROUP BY year(day) ORDER BY 1": [[1], [2]],
+        "with\nlast AS (SELECT max(day) AS day FROM {0}) SELECT id FROM {0} JOIN last USING (day)": [[3]],
+        "WITH {0} AS (SELECT id + 1 AS id FROM {0}) SELECT max(id) FROM {0}": [[4]],
+        "SELECT Sales.ID FROM SALES NATURAL JOIN (SELECT id FROM {} WHERE units = 8)": [[2]],
+    }
+    answers, _ = values(shop, *(statement.format(name) for name in ["sales", "docs"] for statement in asked))
+    assert answers == list(asked.values()) * 2
+
+
+def test_no_route_gives_a_statement_another_meaning(shop):
+    answers, said = values(
+        shop,
+        "SELECT id FROM sales WHERE day >= '2021'",
+        "SELECT count(*) FROM sales WHERE day >= '2021'",
+        "SELECT shop, max(units) FROM sales WHERE units > 0",
+        "SELECT sum(price), avg(units) FROM sales WHERE units < 8",
+        "SELECT count(*) FROM sales WHERE day > 0",
+        "SELECT avg(units) FROM sales",
+        code=1,
+    )
+    assert answers == [[], [], [], [[7.5, 2.5]], [[3]], [[4]]]
+    assert said.count("YYYY-MM-DD") == 2 and "GROUP BY" in said and said.count("dropped a fraction") == 1
+
+
+def test_errors_name_their_cause_and_a_mistake_reads_no_table(shop):
+    causes = {
+        "SELECT shpo FROM sales": "Did you mean shop",
+        "SELECT * FROM slaes": "Did you mean sales",
+        "SELECT lower(town) FROM sales a JOIN sales b ON a.id = b.id": "test.sales has id, day, price, shop, units",
+        "SELECT * FROM sales JOIN nothing USING (id)": "no table or collection test.nothing",
+        "SELECT * FROM sales a JOIN docs b ON a.id = WHERE": "line 1:44 syntax error",
+        "SELECT * FROM system.local, sales": "USE system",
+    }
+    for statement, cause in causes.items():
+        said = ask(shop, statement, code=1)[1]
+        assert cause in said and "This reads" not in said, statement
+    assert "With --sql" in shop.shell("-e", "WITH a AS (SELECT 1) SELECT * FROM a", code=1).stderr
+
+
+def test_without_duckdb_the_error_names_the_command_that_installs_it(shop, monkeypatch):
+    monkeypatch.setenv("THOLOS_DUCKDB", "absent")
+    works = ["SELECT shop FROM sales ORDER BY units DESC LIMIT 1", "SELECT sum(price), avg(units) FROM sales WHERE units < 8"]
+    answers, said = values(shop, *works, "SELECT * FROM sales JOIN docs USING (id)", "SELECT lower(shop) FROM docs", code=1)
+    assert answers == [[["North"]], [[7.5, 2]], [], []] and "dropped a fraction" in said
+    assert said.count("pip install duckdb-cli") == 2
+    assert "pip install" not in ask(shop, "SELECT * FROM nothing", "SELECT shpo FROM sales", code=1)[1]
+
+
+def test_duckdb_gets_only_the_named_columns_and_keys(shop, spy):
+    shop.query(
+        "db.c.insertMany([{_id: 1, a: {x: 1, y: 2}, b: 1}, {_id: 2, a: {x: 3}}, {_id: 3}]);"
+        "CREATE TABLE wide (a text, b date, c int, PRIMARY KEY ((a, b), c));"
+        + "".join(f"INSERT INTO wide (a, b, c) VALUES ('{a}', '2024-01-0{n}', {n});" for a in "xy" for n in (1, 2))
+    )
+    answers, said = values(
+        shop, "SELECT lower(s.shop), c.a.x FROM sales s JOIN c ON s.id = c._id WHERE s.id IN (2, 2, 3) AND _id = 2"
+    )
+    assert answers == [[["north", 3]]] and "This reads" not in said
+    assert {name for query in spy()[0] for name in re.findall(r'(?:AS |\(|, )"(\w+)"', query)} == {"id", "shop", "_id", "a", "x"}
+    keyed = {
+        "SELECT sum(c + 0) FROM wide WHERE (a = 'x' AND b = '2024-01-01') OR (a = 'y' AND b = '2024-01-02')": [[3]],
+        "SELECT count(b + 1) FROM c WHERE _id = 3": [[0]],
+        "SELECT id FROM sales WHERE id = 1 OR id = 7": [[1]],
+        "SELECT b FROM c WHERE _id = 1": [[1]],
+    }
+    assert values(shop, *keyed) == (list(keyed.values()), "")
+    unkeyed = {
+        "SELECT count(*) + 0 FROM sales WHERE id = 1 OR units = 1 + 0": [[2]],
+        "SELECT count(*) FROM sales a, sales b WHERE a.id = 1": [[3]],
+        "SELECT count(*) FROM docs ANTI JOIN sales ON docs.units = sales.units WHERE id = 2": [[0]],
+        "SELECT b.id FROM docs a ASOF JOIN sales b ON a.id >= b.id WHERE b.id = 1": [[1]],
+        "SELECT count(*) FROM (SELECT id + 1 AS id FROM sales) WHERE id = 2": [[1]],
+    }
+    assert values(shop, *unkeyed)[0] == list(unkeyed.values())
+
+
+def test_odd_names_and_values_stay_data(tmp_path):
+    tools = Tools(tmp_path, "test")
+    names = ["No.", "Avg. price", "$ paid", "a\"b'c", "x\n.shell touch owned\n\x03", "select", "f0", "c0", "é"]
+    quoted = ['"' + name.replace('"', '""') + '"' for name in names]
+    columns, row = ", ".join(quoted), dict(zip(names, names, strict=True))
+    tools.query(f"db.getCollection('a\"b; --').insertOne({json.dumps(row)})")
+    tools.shell(
+        input=f"CREATE TABLE test.t ({' text, '.join(quoted)} text PRIMARY KEY);"
+        f"INSERT INTO test.t ({columns}) VALUES ({', '.join(f'$${name}$$' for name in names)});"
+    )
+    answers, _ = ask(tools, *(f"SELECT {what} FROM {name} WHERE 1 = 1" for what in [columns, "*"] for name in ["t", '"a""b; --"']))
+    assert [json.loads(lines[0]) for lines in answers] == [row] * 4
+    assert values(tools, 'SELECT max("Avg. price") FROM "a""b; --"')[0] == [[["Avg. price"]]]
+    assert values(tools, "SELECT upper('a\n.shell touch owned\n\x03;')")[0] == [[["A\n.SHELL TOUCH OWNED\n\x03;"]]]
+    assert not (tmp_path / "owned").exists()
+
+
+def test_fields_that_have_no_one_type_get_a_warning(tmp_path):
+    tools = Tools(tmp_path, "test")
+    late = "{_id: 300, v: 'NA', n: 0.5, big: 0.5, at: 'never', tag: 1, Tag: 2, a: {b: [{c: 2}]}}"
+    documents = json.dumps([{"_id": n, "v": n, "n": n} for n in range(210)])
+    tools.query(f"db.c.insertMany({documents}); db.c.insertOne({{_id: 299, big: NumberLong('9007199254740993'), at: new Date(0)}})")
+    tools.query(f"db.c.insertOne({late}); db.createView('small', 'c', [{{$match: {{_id: {{$lt: 3}}}}}}])")
+    answers, said = values(tools, 'SELECT sum(n + 0), max("a"."b"[1].c) FROM c', "SELECT sum(v + 0) FROM small")
+    assert answers == [[[21945.5, 2]], [[3]]] and "Warning" not in said
+    answers, said = values(tools, 'SELECT sum(try_cast(v AS int)), max("at"), count(big), max(Tag) FROM (SELECT * FROM c)')
+    assert answers == [[[21945, '{"$date":"1970-01-01T00:00:00Z"}', 2, 2]]]
+    for warning in ["v mixes types (int and string)", "at mixes types", "big has numbers that no exact type", "passes over tag"]:
+        assert said.count(warning) == 1, said
+    assert "cannot tell apart" in ask(tools, "SELECT tag + Tag FROM c", code=1)[1]
+
+
+def test_duckdb_runs_only_queries_and_reaches_nothing_else(shop, monkeypatch):
+    (shop.folder / ".duckdbrc").write_text(".print from the init file\n")
+    monkeypatch.setenv("HOME", str(shop.folder))
+    refused = {
+        "SELECT * FROM read_csv('sales.csv')": "cannot call read_csv",
+        "SELECT * FROM 'sales.csv'": "no table or collection",
+        "SELECT * FROM query('SELECT 1')": "cannot call query",
+        "SELECT getenv('HOME') || ''": "disabled",
+        "WITH gone AS (DELETE FROM sales RETURNING *) SELECT 1": "SELECT|only reads",
+        "WITH a AS (SELECT 1) INSERT INTO sales FROM a": "Only SELECT",
+    }
+    for statement, reason in refused.items():
+        answers, said = ask(shop, statement, code=1)
+        assert answers == [[]] and re.search(reason, said), said
+    names = ["enable_external_access", "autoload_known_extensions", "autoinstall_known_extensions", "lock_configuration"]
+    settings = "SELECT " + ", ".join(f"current_setting('{name}')" for name in names)
+    assert values(shop, settings)[0] == [[[False, False, False, True]]]
+
+
+def test_rows_are_read_with_the_consistency_of_the_session(table_tools):
+    table_tools.query("db.c.insertOne({}); CREATE TABLE t (id int PRIMARY KEY)")
+    statement = "SELECT count(*) FROM t a, t b WHERE a.id = 1 AND b.id = 1"
+    assert values(table_tools, statement)[0] == [[[0]]]
+    table_tools.shell("-k", table_tools.database, "--sql", "-e", f"CONSISTENCY ANY; {statement}", code=1)
+
+
+@pytest.mark.parametrize("ending", ["error", "terminal", signal.SIGINT, signal.SIGKILL])
+def test_spilled_files_are_private_and_go_with_the_statement(tmp_path, monkeypatch, scratch, ending):
+    monkeypatch.setenv("THOLOS_SQL_MEMORY", "40MiB")
+    tools = Tools(tmp_path, "test")
+    if ending == "error":
+        said = tools.shell("--sql", "-e", "SELECT len(list(n::VARCHAR)) FROM range(100000000) t(n)", code=1).stderr
+        assert "OutOfMemory" in said and "THOLOS_SQL_MEMORY" in said
+        return
+    statement = "SELECT count(DISTINCT n * 7) FROM range(100000000000) t(n);\n"
+    screen, side = pty.openpty()
+    command = [BINARY, "shell", *tools.shell_place, *([] if ending == "terminal" else ["--sql", "-e", statement])]
+    shell = subprocess.Popen(command, cwd=tmp_path, stdin=side, stdout=side, stderr=side, env=os.environ | {"THOLOS_HISTORY": ""})
+    try:
+        shown = b""
+        while ending == "terminal" and b"tholos> " not in shown:
+            shown += os.read(screen, 4096)
+        os.write(screen, statement.encode())
+        wait_for(lambda: list(scratch.glob("*/*")), "DuckDB to spill")
+        (folder,) = scratch.iterdir()
+        assert folder.stat().st_mode & 0o77 == 0
+        tasks = Path(f"/proc/{shell.pid}/task").glob("*/children")
+        children = [Path("/proc", child, "cmdline") for task in tasks for child in task.read_text().split()]
+        shell.send_signal(signal.SIGINT if ending == "terminal" else ending)
+        if ending == "terminal":
+            while b"Ctrl-C stopped" not in shown:
+                shown += os.read(screen, 4096)
+        else:
+            assert shell.wait() == -ending
+        if ending == signal.SIGKILL:
+            wait_for(lambda: not folder.exists(), "the folder to go")
+        assert not folder.exists() and len(children) == 2
+        wait_for(lambda: subprocess.run(["cat", *children], capture_output=True, check=False).stdout == b"", "DuckDB to end")
+    finally:
+        shell.kill()
+        shell.wait()
+        os.close(screen)
+        os.close(side)
+
+
+def test_large_sorts_and_distinct_counts_have_the_output_of_the_pipeline(tmp_path, monkeypatch, spy):
+    draw = random.Random(1)
+    tools = Tools(tmp_path, "test")
+    choices = {"n": [1, 2, 3, None], "x": [1, 2.5, -0.5, None], "s": ["a", "B", "é", None], "day": ["2024-01-01", "2023-01-01"]}
+    ids = draw.sample(range(10**6), 10_050)
+    rows = [{"id": id, **{name: draw.choice(options) for name, options in choices.items()}, "mail": f"m{id % 7000}"} for id in ids]
+    (tmp_path / "t.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
+    tools.shell("-e", KEYSPACE.format("test", 1))
+    load(tools, "--create", "--key", "id", "--type", "x=float", "--type", "n=int", "test.t", "t.jsonl")
+    tools.load("t.jsonl")
+    faster = {
+        "SELECT * FROM t ORDER BY n DESC LIMIT 3": 3,
+        "SELECT id, x AS y, x FROM t WHERE s LIKE '_' AND (n > 1 OR day = '2024-01-01') ORDER BY y NULLS FIRST LIMIT 4 OFFSET 2": 4,
+        "SELECT count(DISTINCT mail), count(*), count(x) FROM t WHERE n <> 2": 1,
+        "SELECT * FROM c ORDER BY x DESC LIMIT 3": 3,
+        "SELECT id, x FROM c WHERE s = 'é' ORDER BY x, 1 DESC LIMIT 1500": 1500,
+        "SELECT count(DISTINCT mail) FROM c": 1,
+    }
+    answers = ask(tools, *faster, output="table")
+    assert sum(line.startswith("[") for line in spy()[1]) == sum(faster.values())
+    monkeypatch.setenv("THOLOS_DUCKDB", "absent")
+    assert answers == ask(tools, *faster, output="table")
+    monkeypatch.setenv("THOLOS_DUCKDB", DUCKDB)
+    tools.query("db.c.insertOne({x: 'NA'})")
+    assert "mixes types" in ask(tools, "SELECT id FROM c ORDER BY x LIMIT 1")[1]
