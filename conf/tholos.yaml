@@ -152,6 +152,11 @@
 # Values: a duration from 1m to 3650d, or none.
 # auto_snapshot_ttl: 30d
 
+# Where backup --direct and restore --direct may have this node write and read SSTables, such as
+# [/mnt/backups, s3://my-bucket/nightly]. For S3, it uses the AWS variables of its own process.
+# Values: a list of absolute paths and s3:// addresses, or none.
+# backup_locations: none
+
 ## CQL clients
 
 # The address for CQL clients. With 0.0.0.0, set broadcast_rpc_address too.

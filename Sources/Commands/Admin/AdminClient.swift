@@ -25,6 +25,8 @@ struct AdminRequest: Sendable, Equatable {
 
     var command: String
     var arguments: [String: Value] = [:]
+    /// The argument `block` as bytes behind the JSON, which nodes take from release 0.7.0.
+    var block: [UInt8]?
 }
 
 /// Asks a node's admin port: a connection for each request.
@@ -44,7 +46,7 @@ struct AdminClient: Sendable {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         let body = (try? encoder.encode(request.arguments)).map { Array($0) } ?? []
-        let (status, answer) = try await send("/v1/\(request.command)", body)
+        let (status, answer) = try await send("/v1/\(request.command)", body, request.block)
         if status == 200 { return answer }
         let failure = try? AdminClient.decoder.decode(AdminFailure.self, from: Data(answer))
         if status == 401 {
@@ -86,9 +88,13 @@ struct AdminClient: Sendable {
 
     private func send(
         _ path: String,
-        _ body: [UInt8]
+        _ json: [UInt8],
+        _ block: [UInt8]?
     ) async throws(AdminError) -> (Int, [UInt8]) {
-        let request = try head(path, body.count) + body
+        let type = block == nil ? "application/json" : "application/octet-stream"
+        let text: [UInt8] = block == nil ? json : json + [10]
+        var request = try head(path, type, text.count + (block?.count ?? 0)) + text
+        if let block { request += block }
         let reason: String
         switch await roundTrip(request) {
         case .response(let status, let answer): return (status, answer)
@@ -119,7 +125,7 @@ struct AdminClient: Sendable {
         }
     }
 
-    private func head(_ path: String, _ count: Int) throws(AdminError) -> [UInt8] {
+    private func head(_ path: String, _ type: String, _ count: Int) throws(AdminError) -> [UInt8] {
         var head = HTTPHead(.request(method: "POST", target: path))
         head.add("host", place)
         // Proves that no web page sends this, so the node accepts any of its DNS names.
@@ -130,7 +136,7 @@ struct AdminClient: Sendable {
             }
             head.add("authorization", "Basic " + Data("\(login.user):\(login.password)".utf8).base64EncodedString())
         }
-        head.add("content-type", "application/json")
+        head.add("content-type", type)
         head.add("content-length", String(count))
         head.add("connection", "close")
         do { return try head.encoded() } catch { throw .noAnswer(host: host, port: port, reason: error.description) }

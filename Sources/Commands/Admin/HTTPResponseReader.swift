@@ -44,7 +44,9 @@ final class HTTPResponseReader: ConnectionDelegate {
         do {
             while let event = try parser.next() {
                 switch event {
-                case .head(let head, _):
+                case .head(let head, let framing):
+                    // Growing by steps would touch twice as much fresh memory.
+                    body.reserveCapacity(Int(min(framing.announcedLength, 16 << 20)))
                     if case .response(let code) = head.startLine { status = code }
                 case .body(let part):
                     guard body.count + part.count <= bodyLimit else { return .tooLarge }

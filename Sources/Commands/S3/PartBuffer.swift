@@ -10,6 +10,12 @@ package struct PartBuffer {
     /// Some servers need parts of one size. An upload has at most 10,000, so by default they grow after 31 GiB, to reach 2.9 TiB.
     private var partSize: Int { chosenSize ?? (8 << 20) << max(0, (partCount - 3250) / 750) }
 
+    /// About the most bytes that it holds for an object of some size, if each part is sent before more is appended.
+    package func memory(forSize size: Int) -> Int {
+        // Parts grow only beyond 25 GiB, and then stay below this share of the object.
+        min(size, chosenSize ?? max(partSize, size / 1000)) + (4 << 20)
+    }
+
     package var hasPart: Bool { rest.count >= partSize }
 
     package init(for connection: S3Connection, partCount: Int = 0, rest: [UInt8] = []) {

@@ -142,7 +142,7 @@ package final class S3Connection: @unchecked Sendable {  // `lock` guards the ha
         try renewCredentials()
         let url: String = settings.url(of: bucket) + S3Address.target(key: request.key, query: request.query)
         var result: tholos_curl_result = tholos_curl_result()
-        let capacity: Int = request.method == "GET" ? Self.responseSizeMax : 64 << 10
+        let capacity: Int = max(request.method == "GET" ? request.range?.count ?? Self.responseSizeMax : 0, 64 << 10)
         let body: [UInt8] = Array(unsafeUninitializedCapacity: capacity) { output, count in
             let (input, room) = (request.body, output.baseAddress)
             result = authority.apply {

@@ -24,12 +24,16 @@ extension Node {
     /// Puts a question to the `reporter` of this node and of every other member.
     ///
     /// It uses the connections between nodes, so it needs no login at the others, nor their admin ports.
-    package func askMembers(_ question: [UInt8], done: @escaping @Sendable ([MemberReport]) -> Void) {
+    ///
+    /// - Parameter hosts: limits the other members to these.
+    package func askMembers(_ question: [UInt8], among hosts: Set<UUID>? = nil, done: @escaping @Sendable ([MemberReport]) -> Void)
+    {
         report(question) { [self] answer in
             let own: MemberReport = MemberReport(hostID: hostID, answer: answer.map { .success($0) } ?? .failure(.silent))
             guard let coordinator else { return done([own]) }
             let view: ClusterView = coordinator.view
             let peers: [NodeID] = view.nodes.filter { $0.id != view.local && $0.state != .left }.map(\.id)
+                .filter { hosts?.contains($0.uuid) != false }
             let isSupported: Bool = view.featureLevel >= ClusterFeature.nodeReports.level
             let asked: [NodeID] = isSupported ? peers.filter(coordinator.peers.isAlive) : []
             let round: Round = Round(of: asked, view, coordinator.messenger, owner: shards[0]) { answers in

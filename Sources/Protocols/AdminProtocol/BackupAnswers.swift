@@ -113,6 +113,8 @@ package struct RestoreStep: Codable, Sendable, Equatable {
     package var obstacles: [String: String]?
     /// By table: the digests of the blocks that an interrupted run has loaded, in base64.
     package var loaded: [String: String]?
+    /// Whether the node takes whole SSTables from this caller.
+    package var takesFiles: Bool?
 
     package init(warnings: [String] = []) { self.warnings = warnings }
 

@@ -10,14 +10,17 @@ package struct BackupFiles: Codable, Sendable {
         /// Hexadecimal digits that no other file of any node has.
         package let identity: String
         package let size: Int
+        /// About how many of those bytes belong to `ranges`.
+        package let liveSize: Int
         /// It includes overwritten and deleted rows, and those of other tokens.
         package let rows: Int
         /// The tokens for which the file counts, in order.
         package let ranges: [ClosedRange<Int64>]
 
-        package init(identity: String, size: Int, rows: Int, ranges: [TokenRange]) {
+        package init(identity: String, size: Int, liveSize: Int, rows: Int, ranges: [TokenRange]) {
             self.identity = identity
             self.size = size
+            self.liveSize = liveSize
             self.rows = rows
             self.ranges = ranges.map(\.values)
         }

@@ -12,10 +12,22 @@ package struct RestoreUnit: Sendable {
         package let size: Int
         package let stored: [UInt8]
 
+        package init(size: Int, stored: [UInt8]) {
+            self.size = size
+            self.stored = stored
+        }
+
+        /// Identifies it by its content, so that a second run skips only what is the same as in the first.
+        package var digest: UUID { RestoreUnit.digest(of: stored) }
+
         /// Nil if it is damaged.
         package func mutation() -> [UInt8]? {
-            var bytes = [UInt8](repeating: 0, count: size)
-            let isWhole = bytes.withUnsafeMutableBytes { output in stored.withView { Codec.zstd.decompress($0, into: output) } }
+            var isWhole = false
+            let bytes = [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
+                let output = UnsafeMutableRawBufferPointer(start: buffer.baseAddress, count: size)
+                isWhole = stored.withView { Codec.zstd.decompress($0, into: output) }
+                count = isWhole ? size : 0
+            }
             return isWhole ? bytes : nil
         }
     }
@@ -51,9 +63,8 @@ package struct RestoreUnit: Sendable {
         return Block(size: mutation.count, stored: stored.array)
     }
 
-    /// Identifies a mutation by its content, so that a second run skips only what is the same as in the first.
-    package static func digest(of mutation: [UInt8]) -> UUID {
-        let (high, low) = mutation.withView { Checksum.xxh3Words($0) }
+    package static func digest(of bytes: [UInt8]) -> UUID {
+        let (high, low) = bytes.withView { Checksum.xxh3Words($0) }
         return UUID(high: high, low: low)
     }
 

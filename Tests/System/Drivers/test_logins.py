@@ -29,7 +29,7 @@ LOOKING = [
     "tablehistograms", "tablestats", "tpstats", "version", "viewbuildstatus",
     "getratelimits", "listbreakers", "listrefusals", "listrequests", "getsettings", "nodestats", "indexstats",
     "doctor", "requeststats", "toppartitions", "sstables", "tasks", "historystats", "backuptime", "backupchanges",
-    "backuprecords", "countchanges", "backupfiles", "backuppiece",
+    "backuprecords", "countchanges", "backupfiles", "backuppiece", "backupshares", "backupnodes", "backupupload", "backupverify",
 ]  # fmt: skip
 
 
@@ -205,6 +205,10 @@ def test_admin_routes_that_show_or_write_rows_need_permissions_on_them(guarded):
         "scrub",
         "restoreschema",
         "restorerows",
+        "restorefiles",
+        "restorepiece",
+        "restoreunit",
+        "restoredownload",
         "restorefinish",
         "restoreroles",
     ]:
@@ -212,6 +216,15 @@ def test_admin_routes_that_show_or_write_rows_need_permissions_on_them(guarded):
     assert admin(guarded, "restoresnapshot", operator, {"keyspaces": ["a"]})[0] == 403
     assert admin(guarded, "backupschema", operator, {"keyspaces": ["a", "b"]})[0] == 403
     assert admin(guarded, "backupschema", operator, {"keyspaces": ["a"]})[0] == 200
+
+
+def test_only_a_superuser_makes_a_node_move_files(guarded):
+    run(guarded, ROOT, "CREATE ROLE mover WITH PASSWORD = 'pw' AND LOGIN = true", "GRANT ALL ON ALL KEYSPACES TO mover")
+    run(guarded, ROOT, "GRANT ALL ON ALL MBEANS TO mover")
+    steps = ["backupshares", "backupnodes", "backupupload", "backupverify"]
+    for route in [*steps, "restoredownload", "restorefiles", "restorepiece", "restoreunit"]:
+        assert "a superuser" in admin(guarded, route, ("mover", "pw"))[1]["error"], route
+    run(guarded, ROOT, "DROP ROLE mover")
 
 
 def test_the_admin_port_answers_a_stranger_before_the_body(guarded):

@@ -10,6 +10,26 @@ extension AdminClient {
     /// The changes of a database after one time and up to another.
     typealias Span = (database: String, after: Int64, until: Int64)
 
+    /// Sends a step of a restore, and returns at once.
+    func start(_ request: AdminRequest) -> Task<RestoreStep, any Error> {
+        Task { try Self.decode(RestoreStep.self, await call(request)) }
+    }
+
+    /// A `call` that returns when its task is cancelled, while the node goes on.
+    func cancellableCall<Answer: Decodable & Sendable>(_ command: String, _ arguments: Arguments) async throws -> Answer {
+        let (answers, end) = AsyncThrowingStream.makeStream(of: Answer.self)
+        Task {
+            do {
+                let answer: Answer = try await call(command, arguments)
+                end.yield(answer)
+            } catch {
+                end.finish(throwing: error)
+            }
+        }
+        for try await answer in answers { return answer }
+        throw CancellationError()
+    }
+
     /// The schema of some keyspaces, or of all with the roles.
     ///
     /// - Parameter hidden: includes temporary collections, and dropped ones that are kept for the history.

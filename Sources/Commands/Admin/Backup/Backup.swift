@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import BackupData
 internal import Bytes
 import Model
 
@@ -55,9 +56,11 @@ final class Backup: RestoreSource {
 
     func rows(of table: TableSchema) throws -> Blocks {
         let name = table.fileName
-        guard changes.hasRows(of: table) || manifest.tables[name]?.base != nil else { return try blocks(in: name) }
+        guard changes.hasRows(of: table) else { return try blocks(in: name) }
         return changes.applied(to: try entries(in: name), of: table).blocks(of: table)
     }
+
+    func savedRows(of table: TableSchema) -> SavedRows? { SavedRows(table.fileName, in: self, under: changes, of: table) }
 
     func size(of table: TableSchema) -> Int { schema.table(id: table.id).map { size(ofFile: $0.fileName) } ?? 0 }
 
@@ -86,47 +89,74 @@ final class Backup: RestoreSource {
     }
 
     /// The entries of a table's file as its scan gave them, without the writes during the backup.
-    func entries(in name: String) throws -> EntryReader {
-        guard let baseName = manifest.tables[name]?.base, let base else { return EntryReader(blocks: try blocks(in: name)) }
-        return Delta.applying(try blocks(in: name), to: try base.entries(in: baseName), path: folder.store.path(of: name))
+    func entries(in name: String) throws -> EntryReader { EntryReader(blocks: try blocks(in: name)) }
+
+    /// The SSTables of a table in a backup of files; none if the table is newer than the backup.
+    func sstables(of table: TableSchema) throws -> [SavedSSTable] {
+        guard let saved = schema.table(id: table.id) else { return [] }
+        if let files = manifest.tables[saved.fileName]?.sstables { return files }
+        throw DamagedBackup(folder.store.path(of: BackupFolder.manifest), "it lacks \(saved.fileName)")
     }
 
     /// Verifies the checksums of some tables in a backup of files, which costs much less than merging their rows.
-    func verifySSTables(of tables: [TableSchema], _ progress: ProgressText) throws {
-        let saved = tables.compactMap { schema.table(id: $0.id) }
-        var pass = PassProgress("Verifying", saved.map { ($0.title, size(of: $0)) })
-        for (index, table) in saved.enumerated() {
-            guard let files = manifest.tables[table.fileName]?.sstables else {
-                throw BackupError.damaged(folder.store.path(of: BackupFolder.manifest), "it lacks \(table.fileName)")
-            }
+    ///
+    /// - Parameter direct: the nodes that read the files, unless the command does.
+    func verifySSTables(of tables: [TableSchema], by direct: DirectQueue? = nil, _ progress: ProgressText) async throws {
+        var pass = PassProgress("Verifying", tables.map { ($0.title, size(of: $0)) })
+        for (index, table) in tables.enumerated() {
             let total = Double(max(size(of: table), 1))
             var done = 0
-            for file in files {
-                try file.verify(in: pool) { count in
-                    done += count
-                    let token = PassProgress.token(atShare: Double(done) / total)
-                    progress.value = pass.line(
-                        table: index,
-                        token: token,
-                        amount: AnswerText.size(done),
-                        milliseconds: progress.milliseconds
-                    )
+            let advance = { (count: Int) in
+                done += count
+                let token = PassProgress.token(atShare: Double(done) / total)
+                let amount = AnswerText.size(done)
+                progress.value = pass.line(table: index, token: token, amount: amount, milliseconds: progress.milliseconds)
+            }
+            for file in try sstables(of: table) {
+                if let direct {
+                    let arguments: AdminClient.Arguments = ["name": .text(file.name), "size": .text(String(file.bytes))]
+                    try await direct.add(AdminRequest(command: "backupverify", arguments: arguments)) { _, _ in advance(file.bytes)
+                    }
+                    continue
                 }
+                var pieces = SSTablePieces(try file.open(in: pool, pageSize: 8 * SavedSSTable.pieceSize))
+                while let piece = try pieces.next() { advance(piece.count) }
+                try file.verify(pieces)
             }
         }
+        try await direct?.finish()
     }
 
-    private var pool: any BackupStore { SSTablePool.store(of: folder.store, named: manifest.pool) }
+    /// Checks that the nodes see the SSTables of some tables.
+    func directQueue(for tables: [TableSchema], _ client: AdminClient) async throws -> DirectQueue {
+        let first = try tables.flatMap { try sstables(of: $0) }.first
+        // Otherwise a missing file would look like a folder that is not shared.
+        _ = try first?.open(in: pool, pageSize: SavedSSTable.pieceSize)
+        return DirectQueue(try await DirectAccess(to: pool, showing: first?.name, client), client)
+    }
 
-    private func blocks(in name: String) throws -> Blocks {
+    /// Where its SSTables are.
+    var pool: any BackupStore { SSTablePool.store(of: folder.store, named: manifest.pool) }
+
+    /// The mutations of a table's file, with those of its bases, or the merge of its SSTables.
+    func blocks(in name: String) throws -> DeltaMerge.Source {
         if let entry = manifest.tables[name], let files = entry.sstables, let table = schema.table(entry.keyspace, entry.name) {
             let merged = MergedSSTables(files, in: pool, storageID: table.storageID)
             return { try merged.next() }
         }
-        guard let data = manifest.tables[name]?.data else {
-            throw BackupError.damaged(folder.store.path(of: BackupFolder.manifest), "it lacks \(name)")
+        guard let entry = manifest.tables[name], let data = entry.data else {
+            throw DamagedBackup(folder.store.path(of: BackupFolder.manifest), "it lacks \(name)")
         }
         var reader = try BlockFile.Reader(name, data, in: folder.store)
-        return { try reader.next() }
+        let stored: DeltaMerge.Source = { try reader.next() }
+        guard let baseName = entry.base, let base else { return stored }
+        let storageID = schema.table(entry.keyspace, entry.name)?.storageID ?? UUID(high: 0, low: 0)
+        let merge = DeltaMerge(
+            steps: stored,
+            base: try base.blocks(in: baseName),
+            storageID: storageID,
+            path: folder.store.path(of: name)
+        )
+        return { try merge.next() }
     }
 }

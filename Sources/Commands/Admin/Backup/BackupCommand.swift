@@ -33,7 +33,8 @@ struct BackupCommand: ConnectedCommand {
             form a series.
 
             With --files, it copies the SSTables of one replica instead of reading rows. With --incremental too, the series stores \
-            each of them once, in the folder sstables beside the backups, and reads only the new ones.
+            each of them once, in the folder sstables beside the backups, and reads only the new ones. With --direct too, the nodes \
+            upload them by themselves. Their setting backup_locations must permit the place, and a folder must be shared with them.
 
             With --follow, it starts the histories of the databases, and after the backup keeps adding them to it, so that restore --at \
             can bring back any second. Run the same command again to resume.
@@ -62,6 +63,9 @@ struct BackupCommand: ConnectedCommand {
     @Flag(help: "Save SSTables instead of rows. They hold overwritten values too, so this needs a superuser.")
     var files: Bool = false
 
+    @Flag(help: "With --files, let the nodes upload by themselves, to S3 or a shared folder.")
+    var direct: Bool = false
+
     @Flag(help: "Store only what has changed since the newest backup of the series.")
     var incremental: Bool = false
 
@@ -77,14 +81,15 @@ struct BackupCommand: ConnectedCommand {
     @OptionGroup var connection: AdminCommand.Connection
     @ParentCommand var parent: AdminCommand
 
-    /// A backup of rows that takes so long names the faster kind.
-    private static let longMilliseconds: Int = 600_000
+    /// A backup that takes so many seconds names the faster kinds.
+    private static let longTime: Int64 = 600
 
     func validate() throws {
         if let keep, keep < 1 { throw ValidationError("--keep: expected 1 or more, got \(keep)") }
         if let fullEvery, !(1...Backup.chainLengthMax).contains(fullEvery) {
             throw ValidationError("--full-every: expected 1 to \(Backup.chainLengthMax), got \(fullEvery)")
         }
+        if direct, !files { throw ValidationError("--direct needs --files") }
         if fullEvery != nil, !incremental { throw ValidationError("--full-every needs --incremental") }
         if fullEvery != nil, files { throw ValidationError("--full-every and --files exclude each other: files form no chain") }
         if follow || files, let consistency, ![.all, .quorum].contains(consistency) {
@@ -96,10 +101,15 @@ struct BackupCommand: ConnectedCommand {
 
     func run() async throws {
         let client = try connect()
+        let start = SystemClock().secondsSinceEpoch()
         let report = try await running { try await write(client, $0, state: &$1) }
         try report?.print("Backed up", "to", asJSON: isJSON)
-        if !files, !isJSON, let report, report.milliseconds >= Self.longMilliseconds {
-            Terminal.write("Note: with --files --incremental, a superuser's backup reads only what has changed.\n")
+        if !direct, !isJSON, report != nil, SystemClock().secondsSinceEpoch() - start >= Self.longTime {
+            let note =
+                files
+                ? "with --direct, the nodes upload by themselves and at the same time"
+                : "with --files --incremental, a superuser's backup reads only what has changed"
+            Terminal.write("Note: \(note).\n")
         }
         guard follow else { return }
         do {
@@ -131,11 +141,13 @@ struct BackupCommand: ConnectedCommand {
         let checkpoint: BackupCheckpoint? = try output.prepare()
         state = "The backup in \(folder) is incomplete. Run the command again."
         try await scan.resume(from: checkpoint)
+        if direct { scan.direct = try await pool?.openToNodes(client) }
         try await scan.saveTables(progress)
         let (manifest, schema) = try scan.commit(id: Model.UUID(random: SystemRandom().next(), SystemRandom().next()))
         var report: BackupReport = BackupReport(manifest, schema, folder: folder)
         report.warnings += notes + scan.notes
         report.copied = pool?.addedSize
+        if direct { report.nodes = pool?.uploadedSizes }
         if scan.resumedBytes > 0 {
             report.warnings.append(
                 "resumed after \(AnswerText.size(scan.resumedBytes)); writes since \(manifest.created) may be missing from the backup"

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import BackupData
 internal import Bytes
 import Foundation
 import Model
 
 /// Why a backup cannot be written or read.
 enum BackupError: Error, CustomStringConvertible {
-    /// The path of a file, and what is wrong with it.
-    case damaged(String, String)
     /// The folder is not the right one; the text says what to do.
     case wrongFolder(String)
     /// Another run now writes the backup at this path.
@@ -18,7 +17,6 @@ enum BackupError: Error, CustomStringConvertible {
 
     var description: String {
         switch self {
-        case .damaged(let path, let text): "\(path) is damaged: \(text); copy the backup again"
         case .wrongFolder(let text): text
         case .takenOver(let path): "another run has taken over the backup in \(path), or it was deleted"
         case .otherCluster(let path):
@@ -126,8 +124,10 @@ struct BackupFolder {
     private static func isOwn(_ name: String) -> Bool {
         [incomplete, manifest, checksum, schema, statements, changes].contains { name == $0 || name == "\($0).new" }
             || name.hasSuffix(".rows") || name.hasSuffix(HistoryLog.suffix) || name == LocalBackupStore.unfinishedName
-            || SavedSSTable.identity(in: name) != nil
+            || isOfPool(name)
     }
+
+    private static func isOfPool(_ name: String) -> Bool { SavedSSTable.identity(in: name) != nil || TemporaryName.matches(name) }
 
     /// Deletes the backup with its history. It is marked as incomplete first, and files of others stay.
     func delete(_ manifest: BackupManifest) throws {
@@ -151,10 +151,10 @@ struct BackupFolder {
         }
     }
 
-    /// Removes the files of an interrupted backup, except its SSTables and the rows of some tables.
+    /// Removes the files of an interrupted backup, except its SSTables, running uploads, and the rows of some tables.
     func clear(keeping tables: [TableSchema]) throws {
         let kept: Set<String> = Set(tables.map(\.fileName) + [Self.incomplete])
-        for name in try store.list() ?? [] where !kept.contains(name) && SavedSSTable.identity(in: name) == nil {
+        for name in try store.list() ?? [] where !kept.contains(name) && !Self.isOfPool(name) {
             _ = try store.removeIfPermitted(name)
         }
     }
@@ -179,6 +179,7 @@ struct BackupFolder {
     ///
     /// All other files must be durable.
     func commit(_ manifest: BackupManifest) throws {
+        try SSTablePool.endUploads(to: store)
         let listed = manifest.pool != nil ? [] : manifest.isOfFiles ? manifest.sstableNames : Set(manifest.tables.keys)
         for name in try store.list() ?? [] where !listed.contains(name) {
             if name.hasSuffix(".rows") || SavedSSTable.identity(in: name) != nil { _ = try store.removeIfPermitted(name) }
@@ -228,7 +229,7 @@ struct BackupFolder {
             throw refusal("has format \(format), not 1 to \(newest); upgrade Tholos")
         }
         guard let manifest = try? JSONDecoder().decode(BackupManifest.self, from: json) else {
-            throw BackupError.damaged(store.path(of: Self.manifest), "it is not a manifest")
+            throw DamagedBackup(store.path(of: Self.manifest), "it is not a manifest")
         }
         _ = try read(Self.statements, checksum: manifest.statements)
         var reader: BlockFile.Reader = try BlockFile.Reader(Self.schema, manifest.schema, in: store)
@@ -238,10 +239,10 @@ struct BackupFolder {
     }
 
     private func read(_ name: String, checksum: String? = nil) throws -> [UInt8] {
-        guard let file = try store.open(name) else { throw BackupError.damaged(store.path(of: name), "it is missing") }
+        guard let file = try store.open(name) else { throw DamagedBackup(store.path(of: name), "it is missing") }
         let bytes: [UInt8] = try file.read(min(file.size, 1 << 30))
         if let checksum, checksum != Self.checksum(of: bytes) {
-            throw BackupError.damaged(store.path(of: name), "it fails its checksum")
+            throw DamagedBackup(store.path(of: name), "it fails its checksum")
         }
         return bytes
     }

@@ -114,9 +114,9 @@ struct VerifyBackupCommand: ConnectedCommand {
             let opened = try Backup(backup)
             try opened.prepare(opened.schema.baseTables)
             if opened.manifest.isOfFiles {
-                try opened.verifySSTables(of: opened.schema.baseTables, progress)
+                try await opened.verifySSTables(of: opened.schema.baseTables, progress)
             } else {
-                try await opened.forEachBlock(of: opened.schema.baseTables, "Verifying", progress)
+                try await opened.verifyBlocks(of: opened.schema.baseTables, progress)
             }
             var report = BackupReport(opened.manifest, opened.schema, folder: folder)
             if let history = try opened.history() {

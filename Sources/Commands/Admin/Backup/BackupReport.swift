@@ -21,10 +21,12 @@ struct BackupReport: Encodable {
     var warnings: [String] = []
     /// The name of the backup that an incremental one is based on.
     var base: String?
-    /// Set for a backup of files. Its `rows` include overwritten and deleted ones, unless a restore has counted them.
+    /// Set for a backup of files. Its `rows` include overwritten and deleted ones, unless the command has counted them.
     var sstables: Int?
     /// The bytes of the SSTables that were not stored already.
     var copied: Int?
+    /// With `--direct`, the bytes that each node has uploaded or downloaded, by address.
+    var nodes: [String: Int]?
     /// The paths of the backups that `--keep` has deleted.
     var deleted: [String]?
     /// The time as of which `--at` has restored.
@@ -34,7 +36,7 @@ struct BackupReport: Encodable {
     var latest: String?
     /// How many restored rows are hidden by newer writes or deletions, after `--merge`.
     var hidden: Int?
-    /// The uncompressed bytes that a restore did not send, since an interrupted run had loaded them.
+    /// The bytes of rows and SSTables that a restore did not send, since an interrupted run had done so.
     var skipped: Int?
     /// By table: why a restore wrote rows instead of loading files.
     var obstacles: [String: String]?
@@ -72,9 +74,10 @@ struct BackupReport: Encodable {
             AnswerText.count(tables.count, "table"), AnswerText.count(views.count, "view"),
             AnswerText.count(rows, "row") + (hidden ?? 0 > 0 ? " (\(hidden ?? 0) hidden)" : ""), AnswerText.size(bytes),
         ]
-        if sstables != nil, time == nil, changes == nil { counts[2] = "at most \(counts[2])" }
+        if sstables != nil, time == nil || nodes != nil, changes == nil { counts[2] = "at most \(counts[2])" }
         if let sstables { counts.append(AnswerText.count(sstables, "SSTable")) }
         if let copied { counts.append("\(AnswerText.size(copied)) copied") }
+        if let nodes { counts.append("moved by \(AnswerText.count(nodes.count, "node"))") }
         if !roles.isEmpty { counts.insert(AnswerText.count(roles.count, "role"), at: 2) }
         if let skipped { counts.append("resumed after \(AnswerText.size(skipped)) of rows") }
         if let base { counts.append("based on \(base)") }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import BackupData
 internal import Bytes
 import Environment
 import Foundation
@@ -40,6 +41,8 @@ struct BackupScan {
     private let base: Backup?
     /// Set for a backup of files.
     private let pool: SSTablePool?
+    /// Set if the nodes upload those by themselves.
+    var direct: DirectAccess?
     /// What the user should know of this run, and a restore need not repeat.
     private(set) var notes: [String] = []
     private var latest: (answer: BackupSchema, schema: Schema)
@@ -141,8 +144,8 @@ struct BackupScan {
                 do {
                     do {
                         saved[table.id] = try await save(table, after: partial, base: partial == nil ? base : nil, show)
-                    } catch BackupError.damaged(let path, let text) {
-                        notes.append("\(table.title) is saved in full, because \(path) is damaged: \(text)")
+                    } catch let damage as DamagedBackup {
+                        notes.append("\(table.title) is saved in full, because \(damage.path) is damaged: \(damage.text)")
                         saved[table.id] = try await save(table, after: partial, base: nil, show)
                     }
                 } catch AdminError.refused(let failure) {
@@ -240,6 +243,7 @@ struct BackupScan {
         if let pool {
             manifest.format = BackupManifest.formatOfFiles
             manifest.pool = pool.name
+            try pool.endUploads()
             try pool.requireFiles(of: manifest)
         }
         try output.commit(manifest)
@@ -298,10 +302,10 @@ struct BackupScan {
         to pool: SSTablePool,
         _ progress: (Int, UInt64) -> Void
     ) async throws -> Saved {
-        let copy = SSTableCopy(table, acceptsMajority: isLevelAutomatic || run.consistency == "quorum", to: pool, client)
-        try await copy.run { share in
+        let acceptsMajority = isLevelAutomatic || run.consistency == "quorum"
+        let copy = try await SSTableCopy(table, acceptsMajority: acceptsMajority, to: pool, direct: direct, client).run { share in
             try await history?.keepUp(copying: table)
-            progress(copy.rows, PassProgress.token(atShare: share))
+            progress(0, PassProgress.token(atShare: share))
         }
         if copy.lacksReplicas { run.consistency = "quorum" }
         return Saved(table: table, rows: copy.rows, data: BlockFile.Summary(bytes: 0, checksum: "0"), sstables: copy.files)

@@ -1,16 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Arguments
+import BackupData
 internal import Bytes
 internal import ClientOptions
 import Environment
 import Foundation
+import Model
 internal import S3
 
 /// Where the files of one backup are: a local folder, or a prefix in a bucket.
 protocol BackupStore: AnyObject {
     /// The path or address, for messages.
     var path: String { get }
+    /// The same as a node can find it: an address, or an absolute path.
+    var location: String { get }
     /// The last part of the path, and the folder that has it.
     var name: String { get }
     var parent: any BackupStore { get }
@@ -39,6 +43,8 @@ protocol BackupStore: AnyObject {
     func createAtomically(_ name: String) throws -> BackupOutput
     /// A local path at which a file can be written and checked, for `adopt`.
     func scratchPath() -> String
+    /// One that a later run finds again under a name; nil if the store has no local files.
+    func lastingScratchPath(_ name: String) -> String?
     /// Moves a synced file into the store, where it appears whole and durably.
     func adopt(_ scratchPath: String, as name: String) throws
     /// Continues the file that a checkpoint left with `size` bytes; nil if these are gone.
@@ -52,9 +58,24 @@ protocol BackupStore: AnyObject {
 }
 
 extension BackupStore {
+    var location: String { path }
     var isLink: Bool { false }
 
+    func lastingScratchPath(_ name: String) -> String? { nil }
+
     func path(of name: String) -> String { path.hasSuffix("/") ? path + name : "\(path)/\(name)" }
+}
+
+extension SavedSSTable {
+    func open(in store: any BackupStore, pageSize: Int) throws -> any ReadableFile {
+        try opened(store.openForSeeking(name, pageSize: pageSize), at: store.path(of: name))
+    }
+}
+
+extension MergedSSTables {
+    convenience init(_ files: [SavedSSTable], in store: any BackupStore, storageID: Model.UUID) {
+        self.init(files, storageID: storageID, open: { try $0.open(in: store, pageSize: $1) })
+    }
 }
 
 /// A file that is read from its start to its end.

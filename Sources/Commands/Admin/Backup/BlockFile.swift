@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import AdminProtocol
+import BackupData
 internal import Bytes
 
 /// A file of a backup: compressed blocks with chained checksums (docs/internals/formats/backup.md).
@@ -53,22 +55,34 @@ enum BlockFile {
         /// `expected` is nil for a file whose last block tells that it is whole.
         init(_ name: String, _ expected: Summary?, in store: any BackupStore) throws {
             path = store.path(of: name)
-            guard let file = try store.open(name) else { throw BackupError.damaged(path, "it is missing") }
+            guard let file = try store.open(name) else { throw DamagedBackup(path, "it is missing") }
             (self.file, self.expected) = (file, expected)
             if let expected, file.size != expected.bytes {
-                throw BackupError.damaged(path, "it has \(file.size) bytes instead of \(expected.bytes)")
+                throw DamagedBackup(path, "it has \(file.size) bytes instead of \(expected.bytes)")
             }
         }
 
         /// The next block; nil after the last.
         mutating func next() throws -> [UInt8]? {
+            let start = offset
+            guard let block = try nextStored() else { return nil }
+            if let bytes = block.mutation() { return bytes }
+            throw damage(at: start)
+        }
+
+        private func damage(at offset: Int) -> DamagedBackup {
+            DamagedBackup(path, "the block at byte \(offset) fails its checksum")
+        }
+
+        /// The same with its checksum verified, but still compressed.
+        mutating func nextStored() throws -> RestoreUnit.Block? {
             guard offset < file.size else {
                 if let expected, String(checksum, radix: 16) != expected.checksum {
-                    throw BackupError.damaged(path, "it belongs to another backup")
+                    throw DamagedBackup(path, "it belongs to another backup")
                 }
                 return nil
             }
-            let damaged: BackupError = .damaged(path, "the block at byte \(offset) fails its checksum")
+            let damaged: DamagedBackup = damage(at: offset)
             let header: [UInt8] = try file.read(headerSize)
             guard header.count == headerSize else { throw damaged }
             let storedSize: Int = header.withView { Int($0.loadLittleEndian(0, as: UInt32.self)) }
@@ -77,12 +91,8 @@ enum BlockFile {
             let stored: [UInt8] = try file.read(storedSize)
             checksum = stored.withView { BlockFile.checksum($0, size: size, after: checksum) }
             guard checksum == header.withView({ $0.loadLittleEndian(8, as: UInt64.self) }) else { throw damaged }
-            var block: [UInt8] = [UInt8](repeating: 0, count: size)
-            guard block.withUnsafeMutableBytes({ output in stored.withView { Codec.zstd.decompress($0, into: output) } }) else {
-                throw damaged
-            }
             offset += headerSize + storedSize
-            return block
+            return RestoreUnit.Block(size: size, stored: stored)
         }
     }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import BackupData
 internal import Bytes
 import Environment
 import Foundation
@@ -20,6 +21,7 @@ final class LocalBackupStore: BackupStore {
     deinit { lock?.close() }
 
     private var url: URL { URL(fileURLWithPath: path).absoluteURL.resolvingSymlinksInPath() }
+    var location: String { url.path }
     var name: String { url.lastPathComponent }
     var parent: any BackupStore { LocalBackupStore(path: url.deletingLastPathComponent().path) }
 
@@ -89,6 +91,8 @@ final class LocalBackupStore: BackupStore {
     }
 
     func scratchPath() -> String { path(of: Self.unfinishedName) }
+
+    func lastingScratchPath(_ name: String) -> String? { path(of: name) }
 
     func adopt(_ scratchPath: String, as name: String) throws {
         try fileSystem.rename(scratchPath, to: path(of: name))

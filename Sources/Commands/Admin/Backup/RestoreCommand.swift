@@ -23,6 +23,9 @@ struct RestoreCommand: ConnectedCommand {
 
             Every run prints its plan. At a terminal, it asks before it loses later changes.
 
+            With --direct, the nodes read a backup of files by themselves. Their setting backup_locations must permit the place, and \
+            a folder must be shared with them. Only --dry-run then counts the later changes.
+
             With --at and no backup, it reads the history in the cluster, which covers collections and tables with cdc, also dropped \
             ones. With --at and a backup, it reads the history that backup --follow has added.
 
@@ -78,6 +81,9 @@ struct RestoreCommand: ConnectedCommand {
     @Flag(help: "Go on although some data is older than the wanted time, than the backup's history, or than its TTL index.")
     var allowOlder: Bool = false
 
+    @Flag(help: "Let the nodes download a backup of files by themselves, from S3 or a shared folder.")
+    var direct: Bool = false
+
     @Flag(help: "Only check the backup and the cluster, and print the plan. With --replace or --at, also count what would change.")
     var dryRun: Bool = false
 
@@ -86,6 +92,7 @@ struct RestoreCommand: ConnectedCommand {
 
     /// The value of `--at latest`.
     private static let latest: Int64 = .max
+    private static let uncountedWarning: String = "newer writes or deletions may hide restored rows, which --direct does not count"
 
     /// Nil if the history in the cluster is read.
     private var folder: String? { first.flatMap { at == nil || BackupLocation.isLocation($0) ? $0 : nil } }
@@ -101,6 +108,7 @@ struct RestoreCommand: ConnectedCommand {
             }
         }
         if at == Self.latest, folder == nil { throw ValidationError("--at latest needs the folder of a followed backup") }
+        if direct, folder == nil { throw ValidationError("--direct needs the folder of a backup of files") }
         if clusterTime, at == nil { throw ValidationError("--cluster-time needs --at") }
         if merge, replace { throw ValidationError("--merge and --replace exclude each other") }
         if merge, at != nil {
@@ -131,7 +139,7 @@ struct RestoreCommand: ConnectedCommand {
     /// Returns false if a unique index had to be dropped.
     private func restore(_ client: AdminClient, _ progress: ProgressText, state: inout String?) async throws -> (BackupReport, Bool)
     {
-        let backup = try folder.map { try Backup(BackupFolder(store: BackupLocation.open($0))) }
+        let backup = try openBackup()
         progress.value = "Reading the history"
         let time = at == Self.latest ? try Self.end(of: backup) : at
         let cut = try await historyTime(of: time, in: backup, client)
@@ -169,8 +177,10 @@ struct RestoreCommand: ConnectedCommand {
         try await source.prepare(tables)
         let replaced = tables.filter { replace && step.existing?.contains(selection.source(of: $0).title) != false }
         if let backup, !allowOlder { warnings += try outline.checkLaterChanges(in: backup, replacing: replaced.map(\.title)) }
-        if let backup, backup.manifest.isOfFiles { try backup.verifySSTables(of: tables, progress) }
-        let changes = try await rows.compare(dryRun && (replace || at != nil) ? tables : replaced, isStrict: dryRun)
+        let nodes = try await direct ? backup?.directQueue(for: tables, client) : nil
+        if let backup, backup.manifest.isOfFiles { try await backup.verifySSTables(of: tables, by: nodes, progress) }
+        // A comparison passes all rows through the command, which is what --direct avoids.
+        let changes = try await rows.compare(dryRun && (replace || at != nil) ? tables : direct ? [] : replaced, isStrict: dryRun)
         if backup?.manifest.isOfFiles == false { try await rows.verify(except: Set(changes.map(\.table))) }
         report.plan = outline.lines(for: selection, step, changes)
         report.accounts = roles.roleLines(in: RestoreSelection.accounts, from: origin)
@@ -187,7 +197,8 @@ struct RestoreCommand: ConnectedCommand {
             if !isJSON { try Terminal.confirm(report.wholePlan, warnings: known) }
             step = try await begin(isDryRun: false)
             state = "The restore is incomplete\(replace ? ", and has replaced nothing" : ""). \(again) to complete it."
-            step.warnings += try await rows.load(common, after: step, into: &report)
+            let load = RestoreLoad(rows, common, after: step, countsRows: time != nil)
+            step.warnings += try await load.run(direct: nodes, into: &report)
             // Loading can take hours, in which tables and roles may have changed. The last step reports new conflicts.
             let planned = report.wholePlan
             if replace, let latest = try? await begin(isDryRun: true) {
@@ -218,11 +229,18 @@ struct RestoreCommand: ConnectedCommand {
             report.rows = changes.reduce(0) { $0 + $1.savedCount }
         }
         warnings += selection.warnings + step.warnings + roles.warnings
-        if merge, !dryRun { warnings += await rows.countHiddenRows(into: &report) }
+        if merge, !dryRun { warnings += await direct ? [Self.uncountedWarning] : rows.countHiddenRows(into: &report) }
         report.roles = roles.roles ?? []
         report.warnings += warnings + violations
         report.milliseconds = progress.milliseconds
         return (report, violations.isEmpty)
+    }
+
+    private func openBackup() throws -> Backup? {
+        guard let folder else { return nil }
+        let backup = try Backup(BackupFolder(store: BackupLocation.open(folder)))
+        guard direct, !backup.manifest.isOfFiles else { return backup }
+        throw BackupError.wrongFolder("--direct needs a backup that was taken with --files, and \(folder) has rows; leave it out")
     }
 
     /// The node needs the saved roles too, to tell which grants on a view existed with its saved definition.

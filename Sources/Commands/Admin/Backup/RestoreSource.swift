@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import BackupData
 import Model
 
 /// Where a restore gets its tables from: a backup, a backup with its history, or the history in the cluster.
@@ -14,22 +15,48 @@ protocol RestoreSource: AnyObject {
     func prepare(_ tables: [TableSchema]) async throws
     /// Each call starts at the table's first row.
     func rows(of table: TableSchema) throws -> Blocks
+    /// The same rows as a load can take them, which needs no order; nil if only `rows` gives them.
+    func savedRows(of table: TableSchema) -> SavedRows?
     /// About how large a table is beside the others, for the progress line.
     func size(of table: TableSchema) -> Int
 }
 
+/// A table's rows as one backup has stored them, and the later writes that replace some of them.
+struct SavedRows {
+    let backup: Backup
+    let fileName: String
+    let entry: BackupManifest.Table
+    /// Nil if the table has none.
+    let changes: RowOverlay?
+
+    /// Nil if the writes need the saved rows: those of a capped collection lack their position.
+    init?(_ fileName: String, in backup: Backup, under overlay: RowOverlay, of table: TableSchema) {
+        let isChanged = overlay.hasRows(of: table)
+        guard let entry = backup.manifest.tables[fileName], !(isChanged && table.isCapped) else { return nil }
+        self.backup = backup
+        self.fileName = fileName
+        self.entry = entry
+        changes = isChanged ? overlay : nil
+    }
+
+    /// Nil unless the table's file has its mutations, and neither SSTables nor differences from a base.
+    func reader() throws -> BlockFile.Reader? {
+        guard let data = entry.data, entry.base == nil else { return nil }
+        return try BlockFile.Reader(fileName, data, in: backup.folder.store)
+    }
+
+    func replacedKeys(of table: TableSchema) -> SortedKeys { changes?.keys(of: table) ?? SortedKeys(listed: []) }
+}
+
 extension RestoreSource {
-    /// Reads and verifies the blocks of some tables. The progress line begins with `verb`.
-    func forEachBlock(
-        of tables: [TableSchema],
-        _ verb: String,
-        _ progress: ProgressText,
-        _ body: (TableSchema, [UInt8]) async throws -> Void = { _, _ in }
-    ) async throws {
-        let open = pass(over: tables, verb, progress)
-        for (index, table) in tables.enumerated() {
+    func savedRows(of table: TableSchema) -> SavedRows? { nil }
+
+    /// Reads and verifies the blocks of some tables.
+    func verifyBlocks(of tables: [TableSchema], _ progress: ProgressText) async throws {
+        let open = pass(over: tables, "Verifying", progress)
+        for index in tables.indices {
             let blocks = try open(index)
-            while let block = try await blocks() { try await body(table, block) }
+            while try await blocks() != nil {}
         }
     }
 

@@ -12,36 +12,26 @@ struct RestoredRows {
     let client: AdminClient
     let progress: ProgressText
 
-    /// Sends all rows, and returns warnings. They are counted only with `--at`, for which no manifest has their number.
-    func load(
-        _ arguments: AdminClient.Arguments,
-        after start: RestoreStep,
-        into report: inout BackupReport
-    ) async throws -> [String] {
-        if report.time != nil { (report.rows, report.bytes) = (0, 0) }
-        let sender = UnitSender(arguments, after: start, client)
-        var lastRow: (table: UUID, key: [UInt8])?
-        let now = SystemClock().secondsSinceEpoch()
-        let tables = selection.saved.baseTables
-        try await source.forEachBlock(of: tables, "Restoring", progress) { table, block in
-            try await sender.add(block, of: selection.source(of: table))
-            guard report.time != nil else { return }
-            report.bytes += block.count
-            for entry in try Entry.all(in: block) where try !entry.isStatic && entry.isLive(at: now) {
-                if lastRow?.key != entry.key || lastRow?.table != table.id { report.rows += 1 }
-                lastRow = (table.id, entry.key)
-            }
-        }
-        try await sender.finish()
-        if sender.skippedSize > 0 { report.skipped = sender.skippedSize }
-        if !sender.obstacles.isEmpty { report.obstacles = sender.obstacles }
-        return sender.warnings
-    }
-
     /// Reads the tables of a backup that no comparison has read, which verifies their checksums.
     func verify(except compared: Set<String>) async throws {
         let unread = selection.saved.baseTables.filter { !compared.contains(selection.source(of: $0).title) }
-        try await source.forEachBlock(of: unread, "Verifying", progress)
+        // The checksums cover the compressed blocks, so only differences from a base have to be decoded.
+        var pass = PassProgress("Verifying", unread.map { ($0.title, source.size(of: $0)) })
+        var others: [TableSchema] = []
+        for (index, table) in unread.enumerated() {
+            guard let saved = source.savedRows(of: table), var reader = try saved.reader() else {
+                others.append(table)
+                continue
+            }
+            var done = 0
+            while let block = try reader.nextStored() {
+                done += block.stored.count
+                let token = PassProgress.token(atShare: Double(done) / Double(max(saved.entry.bytes, 1)))
+                let amount = AnswerText.size(done)
+                progress.value = pass.line(table: index, token: token, amount: amount, milliseconds: progress.milliseconds)
+            }
+        }
+        try await source.verifyBlocks(of: others, progress)
     }
 
     /// Compares some tables with the present ones.

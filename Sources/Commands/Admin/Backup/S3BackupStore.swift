@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import BackupData
 internal import Bytes
 import Environment
 import Foundation
@@ -142,7 +143,7 @@ final class S3BackupStore: BackupStore, @unchecked Sendable {  // Only jobs of `
 
     /// Copies the file, since S3 cannot rename one.
     func rename(_ name: String, to newName: String) throws {
-        guard let input = try open(name) else { throw BackupError.damaged(path(of: name), "it is missing") }
+        guard let input = try open(name) else { throw DamagedBackup(path(of: name), "it is missing") }
         try copy(size: input.size, to: newName) { _, count in try input.read(count) }
         _ = try removeIfPermitted(name)
     }

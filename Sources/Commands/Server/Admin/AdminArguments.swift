@@ -43,6 +43,9 @@ package struct AdminArguments: Sendable {
     /// Who asks, for a command that shows only what that role may read.
     var principal: Principal = .anonymous
 
+    /// The argument `block`, if it has come as bytes behind the JSON.
+    var rawBlock: [UInt8]?
+
     /// None.
     init() {}
 

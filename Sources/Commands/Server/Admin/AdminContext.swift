@@ -37,6 +37,7 @@ final class AdminContext: Sendable {
     let followedBackup: LastBackup
     let loadedBlocks: LoadedBlocks
     let fileExport: FileExport
+    let fileTransfers: FileTransfers
     let latencies: RequestLatencies
     let monitoring: MonitoringState
     let settings: LiveSettings
@@ -67,6 +68,7 @@ final class AdminContext: Sendable {
         followedBackup = LastBackup(node, fileName: "followed-backup")
         loadedBlocks = LoadedBlocks(node)
         fileExport = node.makeFileExport()
+        fileTransfers = FileTransfers(node, settings)
         latencies = RequestLatencies(node)
         startedAt = node.environment.clock.monotonicNanoseconds()
     }

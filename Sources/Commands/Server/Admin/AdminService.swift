@@ -79,7 +79,7 @@ package struct AdminService: Sendable {
             resource: arguments.summary,
             error: refusal?.message
         )
-        if permission == .select || command.description.name == "restorerows" { event.isRepetitive = true }
+        if permission == .select || ["restorerows", "restorepiece"].contains(command.description.name) { event.isRepetitive = true }
         context.node.audit.record(event)
         return refusal
     }
@@ -123,6 +123,13 @@ package struct AdminService: Sendable {
         }
         guard request.method == "POST" else {
             throw AdminFailure(.badRequest, "\(name) takes POST, not \(AdminService.quoted(request.method))")
+        }
+        // Base64 and JSON would cost more than all else that a restore does with a byte. No page can send this type unasked.
+        if request.contentType == "application/octet-stream", command.description.arguments.contains(where: { $0.name == "block" }) {
+            let json = request.body.prefix { $0 != 10 }
+            var arguments = try AdminArguments(Array(json), of: command.description)
+            arguments.rawBlock = Array(request.body.dropFirst(json.count + 1))
+            return (command, arguments)
         }
         guard request.contentType?.lowercased().hasPrefix("application/json") == true else {
             let found = request.contentType.map { AdminService.quoted($0) } ?? "none"

@@ -56,6 +56,8 @@ package struct Configuration: Sendable, Equatable {
     package var colocatesNewKeyspaces: Bool = false
     /// Nil to keep them until they are cleared.
     package var autoSnapshotLifetime: Duration? = .seconds(30 * 86_400)
+    /// Separated by commas (`BackupLocations`).
+    package var backupLocations: String?
 
     package var rpcAddress = "127.0.0.1"
     /// What drivers are told to connect to; nil for `rpcAddress`.

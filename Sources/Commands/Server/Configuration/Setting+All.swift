@@ -228,6 +228,12 @@ extension Setting {
                     absent: "none",
                     "How long automatic snapshots are kept; none keeps them until they are cleared."
                 ),
+                .locations(
+                    "backup_locations",
+                    \.backupLocations,
+                    "Where backup --direct and restore --direct may have this node write and read SSTables, such as"
+                        + " [/mnt/backups, s3://my-bucket/nightly]. For S3, it uses the AWS variables of its own process."
+                ),
             ]
         ),
         Section(

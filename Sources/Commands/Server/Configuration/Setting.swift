@@ -74,6 +74,17 @@ extension Setting {
         return setting
     }
 
+    /// A list of absolute paths and addresses in S3, or `none`.
+    static func locations(_ name: String, _ path: Path<String?>, _ sentence: String) -> Setting {
+        let allowed: String = "a list of absolute paths and s3:// addresses"
+        var setting = optional(name, path, "none", sentence, allowed: allowed, text: { $0 }) { (text) throws(Refusal) in
+            guard BackupLocations.invalidItem(in: text) == nil else { throw Refusal() }
+            return try nonEmpty(text)
+        }
+        setting.isList = true
+        return setting
+    }
+
     /// A path, in which `~` is the home folder.
     static func path(_ name: String, _ path: Path<String>, _ sentence: String) -> Setting {
         Setting(

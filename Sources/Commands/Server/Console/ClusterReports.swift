@@ -167,7 +167,7 @@ final class ClusterReports: Sendable {
     private func answer(_ question: [UInt8]) -> [UInt8]? {
         switch try? JSONDecoder().decode(Question.self, from: Data(question)) {
         case nil: return nil
-        case .snapshot(let job)?: return Self.json(snapshotJobs.outcome(of: job, context))
+        case .snapshot(let job)?: return snapshotJobs.outcome(of: job, context).flatMap { Self.json($0) }
         case .automaticSnapshots?:
             guard let all = try? context.node.snapshots.list().filter(\.isAutomatic) else { return nil }
             return Self.json(all.map { SnapshotReport(name: $0.name, keyspace: $0.keyspace, tableFolder: $0.tableFolderName) })
@@ -198,7 +198,9 @@ final class ClusterReports: Sendable {
 
     /// Starts a job on its nodes unless they have it, and returns how far those that answer are, by host id.
     static func outcomes(of job: SnapshotJobs.Job, _ node: Node) async -> [String: SnapshotJobs.Outcome] {
-        await ask(.snapshot(job: job), for: SnapshotJobs.Outcome.self, node).nodes.reduce(into: [:]) { $0[$1.hostId] = $1.report }
+        let hosts = Set(job.hosts.compactMap { Model.UUID($0) })
+        let members = await ask(.snapshot(job: job), for: SnapshotJobs.Outcome.self, among: hosts, node).nodes
+        return members.reduce(into: [:]) { $0[$1.hostId] = $1.report }
     }
 
     /// Those of the other members that answer.
@@ -216,8 +218,13 @@ final class ClusterReports: Sendable {
 
     private static func json(_ value: some Encodable) -> [UInt8]? { try? Array(JSONEncoder().encode(value)) }
 
-    private static func ask<Report>(_ question: Question, for type: Report.Type, _ node: Node) async -> Answer<Report> {
-        let reports: [MemberReport] = await completion { done in node.askMembers(json(question) ?? []) { done($0) } }
+    private static func ask<Report>(
+        _ question: Question,
+        for type: Report.Type,
+        among hosts: Set<Model.UUID>? = nil,
+        _ node: Node
+    ) async -> Answer<Report> {
+        let reports: [MemberReport] = await completion { done in node.askMembers(json(question) ?? [], among: hosts) { done($0) } }
         let members: [Answer<Report>.Member] = reports.map { report in
             var member: Answer<Report>.Member = .init(hostId: report.hostID.description)
             do {

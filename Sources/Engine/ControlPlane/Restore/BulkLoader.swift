@@ -4,7 +4,7 @@ internal import Bytes
 internal import Environment
 internal import Model
 package import Node
-internal import Storage
+package import Storage
 
 /// Makes one unit of SSTables of a client's mutations, and gives it to its replicas. Where it cannot, it writes their rows.
 ///
@@ -21,8 +21,11 @@ package struct BulkLoader: Sendable {
     /// Returns the mutation with an index. Only one is in memory at a time, so it may be asked for twice.
     package typealias Mutations = @Sendable (Int) throws -> [UInt8]
 
-    private struct Obstacle: Error {
+    /// Why entries cannot go as files.
+    package struct Obstacle: Error {
         let reason: String
+
+        package init(reason: String) { self.reason = reason }
     }
 
     private let node: Node
@@ -48,8 +51,16 @@ package struct BulkLoader: Sendable {
     ///
     /// - Returns: nil, or why some replicas may lack the entries.
     package func loadAsFiles(count: Int, size: Int, _ mutations: @escaping Mutations) async throws -> String? {
+        try await obstacle {
+            guard let unit = try await stage(count: count, size: size, mutations) else { return }
+            if let reason = await node.loader.load(unit) { throw Obstacle(reason: reason) }
+        }
+    }
+
+    /// Runs steps of a load of files. Returns nil, or why the rows have to be written instead.
+    package func obstacle(in body: () async throws -> Void) async throws -> String? {
         do {
-            try await loadFiles(count: count, size: size, mutations)
+            try await body()
             return nil
         } catch let error as MalformedBytes {
             throw RestoreError("the rows of \(translation.source.qualifiedName) are invalid: \(error)")
@@ -60,10 +71,11 @@ package struct BulkLoader: Sendable {
         }
     }
 
-    private func loadFiles(count: Int, size: Int, _ mutations: @escaping Mutations) async throws {
+    /// Writes the files, which are not live yet; nil if there are no entries. Call it within `obstacle(in:)`.
+    package func stage(count: Int, size: Int, _ mutations: @escaping Mutations) async throws -> StagedUnit? {
         if let reason = node.loader.obstacle(into: translation.target) { throw Obstacle(reason: reason) }
         let memory = try await reserve(2 * size)
-        let unit = try await node.readingFiles { (fileSystem) -> StagedUnit? in
+        return try await node.readingFiles { (fileSystem) -> StagedUnit? in
             defer { memory.resize(to: 0) }
             guard (try? fileSystem.freeSpace(node.files.root)) ?? .max >= node.options.store.diskReserve + size else {
                 throw Obstacle(reason: "the node's disk is nearly full")
@@ -75,7 +87,6 @@ package struct BulkLoader: Sendable {
             }
             return try write(sorted)
         }
-        if let unit, let reason = await node.loader.load(unit) { throw Obstacle(reason: reason) }
     }
 
     /// Waits up to ten seconds for other requests to end.

@@ -66,6 +66,9 @@ package struct FileExport: Sendable {
         )
     }
 
+    /// A file of one of this node's sessions, which stays readable while it is held; nil if the session has ended.
+    package func file(_ index: Int, in session: UInt64) -> SharedSSTable? { source().file(index, in: session) }
+
     package func end(_ session: UInt64, on host: UUID) async throws { _ = try await ask(host, .end(session: session)) }
 
     private var timeout: UInt64 { node.coordinator?.options.rangeTimeout ?? 0 }

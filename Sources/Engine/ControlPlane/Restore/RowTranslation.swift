@@ -64,6 +64,19 @@ package struct RowTranslation: Sendable {
         return back
     }
 
+    /// Whether a saved SSTable means the same in the target, with its postings and the cells of its dropped columns.
+    ///
+    /// - Parameter written: the definition with which the file was written.
+    package func keepsFile(writtenAs written: TableSchema) -> Bool {
+        let drops = [source, target].map { $0.droppedColumns.map { "\($0.name) \($0.id ?? .max) \($0.droppedTime)" } }
+        // The target must never give the file's ids to later columns and indexes.
+        let hasSameIDs = [source, written].allSatisfy {
+            target.agrees(with: $0) && target.nextColumnID >= $0.nextColumnID && target.nextIndexID >= $0.nextIndexID
+        }
+        return hasSameIDs && drops[0] == drops[1] && columnIDs.allSatisfy { $0.key == $0.value } && capped == nil
+            && (!source.isCounter || source.id == target.id) && source.options.compaction == target.options.compaction
+    }
+
     /// The saved indexes, defined as the target needs them.
     package var savedIndexes: [IndexSchema] { source.indexes.map { capped?.translate($0) ?? $0 } }
 
@@ -128,22 +141,30 @@ package struct RowTranslation: Sendable {
         try mutation.withView { (view) throws(MalformedBytes) in try MutationReader.check(view) { _ in target } }
         var row = ByteWriter()
         var cells: [Cell] = []
+        // Hashing the id of each cell would cost more than all the rest of its translation.
+        let lowIDs: [UInt32?] = (0..<min(source.nextColumnID, 1024)).map { columnIDs[$0] }
         try MutationReader.forEachEntry(of: mutation) { (_, key, value) throws(MalformedBytes) in
             guard value[0] & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0 else { return try body(key, value) }
             row.removeAll()
-            try translate(value, cells: &cells, into: &row)
+            try translate(value, lowIDs, cells: &cells, into: &row)
             if !RowMerge.isEmpty(row.view) { try body(key, row.view) }
         }
     }
 
     /// Appends a row with the target's column ids.
     ///
-    /// `cells` is scratch memory.
-    private func translate(_ value: ByteView, cells: inout [Cell], into row: inout ByteWriter) throws(MalformedBytes) {
+    /// `lowIDs` are the first of `columnIDs`, and `cells` is scratch memory.
+    private func translate(
+        _ value: ByteView,
+        _ lowIDs: [UInt32?],
+        cells: inout [Cell],
+        into row: inout ByteWriter
+    ) throws(MalformedBytes) {
         var fragment: RowFragment = try RowFragment(value)
         cells.removeAll(keepingCapacity: true)
         while var cell = try fragment.nextCell() {
-            guard let id = columnIDs[cell.column], !source.dropTimes.hides(cell) else { continue }
+            let found: UInt32? = Int(cell.column) < lowIDs.count ? lowIDs[Int(cell.column)] : columnIDs[cell.column]
+            guard let id = found, !source.dropTimes.hides(cell) else { continue }
             cell.column = id
             cells.append(cell)
         }

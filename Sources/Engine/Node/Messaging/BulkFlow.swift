@@ -16,7 +16,7 @@ package final class BulkSpace: Sendable {
     /// When the throttle has paid for all that was charged, by the monotonic clock.
     private let freeAt: Mutex<UInt64> = Mutex(0)
 
-    init(_ node: NodeContext) {
+    package init(_ node: NodeContext) {
         size = min(max((node.options.memory ?? .max) / 8, 2 << 20), 256 << 20)
         clock = node.environment.clock
     }

@@ -24,6 +24,7 @@ package struct SSTableVerification: Sendable {
 /// It reads the file front to back in large pieces and needs no server. One use, one thread.
 package final class SSTableVerifier {
     private let reader: SSTableReader
+    private let rules: EntryRules?
     // One thread owns all this.
     private var report: SSTableVerification
     private var builder: StatisticsBuilder
@@ -67,10 +68,10 @@ package final class SSTableVerifier {
         }
     }
 
-    static func verify(_ file: any ReadableFile) -> SSTableVerification {
+    static func verify(_ file: any ReadableFile, fitting rules: EntryRules? = nil) -> SSTableVerification {
         do throws(StorageError) {
             let reader = try SSTableReader.open(file, fileNumber: 0)
-            let verifier = SSTableVerifier(reader)
+            let verifier = SSTableVerifier(reader, rules)
             verifier.run()
             return verifier.report
         } catch {
@@ -80,8 +81,9 @@ package final class SSTableVerifier {
         }
     }
 
-    private init(_ reader: SSTableReader) {
+    private init(_ reader: SSTableReader, _ rules: EntryRules?) {
         self.reader = reader
+        self.rules = rules
         // Files of older versions have no ranges.
         builder =
             reader.statistics.columnRanges == nil
@@ -294,6 +296,7 @@ package final class SSTableVerifier {
         if !hasEntries || builder.isFirst(key, shared: shared) { beginPartition(key, handle) }
         let facts: EntryFacts
         do throws(MalformedBytes) {
+            try rules?.check(key: key, value: data.value)
             facts = try builder.add(key: key, value: data.value)
             if let postings, facts.kind == .row || facts.kind == .staticRow {
                 let address = RowAddress(blockOffset: handle.offset, entryOffset: data.entryOffset)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
-internal import Environment
+package import Environment
 package import Model
 
 // SSTables that go from one node to another as they are, or come back from a snapshot.
@@ -36,6 +36,9 @@ package struct SharedSSTable: Sendable {
 
     /// In bytes; 0 if it can't be opened.
     package var size: Int { reader?.count ?? 0 }
+
+    /// Unlike `bytes`, its reads fail where the disk does. Nil if it can't be opened.
+    package var file: (any ReadableFile)? { reader?.file }
 
     /// Some bytes of the file; they must be in it. In the place of those that the disk doesn't give stand zeros, which no checksum
     /// passes: so one bad place costs its blocks, and not the whole file.

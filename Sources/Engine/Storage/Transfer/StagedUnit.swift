@@ -12,15 +12,28 @@ package final class StagedUnit: Sendable {
     package let table: TableSchema
     package let sstables: [ReceivedSSTable]
     private let files: TableFiles
+    /// If there are any, they own the files.
+    private let parts: [StagedUnit]
 
     /// Takes over files that `IncomingSSTable` or `TableFiles.link` have given.
     package init(_ sstables: [ReceivedSSTable], of table: TableSchema, _ files: TableFiles) {
         self.table = table
         self.sstables = sstables
         self.files = files
+        parts = []
     }
 
-    deinit { files.environment.background.execute { [files, sstables] in files.discard(sstables) } }
+    /// Makes the files of several units live in one step.
+    package init(joining parts: [StagedUnit], of table: TableSchema, _ files: TableFiles) {
+        self.table = table
+        sstables = parts.flatMap(\.sstables)
+        self.files = files
+        self.parts = parts
+    }
+
+    deinit {
+        if parts.isEmpty { files.environment.background.execute { [files, sstables] in files.discard(sstables) } }
+    }
 
     /// Its tokens, in order.
     package var ranges: [TokenRange] { sstables.compactMap { $0.live() }.flatMap(\.ranges).reduce([], TokenRange.union) }

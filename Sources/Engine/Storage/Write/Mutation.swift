@@ -247,7 +247,7 @@ extension MutationReader {
         }
     }
 
-    private static func check(_ value: ByteView, at key: ByteView) throws(MalformedBytes) {
+    static func check(_ value: ByteView, at key: ByteView) throws(MalformedBytes) {
         guard try isInPlace(value, at: key) else {
             throw MalformedBytes(offset: 0, expected: "a value of its key's kind")
         }

@@ -168,6 +168,8 @@ final class HTTPConnectionHandler: ConnectionDelegate, WatchedConnection, @unche
 
     private func hold(room size: Int) {
         largeSize = size
+        // Growing by steps would touch twice as much fresh memory.
+        body.reserveCapacity(min(size, 16 << 20))
         watch.beginArrival(on: self)
     }
 

@@ -65,6 +65,11 @@ class MinIO:
         command += ["-H", "content-type: application/octet-stream", "--data-binary", "@-"] * (method == "PUT")
         return subprocess.run(command, input=body, env=self.environment, capture_output=True, check=check)
 
+    def equip(self, node, **variables):
+        """Gives a node that is not running this server and its credentials, and nothing of the user's own."""
+        node.prefix = ["env", "-i", *(f"{name}={value}" for name, value in (self.environment | self.variables | variables).items())]
+        return node
+
     def launch(self, node, *arguments, **variables):
         """Starts `tholos admin`. `node` is None for a command that needs none."""
         command = [BINARY, "admin", *(["--port", str(node.admin_port)] if node else []), "--json", *arguments]

@@ -22,6 +22,21 @@ def admin(node, *arguments, code=0, environment=None):
     return done.stderr if code else json.loads(done.stdout)
 
 
+def post(node, command, block=None, **arguments):
+    """The answer to one step of a backup or restore, or its error. `block` goes as bytes behind the JSON."""
+    kind, tail = ("json", b"") if block is None else ("octet-stream", b"\n" + block)
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.admin_port)) as connection:
+        connection.request("POST", f"/v1/{command}", json.dumps(arguments).encode() + tail, {"Content-Type": f"application/{kind}"})
+        return json.load(connection.getresponse())
+
+
+def flip(file, offset):
+    with file.open("r+b") as opened:
+        byte = opened.read()[offset]
+        opened.seek(offset)
+        opened.write(bytes([byte ^ 1]))
+
+
 def text_of(microseconds):
     moment = datetime.datetime.fromtimestamp(microseconds // 1_000_000, datetime.timezone.utc)
     return moment.strftime("%Y-%m-%dT%H:%M:%S") + f".{microseconds % 1_000_000:06}Z"
@@ -98,12 +113,12 @@ def intercepting(node, path, step_in=lambda: None, edit=lambda answer: answer, e
             proxy.shutdown()
 
 
-def kill_after(node, path, *arguments):
+def kill_after(node, path, *arguments, environment=None):
     """Runs `tholos admin`, and kills it when the node has answered its first request for `path`."""
 
     def kill():
         process.kill()
 
     with intercepting(node, path, kill) as port:
-        process = subprocess.Popen([BINARY, "admin", "--port", str(port), *map(str, arguments)])
+        process = subprocess.Popen([BINARY, "admin", "--port", str(port), *map(str, arguments)], env=environment)
         assert process.wait() == -9

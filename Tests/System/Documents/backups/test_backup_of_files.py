@@ -6,12 +6,13 @@ import os
 import pathlib
 import random
 import shutil
+import subprocess
 
 import pytest
 from command_line import Tools
 from nodes import BINARY, output_of
 from object_storage import MinIO, check_restore, fill
-from recovery import admin, contents, following, intercepting, kill_after, now
+from recovery import admin, contents, flip, following, intercepting, kill_after, now
 
 NIGHTLY = ["backup", "--files", "--incremental"]
 
@@ -23,13 +24,6 @@ def stored(series):
 def listed(backup):
     tables = json.loads((backup / "manifest.json").read_text())["tables"]
     return {file["name"] for table in tables.values() for file in table["sstables"]}
-
-
-def flip(file, offset):
-    with file.open("r+b") as opened:
-        byte = opened.read()[offset]
-        opened.seek(offset)
-        opened.write(bytes([byte ^ 1]))
 
 
 def test_a_series_reads_and_stores_only_new_files(node, db, tmp_path):
@@ -214,6 +208,31 @@ def test_a_killed_upload_keeps_its_whole_files(node, db, tmp_path):
             assert report["bytes"] - report["copied"] > 1 << 20
             minio.admin(None, "verifybackup", address)
         check_restore(minio, node, db, address)
+
+
+@pytest.mark.parametrize("is_torn", [False, True])
+def test_a_killed_backup_continues_its_file_in_a_folder(node, db, tmp_path, is_torn):
+    def note(body):
+        offsets.append(int(json.loads(body).get("offset", -1)))
+        return body
+
+    def kill_after_some_pieces(answer):
+        if any(file.stat().st_size >= 2 << 20 for file in tmp_path.rglob("*.unfinished")):
+            process.kill()
+        return answer
+
+    db.a.insert_one({"_id": 1, "bytes": random.Random(1).randbytes(9 << 20)})
+    node.admin("disableautocompaction", db.name)
+    with intercepting(node, "backuppiece", edit=kill_after_some_pieces) as port:
+        process = subprocess.Popen([BINARY, "admin", "--port", str(port), *NIGHTLY, tmp_path / "0", db.name])
+        assert process.wait() == -9
+    if is_torn:
+        flip(next(tmp_path.rglob("*.unfinished")), 1000)
+    offsets = []
+    with intercepting(node, "backuppiece", edit_request=note) as port:
+        admin(None, "--port", port, *NIGHTLY, tmp_path / "0", db.name)
+    assert (0 in offsets) == is_torn and list(tmp_path.rglob("*.unfinished")) == []
+    admin(None, "verifybackup", tmp_path / "0")
 
 
 def test_files_outlast_their_compaction_and_transactions_stay_whole(node, db, tmp_path):

@@ -4,10 +4,14 @@
 import json
 import time
 
+import pytest
+from nodes import BINARY, output_of
 from recovery import admin, contents, intercepting
+from shifted_clock import ShiftedClock
 
 
-def test_a_backup_that_outlasts_the_history_holds_whole_transactions(new_node, tmp_path):
+@pytest.mark.parametrize(("step", "options"), [("backuprows", []), ("backupfiles", ["--files"])])
+def test_a_backup_that_outlasts_the_history_holds_whole_transactions(new_node, tmp_path, step, options):
     node = new_node(document_history_retention="4s").start()
     with node.connect() as client:
         bank = client.bank
@@ -30,8 +34,8 @@ def test_a_backup_that_outlasts_the_history_holds_whole_transactions(new_node, t
                 bank.accounts.update_many({"_id": {"$in": chosen}}, {"$set": {"paid": True}}, session=session)
             time.sleep(0.4)
 
-        with intercepting(node, "backuprows", write_slowly) as port:
-            assert admin(None, "--port", port, "backup", tmp_path / "b")["warnings"] == []
+        with intercepting(node, step, write_slowly) as port:
+            assert admin(None, "--port", port, "backup", *options, tmp_path / "b")["warnings"] == []
         assert is_start_trimmed()
         admin(node, "restore", tmp_path / "b", "bank.accounts", "--as", "copy.accounts")
         assert contents(client.copy)["accounts"] == list(bank.accounts.find().sort("_id"))
@@ -57,6 +61,20 @@ def test_a_backup_goes_on_if_the_history_is_unavailable_between_two_pages(node, 
         admin(None, "--port", port, "backup", tmp_path / "b", db.name)
     admin(node, "restore", tmp_path / "b", f"{db.name}.a", "--as", f"{db.name}.copy")
     assert sorted(db.copy.distinct("_id")) == [1, 2]
+
+
+def test_a_long_backup_names_the_faster_kind(node, db, tmp_path):
+    def note(name, *options, seconds):
+        clock.shift(0)
+        with intercepting(node, "backupdone", lambda: clock.shift(seconds)) as port:
+            output = output_of(*clock.prefix, BINARY, "admin", "--port", port, "backup", *options, tmp_path / name, db.name)
+        return output.partition("Note: ")[2]
+
+    clock = ShiftedClock(tmp_path)
+    db.a.insert_one({})
+    assert note("short", seconds=0) == ""
+    assert "--files --incremental" in note("rows", seconds=600)
+    assert "--direct" in note("files", "--files", seconds=600)
 
 
 def test_parallel_ranges_give_the_entries_of_one_scan(any_node, tmp_path):

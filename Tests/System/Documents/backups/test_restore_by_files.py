@@ -4,6 +4,7 @@
 import base64
 import json
 import os
+import pathlib
 import pty
 import random
 import re
@@ -13,8 +14,10 @@ import time
 import pytest
 from command_line import Tools
 from nodes import BINARY, Node, wait_for
+from object_storage import fill
 from pymongo.errors import OperationFailure
 from recovery import admin, intercepting, kill_after
+from sized_cluster import file_calls
 
 
 @pytest.fixture(scope="module")
@@ -70,6 +73,30 @@ def test_rows_are_sent_again_since_a_crash_may_have_lost_them(node, db, table_to
     kill_after(node, "restorerows", "restore", tmp_path / "b", "--replace")
     report = admin(node, "restore", tmp_path / "b", "--replace")
     assert "skipped" not in report and report["obstacles"] == {f"{db.name}.t": "the table has materialized views"}
+
+
+def test_a_restore_writes_each_byte_once_where_a_client_makes_a_node_write_it_twice(new_node, tmp_path):
+    def written_by(action):
+        before = file_calls(node, "wchar")
+        action()
+        node.admin("flush")
+        return file_calls(node, "wchar") - before
+
+    node = new_node(num_shards=1).start()
+    with node.connect() as client:
+        assert written_by(lambda: fill(client.shop.a, 4)) > 8 << 20
+    admin(node, "backup", tmp_path / "b")
+    assert written_by(lambda: admin(node, "restore", tmp_path / "b", "shop.a", "--as", "shop.b")) < 5 << 20
+
+
+@pytest.mark.parametrize("name", ["backup-1", "backup-2", "backup-3", "backup-4"])
+def test_the_backups_of_earlier_releases_are_loaded_as_files(new_node, name):
+    node = new_node(num_shards=1).start()
+    backup = max(file.parent for file in pathlib.Path(__file__).with_name(name).rglob("manifest.json"))
+    report = admin(node, "restore", backup)
+    assert set(report.get("obstacles", {}).values()) <= {"the table has materialized views"}
+    # Nothing was flushed, so rows would be only in the commit log.
+    assert [file for file in node.data.glob("data/*/*/*.sst") if not file.parts[-3].startswith("system")]
 
 
 def test_loaded_files_count_as_a_write(small, tmp_path):
@@ -192,14 +219,7 @@ def test_a_malformed_unit_changes_nothing(node, db, tmp_path):
         b"\xff\xff\xff\xff\x7f\x0c" + frame: "a count of at most",
         b"\x00\x00" * 5000: "at most 4096 blocks",
     }.items():
-
-        def damage(body, tail=tail):
-            arguments = json.loads(body)
-            return json.dumps(
-                arguments | {"block": base64.b64encode(base64.b64decode(arguments["block"]) + tail).decode()}
-            ).encode()
-
-        with intercepting(node, "restorerows", edit_request=damage) as port:
+        with intercepting(node, "restorerows", edit_request=lambda body, tail=tail: body + tail) as port:
             assert message in admin(None, "--port", port, "restore", tmp_path / "b", code=1 if "invalid" in message else 2)
         assert db.a.count_documents({}) == 0
     admin(node, "restore", tmp_path / "b")

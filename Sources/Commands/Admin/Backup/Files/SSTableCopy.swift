@@ -1,41 +1,103 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import BackupData
+import Environment
 import Model
 
-/// Copies the SSTables of one table that a pool lacks, replica by replica, until all tokens are saved.
+/// Copies the SSTables of one table that a pool lacks, until all tokens are saved.
 ///
+/// The command fetches them replica by replica. With `--direct`, all chosen replicas upload theirs at once.
 /// A token's files all come from one list, since a tombstone may be in one file and the row that it hides in another.
-final class SSTableCopy {
-    /// Gets the share of the table that is saved.
-    typealias Progress = (_ share: Double) async throws -> Void
+final class SSTableCopy: Sendable {
+    struct Copied: Sendable {
+        var files: [SavedSSTable] = []
+        var rows: Int = 0
+        var lacksReplicas: Bool = false
+    }
 
     private static let attemptsMax: Int = 4
     private static let requestsMax: Int = 4
 
-    private(set) var files: [SavedSSTable] = []
-    private(set) var rows: Int = 0
-    private(set) var lacksReplicas: Bool = false
-
     private let table: TableSchema
     private let acceptsMajority: Bool
     private let pool: SSTablePool
+    private let direct: DirectAccess?
     private let client: AdminClient
-    private var missing: [TokenRange] = [.all]
+    private let copied: Collected<Copied> = Collected(Copied())
+    /// The share of the table that each list has saved so far, by session.
+    private let shares: Collected<[String: Double]> = Collected([:])
 
-    init(_ table: TableSchema, acceptsMajority: Bool, to pool: SSTablePool, _ client: AdminClient) {
+    init(_ table: TableSchema, acceptsMajority: Bool, to pool: SSTablePool, direct: DirectAccess?, _ client: AdminClient) {
         self.table = table
         self.acceptsMajority = acceptsMajority
         self.pool = pool
+        self.direct = direct
         self.client = client
     }
 
-    func run(_ progress: Progress) async throws {
+    /// A repair or an upload can take hours, in which the caller has to save the history.
+    ///
+    /// - Parameter tick: is called several times a second, with the share of the table that is saved.
+    func run(tick: (_ share: Double) async throws -> Void) async throws -> Copied {
+        try await tick(0)
+        let (ticks, clock) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        let work = Task<Void, any Error> { [self] in
+            defer { clock.finish() }
+            try await copyAll()
+        }
+        let timer = Task {
+            // tidy: sleep: a command-line tool is outside of the simulator
+            while (try? await Task.sleep(for: .milliseconds(200))) != nil { clock.yield() }
+        }
+        defer { timer.cancel() }
+        do {
+            for await _ in ticks { try await tick(shares.value.values.reduce(0, +)) }
+        } catch {
+            // The next table must have the pool's scratch file to itself.
+            work.cancel()
+            _ = await work.result
+            throw error
+        }
+        try await work.value
+        var all = copied.value
+        all.files.sort { $0.name < $1.name }
+        return all
+    }
+
+    private var arguments: AdminClient.Arguments { ["table": .base64(.encoded(table.encode)), "majority": .flag(acceptsMajority)] }
+
+    private func copyAll() async throws {
+        guard direct != nil else { return try await copy([.all], widthMax: 1) }
+        let plan: BackupShares = try await client.call("backupshares", arguments)
+        let widthMax = max(DirectNodes.transfersMax / max(plan.shares.count, 1), 1)
+        try await Self.forEach(plan.shares, width: DirectNodes.transfersMax) { [self] share in
+            try await copy(share.map { TokenRange(values: $0) }, widthMax: widthMax)
+        }
+    }
+
+    /// Runs `body` for `width` items at a time, until one fails.
+    private static func forEach<Item: Sendable>(
+        _ items: [Item],
+        width: Int,
+        _ body: @escaping @Sendable (Item) async throws -> Void
+    ) async throws {
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for (index, item) in items.enumerated() {
+                if index >= width { _ = try await group.next() }
+                try Task.checkCancellation()
+                group.addTask { try await body(item) }
+            }
+            while try await group.next() != nil {}
+        }
+    }
+
+    private func copy(_ tokens: [TokenRange], widthMax: Int) async throws {
+        var missing = tokens
         var attempt = 1
         while !missing.isEmpty {
-            try await progress(1 - Self.share(of: missing))
             do {
-                try await copyNextReplica(progress)
+                missing = TokenRange.subtract(missing, try await copyNextReplica(of: missing, widthMax: widthMax))
                 attempt = 1
             } catch AdminError.refused(let failure) where failure.kind == .unavailable && attempt < Self.attemptsMax {
                 // tidy: sleep: the cluster needs a moment to notice that a node is down
@@ -45,78 +107,77 @@ final class SSTableCopy {
         }
     }
 
-    private static func share(of ranges: [TokenRange]) -> Double {
-        ranges.map { Double($0.last.biased - $0.first.biased) }.reduce(0, +) / 0x1p64
-    }
-
-    private func copyNextReplica(_ progress: Progress) async throws {
-        let before = 1 - Self.share(of: missing)
-        let list = try await requestList { try await progress(before) }
+    /// Returns the tokens that it has saved.
+    private func copyNextReplica(of missing: [TokenRange], widthMax: Int) async throws -> [TokenRange] {
+        let wanted: AdminClient.Arguments = ["ranges": .texts(missing.map { "\($0.first)..\($0.last)" })]
+        let list: BackupFiles = try await client.cancellableCall("backupfiles", arguments.merging(wanted) { $1 })
         let ranges = list.ranges.map { TokenRange(values: $0) }
-        let session: AdminClient.Arguments = ["host": .text(list.host), "session": .text(list.session)]
         let reminder = Task { [client] in
             // tidy: sleep: an upload may take longer than the minute for which the replica keeps an idle session
             while (try? await Task.sleep(for: .seconds(15))) != nil {
-                _ = try? await client.call(AdminRequest(command: "backuppiece", arguments: session))
+                _ = try? await client.call(AdminRequest(command: "backuppiece", arguments: list.arguments))
             }
         }
         defer { reminder.cancel() }
-        let found = try list.files.map { try pool.find($0) }
-        let total = zip(list.files, found).filter { $0.1 == nil }.map { $0.0.size }.reduce(1, +)
-        let shareOfByte = Self.share(of: ranges) / Double(total)
-        var saved = found.compactMap { $0 }
-        var copiedSize = 0
-        for index in found.indices where found[index] == nil {
-            let file = try await copy(index, of: list, session) { count in
-                copiedSize += count
-                try await progress(before + shareOfByte * Double(copiedSize))
-            }
-            saved.append(file)
+        let files: [SavedSSTable]
+        do { files = try await copyFiles(of: list, share: ranges.fraction, widthMax: widthMax) } catch {
+            shares.change { $0[list.session] = nil }
+            throw error
         }
-        _ = try? await client.call(AdminRequest(command: "backuppiece", arguments: session.merging(["end": .flag(true)]) { $1 }))
-        files += saved
-        rows += list.files.map(\.rows).reduce(0, +)
-        lacksReplicas = lacksReplicas || list.lacksReplicas
-        missing = TokenRange.subtract(missing, ranges)
+        let end = list.arguments.merging(["end": .flag(true)]) { $1 }
+        _ = try? await client.call(AdminRequest(command: "backuppiece", arguments: end))
+        shares.change { $0[list.session] = ranges.fraction }
+        copied.change { copied in
+            copied.files += files
+            copied.rows += list.files.map(\.rows).reduce(0, +)
+            copied.lacksReplicas = copied.lacksReplicas || list.lacksReplicas
+        }
+        return ranges
     }
 
-    /// The repair before the answer can take hours, in which the caller has to save the history.
-    private func requestList(eachSecond: () async throws -> Void) async throws -> BackupFiles {
-        let arguments: AdminClient.Arguments = [
-            "table": .base64(.encoded(table.encode)), "ranges": .texts(missing.map { "\($0.first)..\($0.last)" }),
-            "majority": .flag(acceptsMajority),
+    private func copyFiles(of list: BackupFiles, share: Double, widthMax: Int) async throws -> [SavedSSTable] {
+        let found: [SavedSSTable?] = try list.files.map { try pool.find($0) }
+        let lacking = found.indices.filter { found[$0] == nil }
+        let shareOfByte = share / Double(lacking.reduce(1) { $0 + list.files[$1].size })
+        let advance = { @Sendable [shares] (count: Int) in
+            shares.change { $0[list.session, default: 0] += shareOfByte * Double(count) }
+        }
+        let saved = Collected<[SavedSSTable]>(found.compactMap { $0 })
+        let width = min(direct?.nodes.first { $0.host == list.host }?.concurrency ?? 1, widthMax)
+        try await Self.forEach(lacking, width: max(width, 1)) { [self] index in
+            let file: SavedSSTable
+            if let direct {
+                file = try await upload(index, of: list, direct)
+                advance(file.bytes)
+            } else {
+                file = try await fetch(index, of: list, afterPiece: advance)
+            }
+            saved.change { $0.append(file) }
+        }
+        return saved.value
+    }
+
+    private func upload(_ index: Int, of list: BackupFiles, _ direct: DirectAccess) async throws -> SavedSSTable {
+        let own: AdminClient.Arguments = [
+            "location": .text(direct.location), "marker": .text(direct.file ?? ""), "file": .text(String(index)),
+            "identity": .text(list.files[index].identity),
         ]
-        let (seconds, clock) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-        let request = Task<BackupFiles, any Error> { [client] in
-            defer { clock.finish() }
-            return try await client.call("backupfiles", arguments)
-        }
-        let timer = Task {
-            // tidy: sleep: a command-line tool is outside of the simulator
-            while (try? await Task.sleep(for: .seconds(1))) != nil { clock.yield() }
-        }
-        defer { timer.cancel() }
-        for await _ in seconds { try await eachSecond() }
-        return try await request.value
+        let uploaded: UploadedSSTable = try await client.cancellableCall("backupupload", list.arguments.merging(own) { $1 })
+        return try pool.accept(list.files[index], as: uploaded.name, from: list.address)
     }
 
-    private func copy(
-        _ index: Int,
-        of list: BackupFiles,
-        _ session: AdminClient.Arguments,
-        afterPiece: (_ size: Int) async throws -> Void
-    ) async throws -> SavedSSTable {
+    private func fetch(_ index: Int, of list: BackupFiles, afterPiece: (_ size: Int) -> Void) async throws -> SavedSSTable {
         let file = list.files[index]
-        var offsets = stride(from: 0, to: file.size, by: SavedSSTable.pieceSize).makeIterator()
-        var requests: [Task<[UInt8], any Error>] = []
-        let saved = try await pool.add(file) {
-            while requests.count < Self.requestsMax, let offset = offsets.next() {
-                let numbers = ["file": index, "offset": offset, "count": min(SavedSSTable.pieceSize, file.size - offset)]
-                requests.append(requestPiece(session.merging(numbers.mapValues { AdminRequest.Value.text(String($0)) }) { $1 }))
+        var requests: [Int: Task<[UInt8], any Error>] = [:]
+        let saved = try await pool.add(file) { offset in
+            try Task.checkCancellation()
+            for next in stride(from: offset, to: file.size, by: SavedSSTable.pieceSize).prefix(Self.requestsMax) {
+                let numbers = ["file": index, "offset": next, "count": min(SavedSSTable.pieceSize, file.size - next)]
+                let texts = numbers.mapValues { AdminRequest.Value.text(String($0)) }
+                if requests[next] == nil { requests[next] = requestPiece(list.arguments.merging(texts) { $1 }) }
             }
-            guard !requests.isEmpty else { return nil }
-            let piece = try await requests.removeFirst().value
-            try await afterPiece(piece.count)
+            let piece = try await requests.removeValue(forKey: offset)?.value ?? []
+            afterPiece(piece.count)
             return piece
         }
         if let saved { return saved }
@@ -127,4 +188,9 @@ final class SSTableCopy {
     private func requestPiece(_ arguments: AdminClient.Arguments) -> Task<[UInt8], any Error> {
         Task { [client] in try await client.call(AdminRequest(command: "backuppiece", arguments: arguments)) }
     }
+}
+
+extension BackupFiles {
+    /// What names its session in a request.
+    fileprivate var arguments: AdminClient.Arguments { ["host": .text(host), "session": .text(session)] }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import BackupData
 internal import Bytes
 import Environment
 import Model
@@ -11,19 +12,27 @@ internal import Storage
 /// 1. A file gets its name only when it is whole and verified, so any later run may list it.
 /// 2. One run at a time holds the pool, from before it lists the files until after it has deleted some.
 ///    So none is deleted under a running backup.
-final class SSTablePool {
+final class SSTablePool: @unchecked Sendable {  // The tasks of a copy only look at `store`, or add one file at a time.
+    private struct Contents {
+        /// The names of its files, by identity.
+        var names: [String: String] = [:]
+        /// The bytes that this run has added, and those of them that each node has uploaded, by address.
+        var addedSize: Int = 0
+        var uploadedSizes: [String: Int] = [:]
+    }
+
     /// The folder beside the backups that has the pools of their series.
     static let folderName: String = "sstables"
 
     /// Nil in the backup's own folder.
     let name: String?
-    /// The bytes that this run has added.
-    private(set) var addedSize: Int = 0
     private let store: any BackupStore
     /// The path of a symbolic link to it. Backups in other folders may use it too.
     private let link: String?
-    /// The names of its files, by identity.
-    private var stored: [String: String] = [:]
+    private let contents: Collected<Contents> = Collected(Contents())
+
+    var addedSize: Int { contents.value.addedSize }
+    var uploadedSizes: [String: Int] { contents.value.uploadedSizes }
 
     init(of backup: any BackupStore, named name: String?) throws {
         guard name == nil || !["", Self.folderName].contains(backup.name) else {
@@ -55,43 +64,91 @@ final class SSTablePool {
     func begin() throws {
         if name != nil { _ = try store.begin() }
         for name in try store.list() ?? [] {
-            if let identity = SavedSSTable.identity(in: name) { stored[identity] = name }
+            if let identity = SavedSSTable.identity(in: name) { contents.change { $0.names[identity] = name } }
         }
     }
+
+    /// Lets the nodes upload. They write only where they see this run's marker, which also shows that they share the store.
+    func openToNodes(_ client: AdminClient) async throws -> DirectAccess {
+        let marker = TemporaryName.make(SystemRandom().next())
+        try store.create(marker).finish()
+        return try await DirectAccess(to: store, showing: marker, client)
+    }
+
+    /// Removes the markers of this run and of interrupted ones, and the unfinished copies that those have left.
+    static func endUploads(to store: any BackupStore) throws {
+        // A node may remove its own at the same moment.
+        for name in try store.list() ?? [] where TemporaryName.matches(name) { _ = try? store.removeIfPermitted(name) }
+    }
+
+    func endUploads() throws { try Self.endUploads(to: store) }
 
     /// Nil if the file has to be copied.
     func find(_ file: BackupFiles.File) throws -> SavedSSTable? {
-        guard let name = stored[file.identity], try store.open(name)?.size == file.size else { return nil }
-        return SavedSSTable(name: name, bytes: file.size, ranges: file.ranges)
+        guard let name = contents.value.names[file.identity], try store.open(name)?.size == file.size else { return nil }
+        return SavedSSTable(name: name, file)
+    }
+
+    /// Takes a file that a node has uploaded, if the command sees it too.
+    func accept(_ file: BackupFiles.File, as name: String, from address: String) throws -> SavedSSTable {
+        guard SavedSSTable.identity(in: name) == file.identity, try store.open(name)?.size == file.size else {
+            let text = "the node \(address) has written \(store.path(of: name)), but this command does not see all of it"
+            throw AdminFailure(.failed, "\(text); both must use the same storage, and not copies of it")
+        }
+        contents.change { $0.uploadedSizes[address, default: 0] += file.size }
+        return note(file, as: name)
+    }
+
+    private func note(_ file: BackupFiles.File, as name: String) -> SavedSSTable {
+        contents.change { contents in
+            contents.names[file.identity] = name
+            contents.addedSize += file.size
+        }
+        return SavedSSTable(name: name, file)
     }
 
     /// Stores a file whose pieces have `SavedSSTable.pieceSize`. Returns nil if it is damaged.
-    func add(_ file: BackupFiles.File, nextPiece: () async throws -> [UInt8]?) async throws -> SavedSSTable? {
+    ///
+    /// In a folder, it goes on after the pieces that an interrupted run has written. `piece` gets the offset of each other one.
+    func add(_ file: BackupFiles.File, piece: (_ offset: Int) async throws -> [UInt8]) async throws -> SavedSSTable? {
         let fileSystem = POSIXFileSystem()
-        let path = store.scratchPath()
+        let lasting = store.lastingScratchPath(TemporaryName.make(Array(file.identity.utf8).withView { Checksum.xxh3($0) }))
+        let path = lasting ?? store.scratchPath()
+        let earlier = try? fileSystem.open(path)
+        let keptSize = min(earlier?.size ?? 0, file.size) / SavedSSTable.pieceSize * SavedSSTable.pieceSize
         let output = try fileSystem.create(path)
         defer {
             output.close()
-            try? fileSystem.remove(path)
+            if lasting == nil { try? fileSystem.remove(path) }
         }
         _ = try fileSystem.makePrivate(path)
         var checksum: UInt64 = 0
-        while let piece = try await nextPiece() {
-            try piece.withView { try output.append($0) }
-            checksum = SavedSSTable.checksum(of: piece, after: checksum)
+        for offset in stride(from: 0, to: file.size, by: SavedSSTable.pieceSize) {
+            let bytes: [UInt8]
+            if let earlier, offset < keptSize {
+                bytes = try earlier.bytes(at: offset, count: SavedSSTable.pieceSize)
+            } else {
+                bytes = try await piece(offset)
+            }
+            try bytes.withView { try output.append($0) }
+            checksum = SavedSSTable.checksum(of: bytes, after: checksum)
         }
         try output.sync()
-        do { try SnapshotReader.verify(fileSystem.open(path)) } catch StorageError.corruption { return nil }
+        do { try SnapshotReader.verify(fileSystem.open(path)) } catch StorageError.corruption {
+            try fileSystem.remove(path)
+            // The earlier pieces were not synced, so a power cut may have damaged them.
+            guard keptSize > 0 else { return nil }
+            return try await add(file, piece: piece)
+        }
         let name = SavedSSTable.name(identity: file.identity, checksum: checksum)
         try store.adopt(path, as: name)
-        stored[file.identity] = name
-        addedSize += file.size
-        return SavedSSTable(name: name, bytes: file.size, ranges: file.ranges)
+        return note(file, as: name)
     }
 
     /// Call it before and after the backup is marked as complete. In S3, another run may have deleted some.
     func requireFiles(of manifest: BackupManifest) throws {
-        if let name = manifest.sstableNames.subtracting(try store.list() ?? []).min() {
+        // A network file system may list a folder as it was before another machine wrote to it.
+        for name in manifest.sstableNames.subtracting(try store.list() ?? []).sorted() where try store.open(name) == nil {
             throw AdminFailure(.failed, "\(store.path(of: name)) was deleted during the backup")
         }
         try store.confirmOwnership()

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import BackupData
 internal import Bytes
 import Foundation
 import Model
@@ -94,7 +95,7 @@ struct HistoryLog {
     /// Those whose rounds are also in a longer segment.
     let superseded: [Segment]
     /// Set if a segment is missing before others.
-    let hole: BackupError?
+    let hole: DamagedBackup?
 
     /// Nil if the backup cannot have a history.
     init?(_ folder: BackupFolder, _ manifest: BackupManifest) throws {
@@ -110,7 +111,7 @@ struct HistoryLog {
         segments = chain
         superseded = all.filter { $0.end <= end && (!starts.contains($0.start) || longest[$0.start] != $0) }
         hole = all.filter { $0.end > end }.map(\.start).min().map { [store] next in
-            .damaged(store.path, "it lacks the segment \(Segment(start: end, end: next).name)")
+            DamagedBackup(store.path, "it lacks the segment \(Segment(start: end, end: next).name)")
         }
     }
 
@@ -167,23 +168,23 @@ struct HistoryLog {
             while reached < wanted.end || segment == wanted, let bytes = try reader.next() {
                 let isWanted = reached >= wanted.start
                 let block: Block
-                do { block = try Block(bytes) } catch { throw BackupError.damaged(path, "\(error)") }
+                do { block = try Block(bytes) } catch { throw DamagedBackup(path, "\(error)") }
                 if case .seal(let seal) = block {
                     guard seal.backup == backupID, seal.start == reached else {
-                        throw BackupError.damaged(path, "it belongs to another backup")
+                        throw DamagedBackup(path, "it belongs to another backup")
                     }
                     reached = seal.end
                 }
                 if isWanted { try body(block) }
                 if isWanted, case .seal(let seal) = block, isLast(seal) { return }
             }
-            guard reached == wanted.end else { throw BackupError.damaged(path, "it is cut short") }
+            guard reached == wanted.end else { throw DamagedBackup(path, "it is cut short") }
         }
     }
 
     /// Opens a segment, or the longer one that the follower has joined it into since it was listed.
     private func open(_ segment: Segment) throws -> (Segment, BlockFile.Reader) {
-        do { return (segment, try BlockFile.Reader(segment.name, nil, in: store)) } catch let error as BackupError {
+        do { return (segment, try BlockFile.Reader(segment.name, nil, in: store)) } catch let error as DamagedBackup {
             let joined = try Self.list(store).first { $0.start <= segment.start && segment.end <= $0.end }
             guard let joined else { throw error }
             return (joined, try BlockFile.Reader(joined.name, nil, in: store))

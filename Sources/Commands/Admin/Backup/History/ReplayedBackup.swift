@@ -86,6 +86,11 @@ final class ReplayedBackup: RestoreSource {
         return overlay.applied(to: base, of: table).blocks(of: table)
     }
 
+    func savedRows(of table: TableSchema) -> SavedRows? {
+        guard tables[table.id]?.start == nil, let saved = backup.schema.table(id: table.id) else { return nil }
+        return SavedRows(saved.fileName, in: backup, under: overlay, of: table)
+    }
+
     func size(of table: TableSchema) -> Int { backup.size(of: table) }
 
     /// Follows the catalog up to the time, and returns the last schema from before it.

@@ -8,10 +8,8 @@ internal import Bytes
 ///     step = keep (varint) skip (varint) key value      copy entries of the base, pass some, then add one unless its key is empty
 ///
 /// Entries are compared by their bytes, so neither timestamps nor tombstones are relied on. The steps are right for entries in any
-/// order, and few when both sides are sorted.
+/// order, and few when both sides are sorted. `DeltaMerge` applies them.
 enum Delta {
-    private typealias Step = (keep: Int, skip: Int, added: Entry)
-
     final class Encoder {
         private let base: EntryReader
         private var step: (keep: Int, skip: Int) = (0, 0)
@@ -47,33 +45,6 @@ enum Delta {
             steps.appendVarint(step.skip)
             (entry ?? Entry(key: [], value: [])).encode(to: &steps)
             step = (0, 0)
-        }
-    }
-
-    /// The entries that the blocks of steps make of those of a base. `path` names their file in an error.
-    static func applying(_ blocks: @escaping Blocks, to base: EntryReader, path: String) -> EntryReader {
-        var steps: ArraySlice<Step> = []
-        func take() async throws -> Entry {
-            guard let entry = try await base.next() else { throw BackupError.damaged(path, "it does not fit its base") }
-            return entry
-        }
-        return EntryReader {
-            while true {
-                while steps.isEmpty, let block = try await blocks() {
-                    steps = try block.decodeAll { (reader) throws(MalformedBytes) in
-                        Step(keep: try reader.readCount(), skip: try reader.readCount(), added: try Entry(from: &reader))
-                    }[...]
-                }
-                guard let step = steps.first else { break }
-                if step.keep > 0 {
-                    steps[steps.startIndex].keep -= 1
-                    return try await take()
-                }
-                for _ in 0..<steps.removeFirst().skip { _ = try await take() }
-                if !step.added.key.isEmpty { return step.added }
-            }
-            while try await base.next() != nil {}
-            return nil
         }
     }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import BackupData
 internal import Bytes
 import Glibc
 import Model
@@ -33,15 +34,7 @@ struct Entry: Equatable {
 
     /// Whether it is a row that exists at a time, in seconds since 1970.
     func isLive(at now: Int64) throws(MalformedBytes) -> Bool {
-        guard isRow, !value.isEmpty else { return false }
-        return try value.withView { (view) throws(MalformedBytes) in
-            var row = try RowFragment(view)
-            if row.liveness?.isLive(at: now) == true { return true }
-            while let cell = try row.nextCell() {
-                if cell.isLive(at: now) { return true }
-            }
-            return false
-        }
+        try value.withView { (view) throws(MalformedBytes) in try view.isLiveRow(at: now) }
     }
 
     /// Whether `part` continues this document. A write of a document begins with its liveness or its deletion.

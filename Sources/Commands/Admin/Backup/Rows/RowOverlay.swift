@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import BackupData
 internal import Bytes
 import Environment
 import Foundation
@@ -76,6 +77,12 @@ final class RowOverlay {
     }
 
     func hasRows(of table: TableSchema) -> Bool { tables[table.id] != nil }
+
+    /// The keys of a table's rows, also of those that stand for no row.
+    func keys(of table: TableSchema) -> SortedKeys {
+        var changes = Reader(overlay: self, table: table)
+        return SortedKeys { try changes.pop()?.key }
+    }
 
     /// The entries of `base` under the rows of a table. Rows may be added whenever `base` is called.
     ///

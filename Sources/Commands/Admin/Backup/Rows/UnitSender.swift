@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import BackupData
 internal import Bytes
 import Model
 
@@ -36,14 +37,23 @@ final class UnitSender {
 
     /// `source` is the saved table under its new name.
     func add(_ mutation: [UInt8], of source: TableSchema) async throws {
+        guard start.unitSize == nil else { return try await add(RestoreUnit.compress(mutation), of: source) }
         if source.id != table?.id { try await begin(source) }
-        guard let unitSize = start.unitSize else { return try await send(mutation, alone: true) }
-        if mutation.count >= Self.skippedSizeMin, !loaded.isEmpty, loaded.contains(RestoreUnit.digest(of: mutation)) {
-            skippedSize += mutation.count
+        let inline = arguments.merging(["block": .base64(mutation)]) { $1 }
+        try await send(AdminRequest(command: "restorerows", arguments: inline), alone: true)
+    }
+
+    func add(_ block: RestoreUnit.Block, of source: TableSchema) async throws {
+        guard let unitSize = start.unitSize else {
+            guard let mutation = block.mutation() else { throw DamagedBackup(source.title, "a block cannot be decompressed") }
+            return try await add(mutation, of: source)
+        }
+        if source.id != table?.id { try await begin(source) }
+        if block.size >= Self.skippedSizeMin, !loaded.isEmpty, loaded.contains(block.digest) {
+            skippedSize += block.size
             // A file across the skipped tokens would overlap theirs.
             return try await endUnit()
         }
-        let block = RestoreUnit.compress(mutation)
         if unit.storedSize + block.stored.count > RestoreUnit.storedSizeMax { try await endUnit() }
         unit.append(block)
         if unit.size >= unitSize || unit.blocks.count == RestoreUnit.blocksMax { try await endUnit() }
@@ -59,29 +69,43 @@ final class UnitSender {
         try await endUnit()
         table = source
         arguments["table"] = .base64(.encoded(source.encode))
-        let digests = try AdminClient.bytes(start.loaded?[source.title] ?? "")
-        loaded = Set(try digests.decodeAll { (reader) throws(MalformedBytes) in try reader.readUUID() })
+        loaded = try start.loadedDigests(of: source)
     }
 
     private func endUnit() async throws {
         guard !unit.blocks.isEmpty, let table, let unitSize = start.unitSize else { return }
         // A unit with a large row takes the memory of several.
         let isLarge = unit.size > unitSize + 4 * Entry.batchSize
-        try await send(exchange(&unit, with: RestoreUnit()).encoded, alone: isLarge || start.obstacles?[table.title] != nil)
+        let request = AdminRequest(
+            command: "restorerows",
+            arguments: arguments,
+            block: exchange(&unit, with: RestoreUnit()).encoded
+        )
+        try await send(request, alone: isLarge || start.obstacles?[table.title] != nil)
     }
 
-    private func send(_ block: [UInt8], alone: Bool) async throws {
+    private func send(_ request: AdminRequest, alone: Bool) async throws {
         while requests.count >= (alone || writesRows ? 1 : RestoreUnit.concurrency) { try await awaitOldest() }
-        let request = Task<RestoreStep, any Error> { [client, arguments] in
-            try await client.call("restorerows", arguments.merging(["block": .base64(block)]) { $1 })
-        }
-        requests.append(request)
+        requests.append(client.start(request))
     }
 
     private func awaitOldest() async throws {
         let step = try await requests.removeFirst().value
+        note(step)
+        writesRows = step.obstacles != nil
+    }
+
+    /// Keeps the warnings and obstacles of an answer.
+    func note(_ step: RestoreStep) {
         warnings += step.warnings.filter { !warnings.contains($0) }
         obstacles.merge(step.obstacles ?? [:]) { $1 }
-        writesRows = step.obstacles != nil
+    }
+}
+
+extension RestoreStep {
+    /// The digests of the blocks and units of a table that an interrupted run has loaded.
+    func loadedDigests(of table: TableSchema) throws -> Set<UUID> {
+        let digests = try AdminClient.bytes(loaded?[table.title] ?? "")
+        return Set(try digests.decodeAll { (reader) throws(MalformedBytes) in try reader.readUUID() })
     }
 }

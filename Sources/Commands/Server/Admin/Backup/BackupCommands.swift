@@ -12,11 +12,11 @@ import Storage
 
 /// The node's side of `tholos admin backup` and `restore`.
 ///
-/// The tool holds the files and no request depends on an earlier one to the same node, so one admin port serves for a whole cluster.
+/// One admin port serves for a whole cluster.
 enum BackupCommands {
     typealias Argument = AdminCommandDescription.Argument
 
-    private static let table: Argument = Argument("table", .text, "The table's encoded schema, in base64.")
+    static let table: Argument = Argument("table", .text, "The table's encoded schema, in base64.")
     static let keyspaces: Argument = Argument("keyspaces", .texts, "The keyspaces. Default: all.")
     private static let block: Argument = Argument("block", .text, "A mutation, in base64.")
     private static let unit: Argument = Argument(
@@ -29,10 +29,12 @@ enum BackupCommands {
     private static let sizes: Argument = Argument("sizes", .flag, "Include the bytes that this node has of each table.")
     private static let dryRun: Argument = Argument("dry_run", .flag, "Only check.")
     private static let schema: Argument = Argument("schema", .text, "The encoded schema edits, in base64.")
-    private static let id: Argument = Argument("id", .text, "The backup's id.")
-    private static let replace: Argument = Argument("replace", .flag, "Fill staging tables, which then replace the existing ones.")
+    static let id: Argument = Argument("id", .text, "The backup's id.")
+    static let session: Argument = Argument("session", .text, "The answer's session of restorefiles.")
+    static let replace: Argument = Argument("replace", .flag, "Fill staging tables, which then replace the existing ones.")
 
-    static let all: [NodeCommand] = own + HistoryCommands.all + FileBackupCommands.all
+    static let all: [NodeCommand] =
+        own + HistoryCommands.all + FileBackupCommands.all + FileRestoreCommands.all + DirectCommands.all
     private static let own: [NodeCommand] = [
         .backupStep("backupschema", "Return the schema for a backup.", [keyspaces, hidden, sizes]) { try await schema($0, $1) },
         NodeCommand(
@@ -68,9 +70,11 @@ enum BackupCommands {
         ) { arguments, context in
             let restore: Restore = try Restore(arguments, context)
             if arguments.flag("renamed") { try restore.checkNames() }
-            return try await restore.begin(RestoreCheck(isDryRun: arguments.flag("dry_run"), merges: arguments.flag("merge")))
+            var step = try await restore.begin(RestoreCheck(isDryRun: arguments.flag("dry_run"), merges: arguments.flag("merge")))
+            step.takesFiles = FileRestoreCommands.takesFiles(arguments, context.node)
+            return step
         },
-        .restoreStep("restorerows", "Write a block of a backup.", [table, id, replace, block, unit]) {
+        .restoreStep("restorerows", "Write a block of a backup.", [table, id, replace, block, unit, session]) {
             try await Restore.load($0, $1)
         },
         .restoreStep("restorefinish", "Check unique indexes, and mark a restore as complete.", [schema, id, replace]) {
@@ -245,8 +249,21 @@ extension AdminContext {
 }
 
 extension AdminArguments {
+    func required(_ name: String) throws -> String {
+        guard let text = text(name) else { throw AdminFailure(.badRequest, "\(name): expected a text") }
+        return text
+    }
+
+    /// 0 if the argument is missing.
+    func number(_ name: String, atMost limit: Int) throws -> Int {
+        let text = text(name) ?? "0"
+        if let value = Int(text), (0...limit).contains(value) { return value }
+        throw AdminFailure(.badRequest, "\(name): expected 0 to \(limit), got \(AdminService.quoted(text))")
+    }
+
     /// A required argument in base64.
     func bytes(_ name: String) throws -> [UInt8] {
+        if name == "block", let rawBlock { return rawBlock }
         guard let data = text(name).flatMap({ Data(base64Encoded: $0) }) else {
             throw AdminFailure(.badRequest, "\(name): expected base64")
         }

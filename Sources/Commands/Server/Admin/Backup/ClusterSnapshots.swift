@@ -44,16 +44,14 @@ struct ClusterSnapshots: Sendable {
         self.addresses = addresses
     }
 
-    /// Asks another node for its part in a backup of files. The remaining nodes need not be up.
-    static func list(_ replica: ReplicaFiles, _ context: AdminContext) async throws -> BackupFiles {
-        let outcomes = try await ClusterSnapshots(context, addresses: [replica.host: replica.address]).run(
-            .list(replica),
-            state: ""
-        )
-        guard let listed = outcomes.first?.outcome.listed else {
-            throw AdminFailure(.failed, "node \(replica.address) sent no list")
-        }
-        return listed
+    /// Runs one node's part in a backup or restore of files. The remaining nodes need not be up.
+    static func run(
+        _ step: SnapshotJobs.Step,
+        on host: String,
+        at address: String,
+        _ context: AdminContext
+    ) async throws -> SnapshotJobs.Outcome {
+        try await ClusterSnapshots(context, addresses: [host: address]).run(step, state: "")[0].outcome
     }
 
     func take(_ name: String, _ keyspaces: [String], _ tables: [String]) async throws -> SnapshotMade {
@@ -157,16 +155,21 @@ struct ClusterSnapshots: Sendable {
         // How often in a row each node has been silent, until it is done.
         var waiting = Dictionary((hosts ?? Array(addresses.keys)).map { ($0, 0) }) { $1 }
         var outcomes: Outcomes = []
+        var pause = 1
+        var isKnown = false
         while !waiting.isEmpty {
-            let job = SnapshotJobs.Job(id: id, hosts: Array(waiting.keys), step: step)
+            let job = SnapshotJobs.Job(id: id, hosts: Array(waiting.keys), step: isKnown && step.isDirect ? .same : step)
             let answers = await ClusterReports.outcomes(of: job, context.node)
             for (host, silence) in waiting {
-                let failure = AdminFailure(.failed, "it does not answer")
+                let failure = AdminFailure(step.isDirect ? .unavailable : .failed, "it does not answer")
                 let outcome = answers[host] ?? SnapshotJobs.Outcome(isDone: silence >= Self.silenceMax, failure: failure)
                 waiting[host] = outcome.isDone ? nil : answers[host] == nil ? silence + 1 : 0
                 if outcome.isDone { outcomes.append((host, outcome)) }
             }
-            if !waiting.isEmpty { await context.wait(milliseconds: 100) }
+            isKnown = waiting.values.allSatisfy { $0 == 0 }
+            // A backup of small files has many short steps.
+            pause = isKnown ? min(2 * pause, 100) : 100
+            if !waiting.isEmpty { await context.wait(milliseconds: pause) }
         }
         outcomes.sort { $0.host < $1.host }
         for (host, outcome) in outcomes {

@@ -248,44 +248,34 @@ struct Restore: Sendable {
         return table.changing(options: options)
     }
 
-    static func load(_ arguments: AdminArguments, _ context: AdminContext) async throws -> RestoreStep {
-        let source: TableSchema = try arguments.savedTable()
-        let block = try arguments.bytes("block")
-        let table = try Self.table(for: source, mark(arguments), isStaged: arguments.flag("replace"), in: context.node.schema)
-        let translation = try RowTranslation(from: source, to: table)
-        if arguments.flag("unit") { return try await load(unit: block, translation, context) }
-        var loader = RowLoader(translation, on: context.node)
-        try await loader.load(block)
-        return RestoreStep(warnings: loader.needsRepair ? [AdminContext.repairWarning(for: table.keyspace)] : [])
+    /// From the saved table that a request names to the one that its restore is filling.
+    static func translation(_ arguments: AdminArguments, on node: Node) throws -> RowTranslation {
+        try translation(of: arguments.savedTable(), mark(arguments), isStaged: arguments.flag("replace"), on: node)
     }
 
-    private static func load(
-        unit bytes: [UInt8],
-        _ translation: RowTranslation,
-        _ context: AdminContext
-    ) async throws -> RestoreStep {
+    static func translation(of source: TableSchema, _ mark: String, isStaged: Bool, on node: Node) throws -> RowTranslation {
+        try RowTranslation(from: source, to: table(for: source, mark, isStaged: isStaged, in: node.schema))
+    }
+
+    static func load(_ arguments: AdminArguments, _ context: AdminContext) async throws -> RestoreStep {
+        let translation = try translation(arguments, on: context.node)
+        let block = try arguments.bytes("block")
+        guard arguments.flag("unit") || arguments.text("session") != nil else {
+            var loader = RowLoader(translation, on: context.node)
+            try await loader.load(block)
+            return RestoreStep(warnings: loader.needsRepair ? [AdminContext.repairWarning(for: translation.target.keyspace)] : [])
+        }
         let unit: RestoreUnit
         // A block may be as large as the body of a request would let it be without compression.
-        do { unit = try RestoreUnit(decoding: bytes, blockSizeMax: context.node.options.writeSizeMax + (12 << 20)) } catch {
+        do { unit = try RestoreUnit(decoding: block, blockSizeMax: context.node.options.writeSizeMax + (12 << 20)) } catch {
             throw AdminFailure(.badRequest, "block: \(error)")
         }
+        if arguments.text("session") != nil { return try await FileRestoreCommands.add(unit, arguments, context) }
         let target = context.loadedBlocks.target(translation.target)
-        let digests = Collected<[UUID]>([])
-        let outcome = try await BulkLoader(translation, on: context.node).load(count: unit.blocks.count, size: unit.size) { index in
-            guard let mutation = unit.blocks[index].mutation() else {
-                throw AdminFailure(.badRequest, "block: mutation \(index + 1) of the unit cannot be decompressed")
-            }
-            digests.change { $0.append(RestoreUnit.digest(of: mutation)) }
-            return mutation
-        }
-        var step = RestoreStep()
-        switch outcome {
-        case .files: await context.loadedBlocks.add(digests.value, to: target)
-        case .rows(let reason, let needsRepair):
-            step.obstacles = [translation.source.qualifiedName: reason]
-            if needsRepair { step.warnings = [AdminContext.repairWarning(for: translation.target.keyspace)] }
-        }
-        return step
+        let loader = BulkLoader(translation, on: context.node)
+        let outcome = try await loader.load(count: unit.blocks.count, size: unit.size, unit.mutations)
+        if case .files = outcome { await context.loadedBlocks.add(unit.blocks.map(\.digest), to: target) }
+        return RestoreStep(outcome, of: translation)
     }
 
     private static func table(for source: TableSchema, _ mark: String?, isStaged: Bool, in schema: Schema) throws -> TableSchema {
@@ -315,9 +305,29 @@ struct Restore: Sendable {
             return (finished.map(SchemaEdit.putTable), events)
         })
         await context.loadedBlocks.removeOutdated()
+        context.fileTransfers.assemblies.removeOutdated()
         var step = RestoreStep(warnings: violations)
         let views = saved.tables.filter { $0.view != nil }.compactMap { node.schema.table($0.keyspace, $0.name) }
         step.unbuilt = await context.awaitBuilds(of: views).map(\.qualifiedName)
         return step
+    }
+}
+
+extension RestoreStep {
+    /// The answer to a request that has loaded some rows.
+    init(_ outcome: BulkLoader.Outcome, of translation: RowTranslation) {
+        self.init()
+        guard case .rows(let reason, let needsRepair) = outcome else { return }
+        obstacles = [translation.source.qualifiedName: reason]
+        if needsRepair { warnings = [AdminContext.repairWarning(for: translation.target.keyspace)] }
+    }
+}
+
+extension RestoreUnit {
+    var mutations: BulkLoader.Mutations {
+        { [blocks] index in
+            if let mutation = blocks[index].mutation() { return mutation }
+            throw AdminFailure(.badRequest, "block: mutation \(index + 1) of the unit cannot be decompressed")
+        }
     }
 }

@@ -7,7 +7,7 @@ internal import Node
 import Storage
 import Synchronization
 
-/// This node's part of the snapshot commands with `--cluster`, and of a backup of files.
+/// This node's part of the snapshot commands with `--cluster`, and of the backups and restores of files.
 ///
 /// A member must answer a question at once. So the first question starts a job, and the same question later returns its outcome.
 final class SnapshotJobs: Sendable {
@@ -28,6 +28,11 @@ final class SnapshotJobs: Sendable {
         case restore(SnapshotRestore.Request)
         /// From feature level 8.
         case list(ReplicaFiles)
+        case direct(DirectJob)
+        /// Stands for a `direct` step that the node has, since that may be large. A node that has lost it does not answer.
+        case same
+
+        var isDirect: Bool { if case .direct = self { true } else { false } }
     }
 
     struct Outcome: Codable, Sendable {
@@ -52,6 +57,7 @@ final class SnapshotJobs: Sendable {
         var restored: SnapshotRestored?
         var parts: [Part] = []
         var listed: BackupFiles?
+        var direct: DirectJob.Outcome?
     }
 
     private static let finishedMax: Int = 64
@@ -59,8 +65,9 @@ final class SnapshotJobs: Sendable {
     /// The oldest first.
     private let jobs: Mutex<[(id: UInt64, outcome: Outcome)]> = Mutex([])
 
-    func outcome(of job: Job, _ context: AdminContext) -> Outcome {
+    func outcome(of job: Job, _ context: AdminContext) -> Outcome? {
         guard job.hosts.contains(context.node.hostID.description) else { return Outcome() }
+        if case .same = job.step { return jobs.withLock { jobs in jobs.first { $0.id == job.id }?.outcome } }
         let known: Outcome? = jobs.withLock { jobs in
             if let known = jobs.first(where: { $0.id == job.id }) { return known.outcome }
             if jobs.count >= Self.finishedMax, let oldest = jobs.firstIndex(where: \.outcome.isDone) { jobs.remove(at: oldest) }
@@ -95,6 +102,8 @@ final class SnapshotJobs: Sendable {
             outcome.made = try await context.takeSnapshot(name, keyspaces, tables)
         case .clear(let name, let keyspaces): outcome.cleared = try await NodeCommand.clearSnapshots(name, keyspaces, context)
         case .list(let replica): outcome.listed = try await replica.list(context)
+        case .direct(let job): outcome.direct = try await job.run(context)
+        case .same: break
         case .restore(let request):
             let snapshots = try await SavedTable.all(for: request, context)
             outcome.restored = try await SnapshotRestore(snapshots: snapshots, request: request, context: context).run()

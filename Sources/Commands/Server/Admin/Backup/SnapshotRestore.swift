@@ -11,7 +11,7 @@ import Storage
 /// This node's part of `restoresnapshot`: gives a `Restore` the rows of its snapshots.
 ///
 /// A table takes the SSTables as they are if it can. If it was created again, has views, or has other replicas by now, the rows
-/// are written to its present replicas instead.
+/// go to its present replicas instead, as those of a backup do.
 struct SnapshotRestore: Sendable {
     /// Nodes send it to each other as JSON, so its names stay.
     struct Request: Codable, Sendable {
@@ -134,12 +134,12 @@ struct SnapshotRestore: Sendable {
     }
 
     private func write(_ saved: SavedTable, _ translation: RowTranslation, _ restored: inout SnapshotRestored) async throws {
-        var loader = RowLoader(translation, on: node)
         let pages = try await context.pages(of: saved.contents, in: saved.tokens)
-        while let page = try await pages() { try await loader.load(page) }
+        let outcome = try await PageLoader(translation, on: node, concurrency: RestoreUnit.concurrency).load(pages)
         restored.sstables += saved.contents.files.count
-        let warning = AdminContext.repairWarning(for: translation.target.keyspace)
-        if loader.needsRepair, restored.warnings?.contains(warning) == false { restored.warnings?.append(warning) }
+        for warning in RestoreStep(outcome, of: translation).warnings where restored.warnings?.contains(warning) == false {
+            restored.warnings?.append(warning)
+        }
     }
 
     /// With `--replace`, they count the later changes in the ranges of this node's snapshots.

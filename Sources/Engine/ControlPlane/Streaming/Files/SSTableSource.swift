@@ -170,6 +170,14 @@ final class SSTableSource: Sendable {
         return isFull ? nil : id
     }
 
+    /// A whole file of a session, for this node's own use.
+    func file(_ index: Int, in session: UInt64) -> SharedSSTable? {
+        guard let files = state.withLock({ $0.sessions[session]?.files }), files.indices.contains(index),
+            case .whole(let file) = files[index]
+        else { return nil }
+        return file
+    }
+
     /// Looks for what nobody asks for any more, as long as there is anything.
     private func forgetLater() {
         node.shards[0].executor.schedule(after: Self.idleMax) { [self] in

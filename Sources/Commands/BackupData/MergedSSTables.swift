@@ -1,24 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
-internal import Bytes
+import Bytes
 import Environment
 import Model
-internal import Storage
+import Storage
 
 /// The rows of a table's saved SSTables, as a backup of rows would give them.
 ///
 /// It merges one run of tokens at a time, so that few of a large table's files are open.
-final class MergedSSTables {
+package final class MergedSSTables {
+    /// Opens a file. A distant store fetches `pageSize` bytes at a time.
+    package typealias Opener = (SavedSSTable, _ pageSize: Int) throws -> any ReadableFile
     private typealias Extent = (file: Int, range: TokenRange)
 
     /// A run begins at least so many extents, since it opens the files of the earlier ones again.
     private static let extentsMin: Int = 16
-    /// For one page of each open file in S3.
-    private static let pagesSize: Int = 16 << 20
+    package static let pageSizeMin: Int = 64 << 10
+    /// A row can be larger than a request of the restore.
+    private static let blockSizeMax: Int = 2 << 20
+    /// A storage id and a count.
+    private static let emptyBlockSize: Int = 20
 
     private let files: [SavedSSTable]
-    private let store: any BackupStore
+    private let open: Opener
+    private let pagesSize: Int
     private let storageID: UUID
     /// Those that have not begun, by their first token.
     private var waiting: ArraySlice<Extent>
@@ -27,9 +33,11 @@ final class MergedSSTables {
     private var reader: SnapshotReader?
     private var blocks: ArraySlice<[UInt8]> = []
 
-    init(_ files: [SavedSSTable], in store: any BackupStore, storageID: UUID) {
+    /// - Parameter pagesSize: the bytes of one page of each open file.
+    package init(_ files: [SavedSSTable], storageID: UUID, pagesSize: Int = 16 << 20, open: @escaping Opener) {
         self.files = files
-        self.store = store
+        self.open = open
+        self.pagesSize = pagesSize
         self.storageID = storageID
         let extents = files.indices.flatMap { index in
             files[index].ranges.map { Extent(file: index, range: TokenRange(values: $0)) }
@@ -38,9 +46,8 @@ final class MergedSSTables {
     }
 
     /// The next mutation; nil after the last.
-    func next() throws -> [UInt8]? {
-        // A row can be larger than a request of the restore.
-        let sizeMax = 2 * Entry.batchSize
+    package func next() throws -> [UInt8]? {
+        let sizeMax = Self.blockSizeMax
         while blocks.isEmpty {
             guard let page = try reader?.next() else {
                 reader = nil
@@ -48,7 +55,7 @@ final class MergedSSTables {
                 reader = try openNextRun()
                 continue
             }
-            if PassProgress.token(of: page) == nil { continue }
+            if page.count <= Self.emptyBlockSize { continue }
             if page.count <= sizeMax { return page }
             blocks = ArraySlice(try page.withView { try MutationReader.parts(of: $0, sizeMax: sizeMax) })
         }
@@ -65,10 +72,8 @@ final class MergedSSTables {
             ranges[extent.file, default: []] += [extent.range].common(with: [run])
             for rest in TokenRange.subtract([extent.range], run) { unfinished.append((extent.file, rest)) }
         }
-        let pageSize = max(Self.pagesSize / max(ranges.count, 4), 64 << 10)
-        let opened = try ranges.sorted { $0.key < $1.key }.map {
-            (file: try files[$0.key].open(in: store, pageSize: pageSize), ranges: $0.value)
-        }
+        let pageSize = max(pagesSize / max(ranges.count, 4), Self.pageSizeMin)
+        let opened = try ranges.sorted { $0.key < $1.key }.map { (file: try open(files[$0.key], pageSize), ranges: $0.value) }
         return try SnapshotReader(opened, storageID: storageID)
     }
 }

@@ -1,25 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Environment
-internal import S3
 import Synchronization
 
 /// An object that is read at any offset, in pages.
-final class S3File: ReadableFile {
+package final class S3File: ReadableFile {
     private typealias Page = (start: Int, bytes: [UInt8])
 
     /// A scan of an SSTable goes back and forth between its rows and the index blocks that follow them.
-    private static let pagesMax: Int = 3
+    package static let pagesMax: Int = 3
 
-    let path: String
-    let size: Int
+    package let path: String
+    package let size: Int
     private let key: String
     private let connection: S3Connection
     private let pageSize: Int
     /// The one that was used last is last.
     private let pages: Mutex<[Page]> = Mutex([])
 
-    init(_ object: S3Connection.Object, path: String, pageSize: Int, _ connection: S3Connection) {
+    package init(_ object: S3Connection.Object, path: String, pageSize: Int, _ connection: S3Connection) {
         self.path = path
         size = object.size
         key = object.key
@@ -27,7 +26,7 @@ final class S3File: ReadableFile {
         self.pageSize = min(pageSize, S3Connection.responseSizeMax)
     }
 
-    func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(FileError) -> Int {
+    package func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(FileError) -> Int {
         let end = min(offset + buffer.count, size)
         var position = offset
         while position < end {
@@ -42,7 +41,7 @@ final class S3File: ReadableFile {
         return position - offset
     }
 
-    func readIfCached(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int? { nil }
+    package func readIfCached(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int? { nil }
 
     private func page(at start: Int) throws(FileError) -> [UInt8] {
         let kept = pages.withLock { $0 }

@@ -16,7 +16,7 @@ struct ReplicaFiles: Codable, Sendable {
     private(set) var address: String
     /// The encoded table.
     private let definition: [UInt8]
-    private var ranges: [ClosedRange<Int64>]
+    private(set) var ranges: [ClosedRange<Int64>]
     /// The host ids of the replicas that are left out.
     private var down: Set<String> = []
 
@@ -91,13 +91,15 @@ struct ReplicaFiles: Codable, Sendable {
         answer.ranges = ranges
         answer.lacksReplicas = !down.isEmpty
         answer.latestTime = min(files.map { $0.statistics.maxTimestamp }.max() ?? 0, node.clock.now())
-        answer.files = files.map { file in
+        let liveSizes = try await node.readingFiles { _ in files.map { $0.shared.sizes.reduce(0, +) } }
+        answer.files = zip(files, liveSizes).map { file, liveSize in
             // A data folder that has gone back in time uses its file numbers again, but at other times.
             let text = "\(host) \(table.storageID) \(file.shared.number) \(file.shared.size) \(file.statistics.createdAt)"
             let identity = RestoreUnit.digest(of: Array(text.utf8)).digits
             return BackupFiles.File(
                 identity: identity,
                 size: file.shared.size,
+                liveSize: liveSize,
                 rows: file.statistics.rowCount,
                 ranges: file.shared.ranges
             )

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import AdminProtocol
+import BackupData
 import Bytes
 internal import Cluster
 internal import ControlPlane
@@ -11,6 +12,8 @@ internal import Node
 enum FileBackupCommands {
     private typealias Argument = AdminCommandDescription.Argument
 
+    private static let majority: Argument = Argument("majority", .flag, "Go on if a minority of the replicas is down.")
+
     static let all: [NodeCommand] = [
         .backupStep(
             "backupfiles",
@@ -18,9 +21,14 @@ enum FileBackupCommands {
             [
                 Argument("table", .text, "The table's encoded schema, in base64. Without it, only check that files can be saved."),
                 Argument("ranges", .texts, "The tokens that are not saved yet, each as FIRST..LAST."),
-                Argument("majority", .flag, "Go on if a minority of the replicas is down."),
+                majority,
             ]
         ) { try await files($0, $1) },
+        .backupStep(
+            "backupshares",
+            "Divide a table's tokens among the replicas that backupfiles would choose one after another.",
+            [BackupCommands.table, majority]
+        ) { try shares($0, $1) },
         .backupStep(
             "backuppiece",
             "Return some bytes of an SSTable that backupfiles has listed. The answer is not JSON.",
@@ -32,14 +40,14 @@ enum FileBackupCommands {
         ) { try await piece($0, $1) },
     ]
 
-    private static func check(_ arguments: AdminArguments, _ node: Node) throws {
+    static func check(_ arguments: AdminArguments, _ node: Node, option: String = "--files") throws {
         guard node.privileges(of: arguments.principal).isSuperuser else {
             let reason = "files hold overwritten values and dropped columns"
-            throw AdminFailure(.failed, "--files needs a superuser, because \(reason); log in as one, or leave it out")
+            throw AdminFailure(.failed, "\(option) needs a superuser, because \(reason); log in as one, or leave it out")
         }
         guard node.proxy.isEnabled(.transferUnits) else {
             let advice = "run 'tholos admin raisefeaturelevel' once all nodes are upgraded, or leave it out"
-            throw AdminFailure(.failed, "--files needs feature level 8; \(advice)")
+            throw AdminFailure(.failed, "\(option) needs feature level 8; \(advice)")
         }
     }
 
@@ -56,6 +64,23 @@ enum FileBackupCommands {
         return files
     }
 
+    private static func shares(_ arguments: AdminArguments, _ context: AdminContext) throws -> BackupShares {
+        try check(arguments, context.node)
+        let table = try BackupCommands.unchangedTable(arguments.savedTable(), on: context.node)
+        let acceptsMajority = arguments.flag("majority")
+        var missing: [TokenRange] = [.all]
+        var shares: [[ClosedRange<Int64>]] = []
+        while !missing.isEmpty {
+            let replica = try ReplicaFiles(choosingFor: missing, of: table, acceptsMajority: acceptsMajority, without: [], context)
+            guard !replica.ranges.isEmpty else {
+                throw AdminFailure(.failed, "some rows of \(table.qualifiedName) have no replica")
+            }
+            shares.append(replica.ranges)
+            missing = TokenRange.subtract(missing, replica.ranges.map { TokenRange(values: $0) })
+        }
+        return BackupShares(shares: shares)
+    }
+
     /// Goes on without the replicas that have a damaged file or a full disk, as long as a majority remains.
     private static func list(
         _ tokens: [TokenRange],
@@ -68,7 +93,9 @@ enum FileBackupCommands {
         while true {
             do {
                 if replica.host == context.node.hostID.description { return try await replica.list(context) }
-                return try await ClusterSnapshots.list(replica, context)
+                let outcome = try await ClusterSnapshots.run(.list(replica), on: replica.host, at: replica.address, context)
+                guard let listed = outcome.listed else { throw AdminFailure(.failed, "node \(replica.address) sent no list") }
+                return listed
             } catch {
                 let reason = AdminFailure(error).error
                 let blamed = failingNodes(after: reason, context.node).subtracting(failing)
@@ -107,14 +134,9 @@ enum FileBackupCommands {
         guard let host = arguments.text("host").flatMap({ UUID($0) }),
             let session = arguments.text("session").flatMap({ UInt64($0) })
         else { throw AdminFailure(.badRequest, "expected the host and session of an answer to backupfiles") }
-        func number(_ name: String, atMost limit: Int) throws -> Int {
-            let text = arguments.text(name) ?? "0"
-            if let value = Int(text), (0...limit).contains(value) { return value }
-            throw AdminFailure(.badRequest, "\(name): expected 0 to \(limit), got \(AdminService.quoted(text))")
-        }
-        let index = try number("file", atMost: 1 << 30)
-        let offset = try number("offset", atMost: 1 << 60)
-        let end = try offset + number("count", atMost: BackupFiles.pieceSize)
+        let index = try arguments.number("file", atMost: 1 << 30)
+        let offset = try arguments.number("offset", atMost: 1 << 60)
+        let end = try offset + arguments.number("count", atMost: BackupFiles.pieceSize)
         do {
             if arguments.flag("end") {
                 try await context.fileExport.end(session, on: host)

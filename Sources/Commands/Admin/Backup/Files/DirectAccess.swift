@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import AdminProtocol
+import BackupData
+
+/// The place of a backup's SSTables, and the nodes that have shown that they reach it by themselves.
+struct DirectAccess: Sendable {
+    let location: String
+    /// The file that they have seen there.
+    let file: String?
+    let nodes: [DirectNodes.Member]
+
+    /// Fails if a node of the data center may not use the store, or sees another one under its name.
+    init(to store: any BackupStore, showing file: String?, _ client: AdminClient) async throws {
+        var arguments: AdminClient.Arguments = ["location": .text(store.location)]
+        arguments["name"] = file.map { .text($0) }
+        let answer: DirectNodes
+        do { answer = try await client.call("backupnodes", arguments) } catch {
+            guard case .refused(let failure) = error, failure.error.hasPrefix("there is no command") else { throw error }
+            throw AdminFailure(.failed, "--direct needs release 0.7.0 on all nodes; upgrade them, or leave it out")
+        }
+        location = store.location
+        self.file = file
+        nodes = answer.nodes
+    }
+}
+
+/// Gives each step of a direct restore to the next node that has time. A node that stops answering gets no more, and others take
+/// its steps over.
+final class DirectQueue {
+    /// Gets the answer, and the address of the node.
+    typealias Completion = (RestoreStep, _ address: String) -> Void
+    private typealias Job = (request: AdminRequest, done: Completion)
+    private typealias Outcome = (number: Int, result: Result<RestoreStep, any Error>)
+
+    private let location: String
+    private let client: AdminClient
+    private let outcomes: AsyncStream<Outcome>
+    private let report: AsyncStream<Outcome>.Continuation
+    /// A node is in it once for each further step that it can take.
+    private var idle: [DirectNodes.Member]
+    private var lost: Set<String> = []
+    private var lastLoss: AdminFailure = AdminFailure(.failed, "no node answers")
+    private var waiting: [Job] = []
+    private var running: [Int: (job: Job, node: DirectNodes.Member)] = [:]
+    private var startedCount: Int = 0
+
+    init(_ access: DirectAccess, _ client: AdminClient) {
+        location = access.location
+        self.client = client
+        (outcomes, report) = AsyncStream.makeStream(of: Outcome.self)
+        idle = (0..<DirectNodes.transfersMax).flatMap { round in access.nodes.filter { $0.concurrency > round } }
+    }
+
+    /// Returns once a node has the step. Completions are called only within this method and `finish`.
+    func add(_ request: AdminRequest, done: @escaping Completion) async throws {
+        waiting.append((request, done))
+        try await run { !waiting.isEmpty }
+    }
+
+    func finish() async throws { try await run { !waiting.isEmpty || !running.isEmpty } }
+
+    private func run(while isNeeded: () -> Bool) async throws {
+        var iterator = outcomes.makeAsyncIterator()
+        while true {
+            while !waiting.isEmpty, !idle.isEmpty, running.count < DirectNodes.transfersMax {
+                start(waiting.removeFirst(), on: idle.removeFirst())
+            }
+            guard isNeeded() else { return }
+            guard !running.isEmpty, let outcome = await iterator.next() else { throw lastLoss }
+            try take(outcome)
+        }
+    }
+
+    private func start(_ job: Job, on node: DirectNodes.Member) {
+        startedCount += 1
+        running[startedCount] = (job, node)
+        var request = job.request
+        request.arguments["host"] = .text(node.host)
+        request.arguments["location"] = .text(location)
+        Task { [client, report, request, number = startedCount] in
+            do {
+                let step = try AdminClient.decode(RestoreStep.self, await client.call(request))
+                report.yield((number, .success(step)))
+            } catch {
+                report.yield((number, .failure(error)))
+            }
+        }
+    }
+
+    private func take(_ outcome: Outcome) throws {
+        guard let (job, node) = running.removeValue(forKey: outcome.number) else { return }
+        do {
+            job.done(try outcome.result.get(), node.address)
+            if !lost.contains(node.host) { idle.append(node) }
+        } catch AdminError.refused(let failure) where failure.kind == .unavailable {
+            lastLoss = failure
+            lost.insert(node.host)
+            idle.removeAll { $0.host == node.host }
+            waiting.append(job)
+        }
+    }
+}
