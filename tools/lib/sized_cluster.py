@@ -52,15 +52,23 @@ class SizedCluster(contextlib.ExitStack):
     def replicate(self, verb: str, **factors: int) -> None:
         self.cql(f"{verb} KEYSPACE r WITH replication = { {'class': 'NetworkTopologyStrategy', **factors} }")
 
-    def load(self, rows: int, length: int, level: str = "LOCAL_ONE") -> None:
-        """Imports further rows of random text through the first node."""
+    def create_table(self) -> None:
         self.cql("CREATE TABLE IF NOT EXISTS r.t (k bigint PRIMARY KEY, v text)")
+
+    def write_rows(self, rows: int, length: int) -> Path:
+        """A CSV file with the next rows of random text."""
         generator = random.Random(self.row_count)
         path = self.folder / "rows.csv"
         with path.open("wb") as file:
             file.write(b"k,v\n")
             for key in range(self.row_count, self.row_count + rows):
                 file.write(b"%d,%s\n" % (key, base64.b64encode(generator.randbytes(length * 3 // 4))))
+        return path
+
+    def load(self, rows: int, length: int, level: str = "LOCAL_ONE") -> None:
+        """Imports further rows through the first node."""
+        self.create_table()
+        path = self.write_rows(rows, length)
         host = f"127.0.0.1:{self.nodes[0].cql_port}"
         output_of(self.binary, "import", "--host", host, "--fresh", "--consistency", level, "r.t", path)
         path.unlink()
