@@ -112,19 +112,23 @@ def test_an_unchanged_backup_reads_little_on_all_replicas(ring, series):
     assert bytes_read() - before < 3 * size / 10
 
 
-def test_other_nodes_take_over_from_one_that_dies(ring, series):
+@pytest.mark.parametrize("end", ["killed", "drained"])
+def test_other_nodes_take_over_from_one_that_ends(ring, series, end):
     admin(ring[0], *NIGHTLY, series / "0", "copies")
     try:
-        with intercepting(ring[0], "backupnodes", ring[2].kill) as port:
-            report = admin(None, "--port", port, "restore", "--direct", series / "0", "copies.t", "--as", "copies.copy")
-        assert "is down" in report["obstacles"]["copies.copy"] and "admin repair" in report["warnings"][-1]
-        assert keys(ring[1], "copies.copy") == list(range(600))
+        with intercepting(ring[0], "backupnodes", ring[2].kill if end == "killed" else lambda: ring[2].admin("drain")) as port:
+            report = admin(None, "--port", port, "restore", "--direct", series / "0", "copies.t", "--as", f"{end}.t")
+        assert set(report["nodes"]) == {f"127.0.0.1:{each.storage_port}" for each in ring[:2]}
+        assert keys(ring[1], f"{end}.t") == list(range(600))
+        if end == "killed":
+            assert "is down" in report["obstacles"]["killed.t"] and "admin repair" in report["warnings"][-1]
     finally:
+        ring[2].kill()
         ring[2].start()
         wait_until_up(ring)
 
 
-def test_a_file_of_several_parts_stays_within_the_memory_of_a_node(minio, new_node):
+def test_a_node_uploads_in_parts_that_must_fit_its_memory(minio, new_node):
     node = minio.equip(new_node(backup_locations="s3://backups", **SMALL)).start()
     with node.connect() as client:
         fill(client.parts.a, 20)

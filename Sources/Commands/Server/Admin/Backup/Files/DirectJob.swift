@@ -41,9 +41,24 @@ struct DirectJob: Codable, Sendable {
     func run(_ context: AdminContext) async throws -> Outcome {
         let transfers = context.fileTransfers
         if case .probe = work { transfers.locations.forgetConnections() }
-        return try await transfers.run {
-            try await transfers.locations.withStore(at: location) { store in try await perform(in: store, context) }
+        // No other node has the files of an upload.
+        switch work {
+        case .upload: break
+        case .probe, .verify, .download: try Self.requireServing(context)
         }
+        do {
+            return try await transfers.run {
+                try await transfers.locations.withStore(at: location) { store in try await perform(in: store, context) }
+            }
+        } catch {
+            try Self.requireServing(context)
+            throw error
+        }
+    }
+
+    /// This kind of failure makes the command turn to other nodes, so a rolling restart does not end it.
+    private static func requireServing(_ context: AdminContext) throws {
+        if context.isDrained || context.clients.outage == .ended { throw AdminFailure(.unavailable, "it is stopping or drained") }
     }
 
     private func perform(in store: DirectStore, _ context: AdminContext) async throws -> Outcome {
