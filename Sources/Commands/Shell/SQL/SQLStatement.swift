@@ -109,7 +109,7 @@ final class SQLStatement {
             }
         } catch {
             await reader.close()
-            if isShown || error.isInterruption || error.name == "Timeout" { throw Stop(error: error) }
+            if isShown || error.isInterruption || error.isConnectionLost || error.name == "Timeout" { throw Stop(error: error) }
             throw error
         }
         await reader.close()

@@ -18,7 +18,7 @@ final class SQLTranslation {
     /// The columns that are compared, grouped or computed with, so that their types matter.
     private(set) var typedColumns: [SQLSource.Column] = []
     let select: SQLSelect
-    /// Whether the sort needs no computed value, so that the scan itself can do it.
+    /// Whether the filter and the sort need no computed value, so that the scan itself can sort.
     private(set) var sortsStoredFields: Bool = false
     /// The part of a collection's filter that lists values of `_id`.
     private(set) var idFilter: Value?
@@ -55,10 +55,13 @@ final class SQLTranslation {
 
         if !numberChecks.isEmpty { stages.append(["$set": .document(numberChecks)]) }
         stages += filter + (grouping?.stages ?? []) + having + sorting
-        sortsStoredFields = !stages.contains { $0.asDocument?["$set"] != nil }
+        sortsStoredFields = !(filter + sorting).contains { $0.asDocument?["$set"] != nil }
         if let offset = select.offset { stages.append(["$skip": .integer(offset)]) }
         if let limit = select.limit { stages.append(["$limit": .integer(limit)]) }
     }
+
+    /// The columns of a table to which the pipeline first adds 0.
+    var checkedNumbers: [String] { numberChecks.map(\.name) }
 
     var selectsAll: Bool { outputs.isEmpty }
 

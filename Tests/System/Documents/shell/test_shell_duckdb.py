@@ -6,6 +6,7 @@ import os
 import pty
 import random
 import re
+import select
 import signal
 import subprocess
 from pathlib import Path
@@ -348,9 +349,16 @@ def test_rows_are_read_with_the_consistency_of_the_session(table_tools):
     table_tools.shell("-k", table_tools.database, "--sql", "-e", f"CONSISTENCY ANY; {statement}", code=1)
 
 
+def read_until(screen, text):
+    shown = b""
+    while text not in shown:
+        assert select.select([screen], [], [], 120)[0], shown
+        shown += os.read(screen, 4096)
+
+
 @pytest.mark.parametrize("ending", ["error", "terminal", signal.SIGINT, signal.SIGKILL])
 def test_spilled_files_are_private_and_go_with_the_statement(tmp_path, monkeypatch, scratch, ending):
-    monkeypatch.setenv("THOLOS_SQL_MEMORY", "40MiB")
+    monkeypatch.setenv("THOLOS_SQL_MEMORY", "100MiB")
     tools = Tools(tmp_path, "test")
     if ending == "error":
         said = tools.shell("--sql", "-e", "SELECT len(list(n::VARCHAR)) FROM range(100000000) t(n)", code=1).stderr
@@ -361,9 +369,8 @@ def test_spilled_files_are_private_and_go_with_the_statement(tmp_path, monkeypat
     command = [BINARY, "shell", *tools.shell_place, *([] if ending == "terminal" else ["--sql", "-e", statement])]
     shell = subprocess.Popen(command, cwd=tmp_path, stdin=side, stdout=side, stderr=side, env=os.environ | {"THOLOS_HISTORY": ""})
     try:
-        shown = b""
-        while ending == "terminal" and b"tholos> " not in shown:
-            shown += os.read(screen, 4096)
+        if ending == "terminal":
+            read_until(screen, b"tholos> ")
         os.write(screen, statement.encode())
         wait_for(lambda: list(scratch.glob("*/*")), "DuckDB to spill")
         (folder,) = scratch.iterdir()
@@ -372,8 +379,7 @@ def test_spilled_files_are_private_and_go_with_the_statement(tmp_path, monkeypat
         children = [Path("/proc", child, "cmdline") for task in tasks for child in task.read_text().split()]
         shell.send_signal(signal.SIGINT if ending == "terminal" else ending)
         if ending == "terminal":
-            while b"Ctrl-C stopped" not in shown:
-                shown += os.read(screen, 4096)
+            read_until(screen, b"Ctrl-C stopped")
         else:
             assert shell.wait() == -ending
         if ending == signal.SIGKILL:
@@ -391,14 +397,17 @@ def test_large_sorts_and_distinct_counts_have_the_output_of_the_pipeline(tmp_pat
     draw = random.Random(1)
     tools = Tools(tmp_path, "test")
     choices = {"n": [1, 2, 3, None], "x": [1, 2.5, -0.5, None], "s": ["a", "B", "é", None], "day": ["2024-01-01", "2023-01-01"]}
+    choices["price"] = ["1.5", "1.50", "1E+3"]
     ids = draw.sample(range(10**6), 10_050)
     rows = [{"id": id, **{name: draw.choice(options) for name, options in choices.items()}, "mail": f"m{id % 7000}"} for id in ids]
     (tmp_path / "t.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
     tools.shell("-e", KEYSPACE.format("test", 1))
-    load(tools, "--create", "--key", "id", "--type", "x=float", "--type", "n=int", "test.t", "t.jsonl")
+    load(tools, "--create", "--key", "id", "--type", "x=float", "--type", "n=int", "--type", "price=decimal", "test.t", "t.jsonl")
     tools.load("t.jsonl")
     faster = {
         "SELECT * FROM t ORDER BY n DESC LIMIT 3": 3,
+        "SELECT id, price FROM t ORDER BY n DESC LIMIT 5": 5,
+        "SELECT id, price FROM t ORDER BY price DESC LIMIT 2": 2,
         "SELECT id, x AS y, x FROM t WHERE s LIKE '_' AND (n > 1 OR day = '2024-01-01') ORDER BY y NULLS FIRST LIMIT 4 OFFSET 2": 4,
         "SELECT count(DISTINCT mail), count(*), count(x) FROM t WHERE n <> 2": 1,
         "SELECT * FROM c ORDER BY x DESC LIMIT 3": 3,

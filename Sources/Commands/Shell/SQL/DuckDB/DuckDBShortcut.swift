@@ -98,7 +98,12 @@ final class DuckDBShortcut {
 
     /// The further sort keys that give ties the order that they have in the pipeline.
     private func tieBreak() async throws -> String {
-        if source.isCollection ? needsOrder : !translation.sortsStoredFields { return ", t.\(RowFile.positionColumn)" }
+        // A scan that sorts gives ties the order of their keys. A later stage leaves them in the order of the scan.
+        let checked = translation.checkedNumbers
+        let sortsInScan = translation.sortsStoredFields && !sent.contains { checked.contains($0.name) }
+        if source.isCollection ? needsOrder : !sortsInScan { return ", t.\(RowFile.positionColumn)" }
+        // The node moves only some filters before the check of a number, and the sort with them.
+        guard checked.isEmpty || select.filter == nil else { throw SQLSelect.Unsupported() }
         let key = source.isCollection ? [source.column("_id")].compactMap { $0 } : await shell.keyColumns(of: source).primary
         let isOrdered = key.allSatisfy { Self.orderedTypes.contains($0.type) || ["number", "objectId"].contains($0.kind) }
         guard !key.isEmpty, isOrdered else { throw SQLSelect.Unsupported() }
@@ -190,20 +195,25 @@ final class DuckDBShortcut {
             let documents = stored.map { $0.withView { Document(trusted: $0) } }
             return reader.page(of: documents, columns: columns, selectsAll: translation.selectsAll, isLast: isLast)
         }
+        let checked = translation.checkedNumbers
         let cells = stored.map { row in
             row.withView { view in
                 var fields = ElementReader(tuple: view)
-                return columns.map { Self.cell(fields.nextField(), of: $0.place.type) }
+                return columns.map { Self.cell(fields.nextField(), of: $0.place.type, isChecked: checked.contains($0.place.name)) }
             }
         }
         return ShellRows(columns: reader.specifications(of: columns), cells: cells, isLast: isLast)
     }
 
     /// A table's value as it comes from a pipeline, whose documents lack some of CQL's types.
-    private static func cell(_ value: ByteView?, of type: CQLType) -> ShellRows.Cell {
+    private static func cell(_ value: ByteView?, of type: CQLType, isChecked: Bool) -> ShellRows.Cell {
         guard let value, !value.isEmpty || [.text, .ascii, .blob].contains(type) else { return (nil, type) }
         switch type {
         case .float: return (Float(cql: value).flatMap { Double($0.description) }.map(ValueCoding.double), .double)
+        // Adding 0 turns 1E+3 into 1000.
+        case .decimal where isChecked:
+            guard let number = Decimal128(type.display(value)) else { return (value.array, type) }
+            return SQLReader.cell(.decimal(number + Decimal128(Int64(0))), of: type)
         case .time, .inet: return (ValueCoding.text(type.display(value)), .text)
         default: return (value.array, type)
         }

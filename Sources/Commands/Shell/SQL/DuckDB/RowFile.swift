@@ -78,7 +78,9 @@ final class RowFile {
     func query(for columns: [Column]) -> String {
         var all = columns
         // Even `count(*)` needs a column.
-        if storesRows || all.isEmpty { all.append(("fp", .init(Self.positionColumn, .scalar(.int64)))) }
+        if storesRows || all.isEmpty {
+            all.append(("fp", .init(storesRows ? Self.positionColumn : "(no columns)", .scalar(.int64))))
+        }
         return JSONLines.select(all, from: file.path, lineSizeMax: lineSizeMax)
     }
 }
