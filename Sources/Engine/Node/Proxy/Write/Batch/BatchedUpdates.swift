@@ -118,8 +118,9 @@ final class BatchedUpdates<Update: PartitionUpdate>: Sendable {
         // Batches cannot measure which replicas are the fastest, so one round sometimes runs alone: the decision, or else a plain write.
         let canSpareRound = writes.count > 1 && (home != nil || !updates[0].managesLocks)
         if canSpareRound, claimLatencySample() {
-            sampleNextRound(on: home?.shard ?? node.shard(of: writes[0].token))
-            if home == nil { alone.append(writes.removeFirst().index) }
+            sampleNextRound(on: home?.shard ?? node.shard(of: writes[writes.count - 1].token))
+            // A single round may be repeated under load, and then gets a later timestamp. Only the last write keeps its place then.
+            if home == nil { alone.append(writes.removeLast().index) }
             home = nil
         }
         // A single write has nothing to share.
