@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A library to preload into a node. Its syncs hang while the file DISK_HANGS exists, and its syncs and writes fail while DISK_FAILS does.
-// While DISK_FULL exists, the disk has no free byte.
+// While DISK_FULL exists, the disk has no free byte. While DISK_SLOW does, each sync takes two seconds.
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -26,6 +26,7 @@ static int fails(void) {
 
 static int synchronize(long call, int descriptor) {
     while (is_on("DISK_HANGS")) sleep(1);
+    if (is_on("DISK_SLOW")) sleep(2);
     return fails() ? -1 : (int)syscall(call, descriptor);
 }
 

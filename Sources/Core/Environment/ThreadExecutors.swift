@@ -10,6 +10,9 @@ package final class ThreadExecutor: Executor {
     /// Starts the thread. The system shows the first 15 bytes of `name`.
     package init(name: String) { workers = WorkerThreads(count: 1, name: name) }
 
+    /// It stands still while one job hangs, and rises while the thread is only behind.
+    package var completedJobCount: Int { workers.load.done }
+
     package func execute(_ job: @escaping @Sendable () -> Void) { workers.execute(job) }
 
     package func schedule(after nanoseconds: UInt64, _ job: @escaping @Sendable () -> Void) {

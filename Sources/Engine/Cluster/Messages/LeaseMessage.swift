@@ -19,7 +19,7 @@ package struct LeaseMessage: MessageBody, Hashable {
         case storeGaps = 4
         /// Answers with the spans that are durable.
         case gapsStored = 5
-        /// From level 7. `mutation` is one byte: the sender's `Fitness`.
+        /// From level 7. `mutation` is one byte: the sender's `Fitness`. `time` is its `DiskHealth.delay`, or 0 before 0.7.0.
         case fitness = 6
     }
 
@@ -34,7 +34,13 @@ package struct LeaseMessage: MessageBody, Hashable {
         self.mutation = mutation
     }
 
-    package init(_ fitness: Fitness) { self.init(.fitness, time: 0, mutation: [fitness.rawValue]) }
+    /// - Parameter delay: in nanoseconds.
+    package init(_ fitness: Fitness, delay: UInt64 = 0) {
+        self.init(.fitness, time: Int64(delay / 1000), mutation: [fitness.rawValue])
+    }
+
+    /// That of a report of fitness, in nanoseconds.
+    package var delay: UInt64 { min(UInt64(clamping: time), .max / 1000) * 1000 }
 
     /// Nil for the other kinds.
     package var fitness: Fitness? { kind == .fitness ? mutation.first.flatMap(Fitness.init) : nil }

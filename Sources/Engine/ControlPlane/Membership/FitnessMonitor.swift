@@ -51,11 +51,14 @@ final class FitnessMonitor: Sendable {
         let isOwner = view.node(member.id)?.state.ownsTokens == true
         let isStarting = isOwner && state.withLock { $0.isStarting }
         let fitness = isStarting ? .starting : member.node.diskWatch.fitness
-        if view.featureLevel >= .fitness, fitness != .fit || peers.fitness(of: member.id) != .fit {
-            let report = InternodeMessage(.lease, epoch: view.epoch, body: LeaseMessage(fitness).bytes)
+        let delay = member.node.diskWatch.delay
+        if view.featureLevel >= .fitness,
+            fitness != .fit || peers.fitness(of: member.id) != .fit || delay >= FitnessReports.slowDelay
+        {
+            let report = InternodeMessage(.lease, epoch: view.epoch, body: LeaseMessage(fitness, delay: delay).bytes)
             for peer in view.replicaPeers { member.coordinator.messenger.send(report, to: peer, view) }
         }
-        peers.note(fitness, of: member.id)
+        peers.note(fitness, delay: delay, of: member.id)
         let outage = member.diskOutage(of: member.id)
         let unfit = peers.unfitNodes
         let before = change { state in

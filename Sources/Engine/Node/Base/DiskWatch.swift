@@ -14,24 +14,41 @@ package final class DiskWatch: Sendable {
         case schema = "the schema"
     }
 
-    private static let pace: UInt64 = 1_000_000_000
-    private static let silenceMax: Int = 10
+    /// What a shard has seen at its last check.
+    private struct Observation {
+        /// Why it cannot store writes, apart from waiting.
+        var error: String?
+        /// For how many nanoseconds its commit log has waited.
+        var delay: UInt64 = 0
+        var isFull: Bool = false
+    }
 
-    private let failingShards: Mutex<Set<Int>> = Mutex([])
-    /// The checks since the control executor last answered. It syncs the cluster log, hints and the journal.
+    private static let pace: UInt64 = 1_000_000_000
+
+    private let observations: Mutex<[Int: Observation]> = Mutex([:])
+    private let health: Mutex<DiskHealth> = Mutex(DiskHealth())
+    /// The checks since the control executor last ended a job. It syncs the cluster log, hints and the journal.
     private let controlSilence: Atomic<Int> = Atomic(0)
+    private let controlJobCount: Atomic<Int> = Atomic(0)
     /// How often each has failed to be stored since its last success.
     private let metadataFailures: Mutex<[Metadata: Int]> = Mutex([:])
-    private let fullShards: Mutex<Set<Int>> = Mutex([])
     private let hasStarted: Atomic<Bool> = Atomic(false)
 
     package var isRunning: Bool { hasStarted.load(ordering: .relaxed) }
 
-    package var fitness: Fitness { isFailing ? .diskFailing : fullShards.withLock { $0.isEmpty } ? .fit : .diskFull }
+    package var fitness: Fitness {
+        isFailing ? .diskFailing : observations.withLock { $0.values.contains(where: \.isFull) } ? .diskFull : .fit
+    }
 
-    package var isFailing: Bool { failingShards.withLock { !$0.isEmpty } }
+    package var isFailing: Bool { health.withLock { $0.isFailing } }
 
-    package var isControlStalled: Bool { controlSilence.load(ordering: .relaxed) > Self.silenceMax }
+    /// See `DiskHealth.delay`.
+    package var delay: UInt64 { health.withLock { $0.delay } }
+
+    package var isControlStalled: Bool { controlDelay > DiskHealth.delayMax }
+
+    /// The first check only sends the executor a job.
+    private var controlDelay: UInt64 { UInt64(max(controlSilence.load(ordering: .relaxed) - 1, 0)) * Self.pace }
 
     package func start(_ node: NodeContext, notice: @escaping @Sendable (String) -> Void) {
         guard !hasStarted.exchange(true, ordering: .relaxed) else { return }
@@ -43,28 +60,55 @@ package final class DiskWatch: Sendable {
     }
 
     /// Why metadata cannot be stored; nil if it can.
-    ///
-    /// A single failure does not count, since its retry follows within a second.
     package var controlFault: String? {
-        if isControlStalled { return "the thread that writes the cluster log and hints hangs" }
-        return metadataFailures.withLock { $0.filter { $1 > 1 }.keys.map { "\($0.rawValue) cannot be written" }.min() }
+        isControlStalled ? "the thread that writes the cluster log and hints hangs" : metadataError
+    }
+
+    /// A single failure does not count, since its retry follows within a second.
+    private var metadataError: String? {
+        metadataFailures.withLock { $0.filter { $1 > 1 }.keys.map { "\($0.rawValue) cannot be written" }.min() }
     }
 
     private func watch(_ shard: Shard, of node: NodeContext, _ notice: @escaping @Sendable (String) -> Void) {
+        let due = node.environment.clock.monotonicNanoseconds() + Self.pace
         shard.executor.schedule(after: Self.pace) { [self] in
-            if shard.index == 0, let member = node.control, controlSilence.add(1, ordering: .relaxed).oldValue == 0 {
-                member.control.execute { [self] in controlSilence.store(0, ordering: .relaxed) }
+            let store = shard.store
+            // A late check means that the process has not run, as in a paused container.
+            if case let now = node.environment.clock.monotonicNanoseconds(), now > due + Self.pace {
+                store.discount(pause: now - due)
             }
-            fullShards.withLock { _ = shard.store.isDiskFull ? $0.update(with: shard.index) : $0.remove(shard.index) }
-            if let fault = shard.store.logFault() ?? shard.store.flushFault ?? controlFault {
-                if failingShards.withLock({ $0.insert(shard.index).inserted && $0.count == 1 }) {
-                    LogLevel.error.write("This node cannot store writes; check its disk: \(fault)", to: notice)
-                }
-            } else if failingShards.withLock({ $0.remove(shard.index) != nil && $0.isEmpty }) {
-                LogLevel.info.write("This node stores writes again", to: notice)
+            let seen = Observation(
+                error: store.logFault(patience: .max) ?? store.flushFault,
+                delay: store.logDelay,
+                isFull: store.isDiskFull
+            )
+            observations.withLock { $0[shard.index] = seen }
+            if shard.index == 0 {
+                if let member = node.control { probe(member.control) }
+                judge(notice)
+                node.control?.note(.diskChecked)
             }
-            if shard.index == 0 { node.control?.note(.diskChecked) }
             watch(shard, of: node, notice)
         }
+    }
+
+    /// A long queue of short syncs is no hanging disk, so any job that ends counts as an answer.
+    private func probe(_ control: any Executor) {
+        let count = (control as? ThreadExecutor)?.completedJobCount ?? 0
+        if controlJobCount.exchange(count, ordering: .relaxed) != count { controlSilence.store(0, ordering: .relaxed) }
+        guard controlSilence.add(1, ordering: .relaxed).oldValue == 0 else { return }
+        control.execute { [self] in controlSilence.store(0, ordering: .relaxed) }
+    }
+
+    private func judge(_ notice: @escaping @Sendable (String) -> Void) {
+        let seen = observations.withLock { Array($0.values) }
+        let error = seen.compactMap(\.error).min() ?? metadataError
+        let delay = seen.reduce(controlDelay) { max($0, $1.delay) }
+        let wasFailing = isFailing
+        health.withLock { $0.check(hasError: error != nil, delay: delay) }
+        guard isFailing != wasFailing else { return }
+        guard isFailing else { return LogLevel.info.write("This node stores writes again", to: notice) }
+        let fault = error ?? controlFault ?? "a write has waited \(delay / 1_000_000_000) s for the disk"
+        LogLevel.error.write("This node cannot store writes; check its disk: \(fault)", to: notice)
     }
 }

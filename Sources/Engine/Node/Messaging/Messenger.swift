@@ -192,10 +192,10 @@ package final class Messenger: Sendable {
         case .report: serve(message, from: address)
         // This node's own control executor may hang too.
         case .lease where message.body.first == LeaseMessage.Kind.fitness.rawValue:
-            guard let sender = view.node(at: address), let fitness = try? LeaseMessage(decoding: message.body).fitness else {
-                return
-            }
-            peers.note(fitness, of: sender)
+            guard let sender = view.node(at: address), let report = try? LeaseMessage(decoding: message.body),
+                let fitness = report.fitness
+            else { return }
+            peers.note(fitness, delay: report.delay, of: sender)
         case .transfer, .proofs, .lease, .schemaTurn: if !isMistaken(by: address) { control(address, message) }
         case .gossip, .metadata, .adopted, .founding: control(address, message)
         }

@@ -108,7 +108,9 @@ package final class PeerHealth: Sendable {
 
     package func fitness(of id: NodeID) -> Fitness { hasUnfit.load(ordering: .relaxed) ? state.withLock { $0.fitness[id] } : .fit }
 
-    package func note(_ fitness: Fitness, of id: NodeID) { changeFitness { $0.note(fitness, of: id) } }
+    package func note(_ fitness: Fitness, delay: UInt64 = 0, of id: NodeID) {
+        changeFitness { $0.note(fitness, delay: delay, of: id) }
+    }
 
     package func ageFitnessReports() { changeFitness { $0.tick() } }
 

@@ -158,6 +158,9 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     /// For how many nanoseconds the current batch has waited for the disk.
     var writeDuration: UInt64 { isWriting ? environment.clock.monotonicNanoseconds() - writeStart : 0 }
 
+    /// Leaves some nanoseconds out of `writeDuration`.
+    func discount(pause: UInt64) { writeStart = min(writeStart + pause, environment.clock.monotonicNanoseconds()) }
+
     /// The memory of the buffers that are not being written, in bytes.
     package var bufferBytes: Int { filling.bytes.capacity + (spare?.bytes.capacity ?? 0) }
 

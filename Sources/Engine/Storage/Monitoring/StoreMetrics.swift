@@ -72,6 +72,12 @@ extension ShardStore {
         return "a write has waited \(duration / 1_000_000_000) s for the disk"
     }
 
+    /// For how many nanoseconds the commit log's current write has waited for the disk.
+    package var logDelay: UInt64 { log?.writeDuration ?? 0 }
+
+    /// Notes that the process has not run for some nanoseconds, which say nothing about its disk.
+    package func discount(pause: UInt64) { log?.discount(pause: pause) }
+
     /// Why writes are refused because flushes fail on a disk that is not full; nil if they are not.
     package var flushFault: String? {
         guard !hasRoom, !isDiskFull, let cause = lastBackgroundError, tables.values.contains(where: { $0.flushFailures > 1 }) else {

@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """A member with a bad disk leaves service, so that default drivers see no error and no old value. Then it returns."""
 
+import contextlib
 import json
+import signal
 import socket
 import subprocess
+import time
 import urllib.error
 import urllib.request
 
@@ -123,6 +126,36 @@ def test_the_primary_leaves_service_and_returns(new_node, tmp_path, fault):
             wait_for(lambda: all(readiness(node) == "ok" for node in nodes), "all nodes to serve")
             wait_for(lambda: "k" in unwritable_keyspaces(bad), "the console to say that writes fail")
             assert returned.numbers("SELECT v FROM k.plans", ONE) == [2] * 12
+
+
+def write_for(seconds, nodes):
+    """Sends a few writes a second through each node, and waits for none of them."""
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        for node in nodes:
+            with contextlib.suppress(OSError, RuntimeError):
+                Connection(node.cql_port, timeout=0.1).query("INSERT INTO k.plans (k) VALUES (0)", QUORUM)
+
+
+def test_equally_slow_disks_and_a_pause_close_no_ports(new_node, tmp_path):
+    nodes = start(new_node, tmp_path, "DISK_SLOW")
+    readers = [Connection(node.cql_port, timeout=60) for node in nodes]
+    readers[0].query("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")
+    readers[0].query("CREATE TABLE k.plans (k int PRIMARY KEY)")
+    write_for(1, nodes)
+    for node in nodes:
+        (node.folder / "DISK_SLOW").touch()
+    write_for(15, nodes)
+    # Its sync is running, and the other disks are fast again.
+    nodes[2].freeze()
+    for node in nodes[:2]:
+        (node.folder / "DISK_SLOW").unlink()
+    time.sleep(12)
+    nodes[2].started.send_signal(signal.SIGCONT)
+    time.sleep(3)
+    assert [reader.numbers("SELECT k FROM k.plans", ONE) for reader in readers] == [[0]] * 3
+    assert not any("closes its client ports" in node.read_log() for node in nodes)
+    assert "check its disk" not in nodes[2].read_log()
 
 
 def test_the_console_says_when_a_lone_node_cannot_write(new_node, tmp_path):
