@@ -131,6 +131,7 @@ extension PaxosPromise {
             read: other.read
         )
         promise.clock = clock
+        promise.isContended = isContended
         return promise
     }
 }

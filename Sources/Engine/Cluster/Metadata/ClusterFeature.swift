@@ -97,10 +97,14 @@ package enum ClusterFeature: String, Sendable {
     case fragments = "fragments of bulk messages"
     case digestLists = "comparing many digests in one message"
     case repairMarks = "marks of repaired files"
+    case emptyDataCenters = "removing the last node of a data center that has replicas"
+    case preferredPrimaries = "preferring the primary in the data center with most replicas"
+    case distantTurns = "turns at contended rows across data centers"
 
     package var level: FeatureLevel {
         switch self {
         case .transferUnits, .unitLoads, .fragments, .digestLists, .repairMarks: .fileTransfers
+        case .emptyDataCenters, .preferredPrimaries, .distantTurns: .fileTransfers
         case .historyDeltas: .majorities
         case .paxosSurveys, .mixedBatches, .turns: .majorities
         case .sharedRounds, .confirmations: .safeguards

@@ -381,6 +381,17 @@ package struct PaxosProposer: Sendable {
         return takeActions()
     }
 
+    /// Holds the next attempt back until `resumeRetry`, and returns when it was due; nil unless it pauses between attempts.
+    package mutating func suspendRetry() -> Int64? {
+        guard case .waiting(let time) = phase, time != .max else { return nil }
+        phase = .waiting(.max)
+        return time
+    }
+
+    package mutating func resumeRetry(at time: Int64) {
+        if case .waiting(.max) = phase { phase = .waiting(time) }
+    }
+
     /// When `tick` has something to do; nil when it is over.
     package var wakeTime: Int64? {
         switch phase {

@@ -92,6 +92,8 @@ package struct PaxosPromise: Hashable, Sendable {
     package var read: [UInt8]
     /// The replica's clock, in a tracked keyspace. The write's timestamp must be later.
     package var clock: Int64?
+    /// Whether the replica has lately refused a ballot of the partition. It needs `ClusterFeature.distantTurns`.
+    package var isContended: Bool = false
 
     package init(
         accepted: PaxosVote? = nil,
@@ -259,7 +261,7 @@ extension PaxosAnswer {
         writer.append(formatVersion)
         switch self {
         case .promised(let ballot, let promise):
-            writer.append(promise.clock == nil ? 1 : 8)
+            writer.append(promise.isContended ? (promise.clock == nil ? 9 : 10) : (promise.clock == nil ? 1 : 8))
             writer.append(ballot)
             writer.append(optional: promise.accepted)
             writer.append(optional: promise.committed)
@@ -297,7 +299,7 @@ extension PaxosAnswer {
         let kind = try reader.readByte()
         let ballot = try reader.readBallot()
         switch kind {
-        case 1, 8:
+        case 1, 8, 9, 10:
             let accepted = try reader.readOptionalVote()
             let committed = try reader.readOptionalVote()
             let promisedWrite = try reader.readOptionalBallot()
@@ -307,7 +309,8 @@ extension PaxosAnswer {
                 promisedWrite: promisedWrite,
                 read: try reader.readLengthPrefixed().array
             )
-            if kind == 8 { promise.clock = try reader.readBigEndian() as Int64 }
+            if kind == 8 || kind == 10 { promise.clock = try reader.readBigEndian() as Int64 }
+            promise.isContended = kind >= 9
             self = .promised(ballot, promise)
         case 2: self = .rejected(ballot, by: try reader.readBallot())
         case 3: self = .accepted(ballot)

@@ -184,7 +184,12 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         answer = transition.answer
         mutation = transition.mutation ?? []
         viewChanges = try shard.store.viewChanges(of: mutation)
+        switch transition.answer {
+        case .rejected, .declined: shard.hotRows.noteRefusal(in: partition, .of(table.schema.keyspace, on: shard, node), node)
+        default: break
+        }
         if case .promised(let ballot, var promise) = transition.answer {
+            promise.isContended = shard.hotRows.hasRefused(in: partition, node)
             promise.put(try answers(of: tables))
             if let known = message.knownDigest, promise.digest == known { promise = promise.abridged }
             if table.tracked != nil, let coordinator = message.coordinator {

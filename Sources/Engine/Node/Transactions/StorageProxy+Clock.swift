@@ -355,9 +355,11 @@ extension ReplicaService {
                 done: reply
             )
         case .turn(let partition, let turn, let isEnd):
-            node.shard(ofKey: partition.key).run { shard in
+            node.shard(ofKey: partition.key).run { [node] shard in
                 guard !isEnd else { return shard.hotRows.end(turn, at: partition, shard) }
-                shard.hotRows.begin(turn, at: partition, shard) { answer(.clockAnswer, [$0 ? 1 : 0]) }
+                let keyspace = shard.schema.table(storageID: partition.storageID)?.keyspace ?? ""
+                let timing = HotRows.Timing.of(keyspace, on: shard, node)
+                shard.hotRows.begin(turn, at: partition, timing, shard) { answer(.clockAnswer, [$0 ? 1 : 0]) }
             }
         case .release(let partition, let ballots):
             node.shard(ofKey: partition.key).run { [node] in

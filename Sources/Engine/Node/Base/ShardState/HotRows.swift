@@ -3,46 +3,94 @@
 internal import Bytes
 internal import Cluster
 internal import Environment
+internal import Model
 
 /// Lets the coordinators of a contended partition take turns, so that their rounds do not abort each other.
 ///
 /// One replica, the *arbiter*, hands out the turns in order. They are only advice: Paxos is as safe without them, so a turn that
 /// does not come, or is not given back, is soon ignored.
+///
+/// Across data centers, the near coordinator wins every round and never notices the distant one. So the replicas tell it in their promises.
 final class HotRows: @unchecked Sendable {  // Owner: the shard's executor.
-    /// In nanoseconds: how long a partition counts as contended, how long a turn may last, and how long one is waited for.
-    private static let memory: UInt64 = 500_000_000
-    private static let lease: UInt64 = 100_000_000
-    static let patience: UInt64 = 500_000_000
+    struct Timing: Sendable {
+        static let local: Timing = Timing(isDistant: false, memory: 500_000_000, lease: 100_000_000)
+        /// A turn lasts for two round trips between continents.
+        static let distant: Timing = Timing(isDistant: true, memory: 1_500_000_000, lease: 600_000_000)
+
+        let isDistant: Bool
+        /// In nanoseconds: how long a partition counts as contended, how long a turn may last, and how long one is waited for.
+        let memory: UInt64
+        let lease: UInt64
+        var patience: UInt64 { UInt64(HotRows.queueLengthMax) * lease }
+
+        static func of(_ keyspace: String, on shard: Shard, _ node: NodeContext) -> Timing {
+            guard let options = shard.schema.keyspaces[keyspace]?.replication, options.count > 2, node.isEnabled(.distantTurns),
+                case .networkTopology(let factors, _) = ReplicationStrategy(options: options), factors.count > 1
+            else { return .local }
+            return .distant
+        }
+    }
+
+    /// Behind more coordinators than this, one could give up before its turn, and take the arbiter for hung.
+    private static let queueLengthMax: Int = 5
     private static let countMax: Int = 1024
 
-    /// Gets whether others had to be waited for.
-    private typealias Waiter = (turn: UInt64, grant: @Sendable (Bool) -> Void)
+    /// `grant` gets whether others had to be waited for.
+    private typealias Waiter = (turn: UInt64, lease: UInt64, grant: @Sendable (Bool) -> Void)
 
-    /// As a coordinator: when each partition was last found contended, on the monotonic clock.
+    /// As a coordinator: until when each partition counts as contended, on the monotonic clock.
     @ShardOwned private var contended: [TablePartition: UInt64] = [:]
+    /// As a replica: until when its promises say so.
+    @ShardOwned private var refused: [TablePartition: UInt64] = [:]
     /// As an arbiter: who has the turn, and then who waits for it.
     @ShardOwned private var queues: [TablePartition: [Waiter]] = [:]
 
-    // MARK: Coordinator
-
-    func noteContention(in partition: TablePartition, _ node: NodeContext) {
-        if contended.count >= Self.countMax { contended = [:] }
-        contended[partition] = node.environment.clock.monotonicNanoseconds()
+    private static func note(
+        _ partition: TablePartition,
+        in ends: inout [TablePartition: UInt64],
+        _ timing: Timing,
+        _ node: NodeContext
+    ) {
+        if ends.count >= countMax { ends = [:] }
+        ends[partition] = node.environment.clock.monotonicNanoseconds() + timing.memory
     }
 
-    func isContended(_ partition: TablePartition, _ node: NodeContext) -> Bool {
-        guard !contended.isEmpty, let last = contended[partition] else { return false }
-        if node.environment.clock.monotonicNanoseconds() - last < Self.memory { return node.isEnabled(.turns) }
-        contended[partition] = nil
+    private static func lasts(_ partition: TablePartition, in ends: inout [TablePartition: UInt64], _ node: NodeContext) -> Bool {
+        guard !ends.isEmpty, let end = ends[partition] else { return false }
+        if node.environment.clock.monotonicNanoseconds() < end { return true }
+        ends[partition] = nil
         return false
     }
 
+    // MARK: Coordinator
+
+    func noteContention(in partition: TablePartition, _ timing: Timing, _ node: NodeContext) {
+        Self.note(partition, in: &contended, timing, node)
+    }
+
+    func isContended(_ partition: TablePartition, _ node: NodeContext) -> Bool {
+        Self.lasts(partition, in: &contended, node) && node.isEnabled(.turns)
+    }
+
+    // MARK: Replica
+
+    func noteRefusal(in partition: TablePartition, _ timing: Timing, _ node: NodeContext) {
+        if timing.isDistant { Self.note(partition, in: &refused, timing, node) }
+    }
+
+    func hasRefused(in partition: TablePartition, _ node: NodeContext) -> Bool { Self.lasts(partition, in: &refused, node) }
+
     // MARK: Arbiter
 
-    func begin(_ turn: UInt64, at partition: TablePartition, _ shard: Shard, grant: @escaping @Sendable (Bool) -> Void) {
-        // Behind more coordinators than this, one could give up before its turn, and take the arbiter for hung.
-        guard queues[partition]?.count ?? 0 < Int(Self.patience / Self.lease) else { return grant(true) }
-        queues[partition, default: []].append((turn, grant))
+    func begin(
+        _ turn: UInt64,
+        at partition: TablePartition,
+        _ timing: Timing,
+        _ shard: Shard,
+        grant: @escaping @Sendable (Bool) -> Void
+    ) {
+        guard queues[partition]?.count ?? 0 < Self.queueLengthMax else { return grant(true) }
+        queues[partition, default: []].append((turn, timing.lease, grant))
         if queues[partition]?.count == 1 { grantFirst(at: partition, hasWaited: false, shard) }
     }
 
@@ -53,8 +101,8 @@ final class HotRows: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     private func grantFirst(at partition: TablePartition, hasWaited: Bool, _ shard: Shard) {
-        guard let (turn, grant) = queues[partition]?.first else { return queues[partition] = nil }
-        shard.executor.schedule(after: Self.lease) { [self] in end(turn, at: partition, shard) }
+        guard let (turn, lease, grant) = queues[partition]?.first else { return queues[partition] = nil }
+        shard.executor.schedule(after: lease) { [self] in end(turn, at: partition, shard) }
         grant(hasWaited)
     }
 }

@@ -47,6 +47,9 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     /// The ballot that the partner of a chain was asked to conclude, and whether it has applied the value.
     @ShardOwned private var conclusion: (ballot: Ballot, partner: NodeID, isApplied: Bool)?
     @ShardOwned private var forwarding: ForwardingDriver?
+    /// The lost attempts that it has acted on, and what ends the turn that it has taken for them.
+    @ShardOwned private var lossCount: Int = 0
+    @ShardOwned private var endTurn: (@Sendable () -> Void)?
 
     init(
         _ operation: PaxosOperation,
@@ -104,6 +107,10 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
     }
 
     var view: ClusterView { route.view }
+
+    private var timing: HotRows.Timing { .of(keyspace, on: owner, coordinator.node) }
+
+    private var partition: TablePartition { TablePartition(operation.table.storageID, operation.partition) }
 
     /// Begins anew under a later epoch; nil when that was done too often.
     var restart: (@Sendable () -> Void)? {
@@ -217,6 +224,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         var answer: PaxosAnswer = answer
         switch answer {
         case .promised(let ballot, let promise):
+            if promise.isContended { owner.hotRows.noteContention(in: partition, .distant, coordinator.node) }
             if promise.read.isEmpty, let ownPromise { answer = .promised(ballot, promise.completed(from: ownPromise)) }
         case .accepted(let ballot):
             guard !isOver, let (request, partner) = rounds.conclusion(afterAcceptanceOf: ballot, by: id) else { break }
@@ -226,7 +234,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             if conclusion?.ballot == ballot, conclusion?.partner == id { conclusion?.isApplied = true }
             settle(ballot, at: id)
         case .rejected, .declined:
-            owner.hotRows.noteContention(in: TablePartition(operation.table.storageID, operation.partition), coordinator.node)
+            owner.hotRows.noteContention(in: partition, timing, coordinator.node)
             askSpares()
         default: break
         }
@@ -273,8 +281,26 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         }
         isPerforming = wasPerforming
         guard !wasPerforming else { return }
+        if proposer.contention > lossCount { awaitTurn() }
         schedule()
         if let answer = ownAnswer.take() { hear(answer, from: view.local) }
+    }
+
+    /// Puts the next attempt off until the others pause. A distant coordinator's rounds never fit between those of a busy near one.
+    private func awaitTurn() {
+        lossCount = proposer.contention
+        guard !isOver, lossCount >= operation.lossesBeforeTurn, timing.isDistant,
+            let time = proposer.suspendRetry()
+        else { return }
+        endTurn.take()?()
+        owner.hotRows.withTurn(at: partition, of: keyspace, serial: operation.serial, timeout: .max, coordinator, owner) { [self] release in
+            owner.executor.execute { [self] in
+                guard !isOver else { return release() }
+                exchange(&endTurn, with: release)?()
+                proposer.resumeRetry(at: time)
+                tick()
+            }
+        }
     }
 
     /// Runs `body` once the own replica's promise is durable. If the sync fails or hangs, the attempt times out.
@@ -481,6 +507,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
 
     func end() {
         isOver = true
+        endTurn.take()?()
         if operation.followUp == nil { owner.paxosStatistics.note(duration: moment.now - begun) }
         unconfirmed.isEmpty ? requests.remove(number) : requests.linger(number)
     }

@@ -32,6 +32,8 @@ package struct PaxosOperation: Sendable {
     var fencesIndexes: Bool = false
     /// Whether the write only deletes, so that replicas with a full disk take part.
     var isDeletion: Bool = false
+    /// Across data centers, it waits for a turn of `HotRows` once it has lost so many attempts.
+    var lossesBeforeTurn: Int = .max
     /// See `PaxosProposer.Request`.
     var confirmsLastCommit: Bool = false
     /// Set in a tracked keyspace. Called before each `decide` with the attempt's ballot and the latest clock of its promises.

@@ -109,6 +109,7 @@ extension HotRows {
     func withTurn(
         at partition: TablePartition,
         of keyspace: String,
+        serial: Consistency,
         timeout: UInt64,
         _ coordinator: Coordinator,
         _ shard: Shard,
@@ -117,18 +118,26 @@ extension HotRows {
         let (view, silent): (ClusterView, [NodeID]) = (coordinator.view, coordinator.peers.silentNodes)
         let replicas: [NodeID] =
             view.placement(of: keyspace)?.map.replicas(of: partition.key.withView { Key.token(of: $0) }).natural ?? []
-        guard timeout > Self.patience,
-            let arbiter = replicas.first(where: { coordinator.peers.isReachable($0) && !silent.contains($0) })
+        let timing = Timing.of(keyspace, on: shard, coordinator.node)
+        let candidates = replicas.filter { coordinator.peers.isReachable($0) && !silent.contains($0) }
+        // The side that can decide by itself must not wait for a distant arbiter.
+        func nearness(_ id: NodeID) -> Int {
+            let center = view.dataCenter(of: id)
+            guard serial == .localSerial else { return replicas.count { view.dataCenter(of: $0) == center } }
+            return center == view.localDataCenter ? 1 : 0
+        }
+        guard timeout > timing.patience,
+            let arbiter = timing.isDistant ? candidates.min(by: { nearness($0) > nearness($1) }) : candidates.first
         else { return body {} }
         let turn: UInt64 = coordinator.node.environment.random.next()
         let round: Round = Round(of: [arbiter], view, coordinator.messenger, owner: shard) { [self] answers in
-            if answers[arbiter]?.message.body == [1] { noteContention(in: partition, coordinator.node) }
+            if answers[arbiter]?.message.body == [1] { noteContention(in: partition, timing, coordinator.node) }
             body { [self] in
                 guard arbiter != view.local else { return end(turn, at: partition, shard) }
                 let end: ClockMessage = .turn(partition, turn, isEnd: true)
                 coordinator.messenger.send(InternodeMessage(.clock, epoch: 0, body: end.bytes), to: arbiter, view)
             }
         }
-        round.ask(.clock, ClockMessage.turn(partition, turn, isEnd: false).bytes, timeout: Self.patience, epoch: 0)
+        round.ask(.clock, ClockMessage.turn(partition, turn, isEnd: false).bytes, timeout: timing.patience, epoch: 0)
     }
 }

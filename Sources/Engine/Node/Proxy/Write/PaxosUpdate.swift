@@ -75,6 +75,9 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     private var clock: any Clock { coordinator.node.environment.clock }
     private var partition: TablePartition { .init(update.table.storageID, update.partition) }
 
+    /// A group has locks that others wait for, and an ordered call has other updates that do.
+    private var takesTurns: Bool { !update.managesLocks && ordered == nil }
+
     private var isPostponed: Bool { ordered.map { $0.order.isPostponed($0.index) } ?? false }
 
     func start() {
@@ -105,20 +108,16 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
 
     /// Runs the update, which is the first of its partition on this node.
     private func begin() {
-        // A group has locks that others wait for, and an ordered call has other updates that do.
-        guard !update.managesLocks, ordered == nil, shard.hotRows.isContended(partition, proxy.node) else {
+        guard takesTurns, shard.hotRows.isContended(partition, proxy.node) else {
             if !performWithOthers() { perform() }
             return
         }
-        shard.hotRows.withTurn(at: partition, of: update.table.keyspace, timeout: proxy.limit(.max), coordinator, shard) { [self] in
+        let keyspace = update.table.keyspace
+        shard.hotRows.withTurn(at: partition, of: keyspace, serial: options.serial, timeout: proxy.limit(.max), coordinator, shard)
+        { [self] in
             endTurn = $0
             if !performWithOthers() { perform() }
         }
-    }
-
-    private func passOn() {
-        endTurn.take()?()
-        shard.leaveQueue(of: partition)
     }
 
     /// The outcome if the deadline passes before the first round.
@@ -195,6 +194,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
         operation.commitTimeout = options.commitTimeout
         operation.fencesIndexes = options.fencesIndexes
         operation.isDeletion = update.isDeletion
+        if takesTurns { operation.lossesBeforeTurn = endTurn == nil ? 1 : 2 }
         operation.onSend = { [self] request in
             partner = nil
             if case .commit(let vote) = request { committed = (Int64(vote.value.origin.micros), vote.ballot) }
@@ -366,7 +366,8 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     }
 
     private func finish(_ outcome: Update.Outcome) {
-        if isFirstInQueue { passOn() }
+        endTurn.take()?()
+        if isFirstInQueue { shard.leaveQueue(of: partition) }
         complete(outcome)
     }
 
@@ -421,6 +422,7 @@ extension PaxosUpdate {
             [self, members] in distribute($0, to: members)
         }
         round.isFirstInQueue = false
+        round.endTurn = endTurn.take()
         round.perform()
         return true
     }
@@ -440,7 +442,7 @@ extension PaxosUpdate {
         let rest: [PaxosUpdate] = Array(members.dropFirst((try? outcome.get())?.value.count ?? members.count))
         for member in rest { member.isQueued = true }
         shard.paxos.putBack(rest, of: partition)
-        passOn()
+        shard.leaveQueue(of: partition)
         switch outcome {
         case .success(let shared): for result in shared.value { result.value(shared.unconfirmed) }
         case .failure(let error): for member in members { member.complete(.failure(member.update.failure(error))) }
