@@ -116,6 +116,6 @@ package struct ErrorCode: Hashable, Sendable, ExpressibleByIntegerLiteral {
         47: "NoMatchingDocument", 125: "CommandFailed", 136: "CappedPositionLost", 239: "SnapshotTooOld",
         244: "TransactionAborted", 246: "SnapshotUnavailable", 256: "TransactionCommitted", 257: "TransactionTooLarge",
         260: "InvalidResumeToken", 263: "OperationNotSupportedInTransaction", 280: "ChangeStreamFatalError",
-        286: "ChangeStreamHistoryLost", 217: "IncompleteTransactionHistory",
+        286: "ChangeStreamHistoryLost", 217: "IncompleteTransactionHistory", 10107: "NotWritablePrimary",
     ]
 }

@@ -42,6 +42,7 @@ package final class DocumentService: Sendable {
     let processID: ObjectID
     private let nextID: Atomic<UInt64>
     private let replicaSetStatus: Mutex<ReplicaSetStatus?>
+    let stepDownHandler: Mutex<StepDown?> = Mutex(nil)
     private let loggedWarnings: Mutex<Set<String>> = Mutex([])
     /// One bit for each `Difference` that is in the log.
     let loggedDifferences: Atomic<UInt64> = Atomic(0)
@@ -70,7 +71,7 @@ package final class DocumentService: Sendable {
         temporaries = TemporaryCollections(node: node)
         self.admission = CommandAdmission(node, admission ?? AdmissionControl(clock: clock, executors: node.shards.map(\.executor)))
         cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout, budget: node.memory)
-        transactions = OpenTransactions(node.proxy, running: self.admission.control.running, cursors: cursors)
+        transactions = OpenTransactions(node.proxy, clock: node.clock, running: self.admission.control.running, cursors: cursors)
         workspace = QueryWorkspace(node, settings)
         slowQueries = SlowQueryLog(settings, clock: clock)
         let firstID: UInt64 = node.environment.random.next() >> 1
@@ -199,12 +200,23 @@ package final class DocumentService: Sendable {
     /// Nil if the node presents itself as a router.
     var replicaSet: ReplicaSetStatus? { replicaSetStatus.withLock { $0 } }
 
+    /// Whether drivers begin their transactions nowhere else: it is a lone node, or the primary.
+    var getsAllTransactions: Bool { node.options.isOnItsOwn || replicaSet.map { $0.primary == $0.address } == true }
+
     /// Afterwards the caller wakes the connections that wait in `hello`.
     package func update(replicaSet status: ReplicaSetStatus) {
         let old = replicaSetStatus.withLock { exchange(&$0, with: status) }
         quiesce.noteTopologyChange()
-        if old?.primary != status.primary { releaseIntentsOfSecondary() }
+        guard old?.primary != status.primary else { return }
+        if let former = old?.primary, former != status.address { transactions.noteChangeOfPrimary() }
+        releaseIntentsOfSecondary()
     }
+
+    /// Gives up the role of the primary for some nanoseconds, and tells whether it has. Unless it is forced, that needs a successor.
+    package typealias StepDown =
+        @Sendable (_ duration: UInt64, _ isForced: Bool, _ done: @escaping @Sendable (Bool) -> Void) -> Void
+
+    package func onStepDown(_ handler: @escaping StepDown) { stepDownHandler.withLock { $0 = handler } }
 
     /// Frees the documents of a former primary's transactions. Their drivers send the abort to the new primary.
     package func releaseIntentsOfSecondary() {

@@ -319,6 +319,8 @@
     status: () => admin("replSetGetStatus"),
     conf: () => admin("replSetGetConfig").config,
     initiate: (configuration = {}) => admin({ replSetInitiate: configuration }),
+    stepDown: (seconds = 60, catchUp) =>
+      admin({ replSetStepDown: seconds, ...(catchUp !== undefined && { secondaryCatchUpPeriodSecs: catchUp }) }),
     hello: () => admin("hello"),
     isMaster: () => admin("isMaster"),
   };

@@ -148,7 +148,7 @@ private final class DocumentConnection: DocumentRequestHandler {
         }
         service.activity.record(request, reply: reply, nanoseconds: end - start)
         service.activity.monitors.note(request, on: state)
-        return reply
+        return service.cutOffSignal.disconnects(state, insteadOf: reply) ? Document() : reply
     }
 
     var isAnonymous: Bool { state.isAnonymous }

@@ -171,11 +171,23 @@ package final class NodeServer: Sendable {
         )
     }
 
-    /// Keeps what drivers are told of the replica set up to date. That of a lone node never changes.
+    /// Keeps what drivers are told of the replica set up to date. That of a lone node changes only when it is forced to step down.
     private static func join(_ replicaSet: ReplicaSetStatus, _ documents: DocumentService, _ clients: ServedClients) {
-        documents.node.member?.joinReplicaSet(replicaSet) { status in
+        let announce: @Sendable (ReplicaSetStatus) -> Void = { status in
             documents.update(replicaSet: status)
             clients.wakeMonitors()
+        }
+        if let member = documents.node.member {
+            member.joinReplicaSet(replicaSet, onChange: announce)
+            return documents.onStepDown { member.stepDown(for: $0, isForced: $1, done: $2) }
+        }
+        documents.onStepDown { duration, isForced, done in
+            guard isForced else { return done(false) }
+            var vacant = replicaSet
+            vacant.primary = nil
+            announce(vacant)
+            documents.node.shards[0].executor.schedule(after: duration) { announce(replicaSet) }
+            done(true)
         }
     }
 

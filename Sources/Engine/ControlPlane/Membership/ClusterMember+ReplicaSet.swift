@@ -11,6 +11,24 @@ struct ReplicaSetPart {
     var status: ReplicaSetStatus
     var servesDocuments: Bool = false
     let onChange: @Sendable (ReplicaSetStatus) -> Void
+    /// Until when it has stepped down, on the monotonic clock.
+    var ineligibleUntil: UInt64 = 0
+    /// The priority of each data center's members, as of an epoch.
+    var priorities: (epoch: UInt64, byDataCenter: [String: Int]) = (0, [:])
+
+    /// A data center's priority is its number of replicas of all databases, since a write there needs the fewest distant answers.
+    mutating func updatePriorities(_ metadata: ClusterMetadata) {
+        // Members of earlier releases go by ids alone, and each side could wait for the other.
+        guard priorities.epoch != metadata.epoch, metadata.featureLevel >= ClusterFeature.preferredPrimaries.level else { return }
+        priorities = (metadata.epoch, [:])
+        for keyspace in metadata.schema.keyspaces.values where keyspace.tables.values.contains(where: { $0.collection != nil }) {
+            guard case .networkTopology(let factors, _) = ReplicationStrategy(options: metadata.effectiveReplication(of: keyspace))
+            else { continue }
+            for part in factors { priorities.byDataCenter[part.dataCenter, default: 0] += part.factor }
+        }
+    }
+
+    func priority(in dataCenter: String) -> Int { priorities.byDataCenter[dataCenter] ?? 0 }
 }
 
 /// Drives the `PrimaryElection` among the nodes that gossip the same set name.
@@ -38,24 +56,53 @@ extension ClusterMember {
         }
     }
 
+    /// Leaves the role of the primary to others for some nanoseconds. `done` gets whether it has.
+    ///
+    /// - Parameter isForced: whether it does so even if no other member can take over.
+    package func stepDown(for duration: UInt64, isForced: Bool, done: @escaping @Sendable (Bool) -> Void) {
+        control.execute { [self] in
+            guard let part = replicaSet,
+                isForced || peers(of: part).contains(where: { $0.isReachable && $0.member.role != .withdrawn })
+            else { return done(false) }
+            replicaSet?.ineligibleUntil = node.environment.clock.monotonicNanoseconds() + duration
+            updateReplicaSet()
+            done(true)
+        }
+    }
+
     private func tickReplicaSet() {
         guard !isStopped else { return }
         updateReplicaSet()
         control.schedule(after: Self.electionInterval) { [self] in tickReplicaSet() }
     }
 
-    private func updateReplicaSet() {
-        guard !isStopped, var part = replicaSet else { return }
-        let peers: [PrimaryElection.Peer] = coordinator.view.nodes.compactMap { node in
+    private func peers(of part: ReplicaSetPart) -> [PrimaryElection.Peer] {
+        coordinator.view.nodes.compactMap { node in
             guard node.id != id, node.state.ownsTokens, let text = gossip.gossiper.state(of: node.id)?[.replicaSet],
                 var member = ReplicaSetMember(gossipText: text), member.setName == part.status.name
             else { return nil }
             // A node whose disk hangs cannot withdraw by gossip.
             if diskOutage(of: node.id) != nil { member.role = .withdrawn }
-            return PrimaryElection.Peer(id: node.id, member: member, isReachable: coordinator.peers.isReachable(node.id))
+            return PrimaryElection.Peer(
+                id: node.id,
+                member: member,
+                isReachable: coordinator.peers.isReachable(node.id),
+                priority: part.priority(in: node.location.dataCenter)
+            )
         }
-        let now: Int64 = node.environment.clock.microsecondsSinceEpoch() / 1000
-        part.election.step(peers: peers, isEligible: part.servesDocuments && outage == nil, now: now)
+    }
+
+    private func updateReplicaSet() {
+        guard !isStopped, var part = replicaSet else { return }
+        part.updatePriorities(group.metadata)
+        let peers = peers(of: part)
+        let clock = node.environment.clock
+        part.election.step(
+            peers: peers,
+            isEligible: part.servesDocuments && outage == nil && clock.monotonicNanoseconds() >= part.ineligibleUntil,
+            priority: part.priority(in: coordinator.view.localDataCenter),
+            now: clock.microsecondsSinceEpoch() / 1000
+        )
         gossip.say(replicaSet: part.election.own)
         let former: ReplicaSetStatus = part.status
         part.status.hosts = Set(peers.map(\.member.address) + [former.address]).sorted()

@@ -140,9 +140,11 @@ final class OpenTransactions: Sendable {
         /// The last ended transaction of each session, in two generations, so that forgetting the older needs no timer.
         var ended: (new: [UUID: Ended], old: [UUID: Ended]) = ([:], [:])
         var counts: TransactionCounts = TransactionCounts()
+        /// When it has last forgotten endings or seen another primary, on the hybrid clock.
+        var lastLoss: Int64 = 0
 
-        mutating func remember(_ ending: Ending, of id: RetryID, wasOvertaken: Bool) {
-            if ended.new.count >= OpenTransactions.endedCountMax { ended = ([:], ended.new) }
+        mutating func remember(_ ending: Ending, of id: RetryID, wasOvertaken: Bool, _ clock: HybridClock) {
+            if ended.new.count >= OpenTransactions.endedCountMax { (ended, lastLoss) = (([:], ended.new), clock.now()) }
             ended.new.updateValue(Ended(number: id.number, ending: ending, wasOvertaken: wasOvertaken), forKey: id.session)
         }
     }
@@ -151,6 +153,7 @@ final class OpenTransactions: Sendable {
     private static let endedCountMax: Int = 10_000
 
     private let proxy: StorageProxy
+    private let clock: HybridClock
     private let running: RunningRequests
     private let cursors: CursorRegistry
     private let state: Mutex<State> = Mutex(State())
@@ -158,8 +161,9 @@ final class OpenTransactions: Sendable {
     private let openCount: Atomic<Int> = Atomic(0)
     let definitions: ProvisionalDefinitions = ProvisionalDefinitions()
 
-    init(_ proxy: StorageProxy, running: RunningRequests, cursors: CursorRegistry) {
+    init(_ proxy: StorageProxy, clock: HybridClock, running: RunningRequests, cursors: CursorRegistry) {
         self.proxy = proxy
+        self.clock = clock
         self.running = running
         self.cursors = cursors
     }
@@ -171,6 +175,12 @@ final class OpenTransactions: Sendable {
             return counts
         }
     }
+
+    /// No transaction of this node or of an earlier primary that is unknown here began later, on the hybrid clock; 0 if there is none.
+    var latestUnknownStart: Int64 { max(state.withLock { $0.lastLoss }, clock.boundAtStart) }
+
+    /// Notes that another node has been the primary until now, and may have had transactions.
+    func noteChangeOfPrimary() { state.withLock { $0.lastLoss = clock.now() } }
 
     /// Only the command that has its turn may use it.
     func transaction(of session: UUID) -> Transaction? { state.withLock { $0.open[session]?.transaction } }
@@ -248,7 +258,12 @@ final class OpenTransactions: Sendable {
         let entry: Entry? = state.withLock { state in
             guard let entry = state.open.removeValue(forKey: transaction.id.session) else { return nil }
             assert(entry.transaction === transaction && !entry.isFree, "only the owner of the turn ends a transaction")
-            state.remember(ending, of: transaction.id, wasOvertaken: isConflict && entry.holder?.step?.isEnd == true)
+            state.remember(
+                ending,
+                of: transaction.id,
+                wasOvertaken: isConflict && entry.holder?.step?.isEnd == true,
+                clock
+            )
             if case .committed = ending { state.counts.committed += 1 }
             if case .aborted = ending { state.counts.aborted += 1 }
             if isConflict { state.counts.conflicted += 1 }

@@ -19,6 +19,7 @@ internal import Node
 /// 2. An abort is reported only if the writes can never be applied. Asking the home aborts a transaction that is undecided.
 /// 3. If the home does not answer, the error makes drivers repeat the commit, and not the transaction.
 /// 4. A missing receipt proves nothing once it may have expired or been dropped. If the token shows that, drivers repeat neither.
+///    Drivers of a replica set send no token, so the age of their transaction is judged by when it can have become unknown.
 enum TransactionCommands {
     typealias Ending = OpenTransactions.Ending
 
@@ -36,7 +37,7 @@ enum TransactionCommands {
         switch try await invocation.service.transactions.takeTurn(step, invocation) {
         case .open(let transaction): ending = try await commit(transaction, invocation.operation)
         case .ended(let known): ending = try await resolve(known, of: step.id, invocation.operation)
-        case .unknown: ending = try await recover(step.id, token: token, invocation.operation)
+        case .unknown: ending = try await recover(step.id, token: token, invocation)
         }
         guard case .committed(let time) = ending else { throw ending.refusal(of: step.id) }
         if let time { invocation.operation.noteTime(time) }
@@ -48,7 +49,7 @@ enum TransactionCommands {
         switch try await invocation.service.transactions.takeTurn(step, invocation) {
         case .open(let transaction): invocation.service.transactions.end(transaction, .aborted("its client aborted it"))
         case .ended(let known): throw try await resolve(known, of: step.id, invocation.operation).refusal(of: step.id)
-        case .unknown: throw try await recover(step.id, token: token, invocation.operation).refusal(of: step.id)
+        case .unknown: throw try await recover(step.id, token: token, invocation).refusal(of: step.id)
         }
         return Document()
     }
@@ -110,7 +111,8 @@ enum TransactionCommands {
     }
 
     /// Finds the outcome of a transaction that another node has run, or this one before a restart.
-    private static func recover(_ id: RetryID, token: Arguments, _ operation: Operation) async throws(DocumentError) -> Ending {
+    private static func recover(_ id: RetryID, token: Arguments, _ invocation: Invocation) async throws(DocumentError) -> Ending {
+        let operation = invocation.operation
         if let home = try token.string("database") {
             let started: Int64? = if case .date(let time) = token.value("started") { time } else { nil }
             return try await outcome(of: id, in: home, started: started, operation)
@@ -127,7 +129,21 @@ enum TransactionCommands {
             }
         }
         if let doubt { throw unknown(doubt) }
+        guard !mayHaveExpired(started: latestStart(invocation), operation) else { throw forgotten(id) }
         return .aborted("no node has committed it")
+    }
+
+    /// The latest time at which the transaction of a command without a token can have begun, in milliseconds since 1970.
+    ///
+    /// Nil if nothing limits it. Each reply of the transaction has given its client a cluster time.
+    private static func latestStart(_ invocation: Invocation) -> Int64? {
+        let service = invocation.service
+        let limits = [invocation.clientTime, service.getsAllTransactions ? service.transactions.latestUnknownStart : 0]
+        return limits.filter { $0 > 0 }.min().map { $0 / 1000 }
+    }
+
+    private static func mayHaveExpired(started: Int64?, _ operation: Operation) -> Bool {
+        started.map { $0 < operation.now - recoveryTime } ?? false
     }
 
     /// Asks the transaction's home, which aborts it unless it is decided.
@@ -144,12 +160,16 @@ enum TransactionCommands {
         case .unknown(let error): throw unknown(error)
         case .aborted: break
         }
-        let isGone: Bool = TrackedKeyspace(home, in: operation.service.node.schema) == nil
-        let mayHaveExpired = started.map { $0 < operation.now - recoveryTime } ?? false
-        guard isGone || mayHaveExpired else { return .aborted("no node has committed it") }
-        // Without a label, so that no driver runs it again.
-        let reason: String = isGone ? "the database \(ExtendedJSON.quoted(home)) is gone" : "outcomes are kept for an hour"
-        throw DocumentError(.noSuchTransaction, "it is not known whether transaction \(id.number) has committed: \(reason)")
+        guard TrackedKeyspace(home, in: operation.service.node.schema) != nil else {
+            throw forgotten(id, because: "the database \(ExtendedJSON.quoted(home)) is gone")
+        }
+        guard !mayHaveExpired(started: started, operation) else { throw forgotten(id) }
+        return .aborted("no node has committed it")
+    }
+
+    /// It has no label, so that no driver runs the transaction again.
+    private static func forgotten(_ id: RetryID, because reason: String = "outcomes are kept for an hour") -> DocumentError {
+        DocumentError(.noSuchTransaction, "it is not known whether transaction \(id.number) has committed: \(reason)")
     }
 
     /// On these labels drivers send the commit again.

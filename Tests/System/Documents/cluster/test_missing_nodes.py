@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 from nodes import Node, connect, wait_for
+from pymongo.errors import AutoReconnect, OperationFailure
 
 KEYSPACE = "CREATE KEYSPACE {} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {}}};"
 
@@ -95,6 +96,11 @@ def test_drivers_prefer_other_nodes_to_one_that_is_cut_off(nodes, node):
             either.preferred.items.update_many({}, {"$set": {"a": 1}}, upsert=True)
         either.drop_database("preferred")
         assert len(list(only.shop.items.find())) == 20 and only.admin.command("serverStatus")["ok"]
+        # A network error makes such a driver ask its balancer for other connections.
+        with lonely.connect(loadBalanced=True) as balanced, pytest.raises(AutoReconnect):
+            balanced.shop.items.update_many({}, {"$set": {"a": 1}})
+        with pytest.raises(OperationFailure):
+            only.shop.items.update_many({}, {"$set": {"a": 1}})
         nodes[1].start()
         lonely.wait_for_output("no longer cut off")
         # That is less than the driver's interval between two checks.

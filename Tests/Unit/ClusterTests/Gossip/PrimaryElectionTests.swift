@@ -12,6 +12,7 @@ import Testing
         var down: Set<Int> = []
         var withdrawn: Set<Int> = []
         var cutLink: Set<Int> = []
+        var priorities = [0, 0, 0]
 
         init() {
             nodes = ids.indices.map(started)
@@ -22,18 +23,19 @@ import Testing
             PrimaryElection(id: ids[index], own: ReplicaSetMember(setName: "rs0", address: "n\(index)"))
         }
 
-        mutating func settle() {
-            for _ in 0..<10 {
+        mutating func settle(steps: Int = 10) {
+            for _ in 0..<steps {
                 let gossip: [ReplicaSetMember] = nodes.compactMap { ReplicaSetMember(gossipText: $0.own.gossipText) }
                 for index in ids.indices where !down.contains(index) {
                     let peers: [PrimaryElection.Peer] = ids.indices.filter { $0 != index }.map { other in
                         .init(
                             id: ids[other],
                             member: gossip[other],
-                            isReachable: !down.contains(other) && cutLink != [index, other]
+                            isReachable: !down.contains(other) && cutLink != [index, other],
+                            priority: priorities[other]
                         )
                     }
-                    nodes[index].step(peers: peers, isEligible: !withdrawn.contains(index), now: 1)
+                    nodes[index].step(peers: peers, isEligible: !withdrawn.contains(index), priority: priorities[index], now: 1)
                 }
             }
         }
@@ -64,6 +66,20 @@ import Testing
         world.withdrawn = [former]
         world.settle()
         #expect(world.primaries.count == 1 && world.primaries != [former])
+    }
+
+    @Test func theSideWithMostReplicasKeepsThePrimaryAndGetsItBack() {
+        var world = World()
+        world.priorities = [1, 2, 2]
+        world.settle()
+        #expect(world.primaries == [0])
+        world.settle(steps: PrimaryElection.takeoverSteps)
+        #expect(world.primaries == [1])
+        for (withdrawn, primary) in [([1], 2), ([], 2), ([1, 2], 0), ([1], 2)] {
+            world.withdrawn = Set(withdrawn)
+            world.settle(steps: 2 * PrimaryElection.takeoverSteps)
+            #expect(world.primaries == [primary])
+        }
     }
 
     @Test func oneBrokenLinkCausesNoElection() throws {

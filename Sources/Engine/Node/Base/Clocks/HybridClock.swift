@@ -21,6 +21,8 @@ package final class HybridClock: Sendable {
 
     private typealias Waiter = (time: Int64, done: @Sendable (String?) -> Void)
 
+    /// The bound at the start, which no transaction of an earlier process has passed; 0 if there was none.
+    package let boundAtStart: Int64
     private let wall: any Clock
     private let expiry: ExpiryClock
     private let background: any Executor
@@ -41,6 +43,7 @@ package final class HybridClock: Sendable {
         var stored: Int64 = 0
         let failure: String? = file.read { (reader: inout ByteReader) throws(MalformedBytes) in stored = try reader.readBigEndian()
         }
+        boundAtStart = stored
         latest = Atomic(stored)
         bound = Atomic(stored)
         guard let failure else { return }

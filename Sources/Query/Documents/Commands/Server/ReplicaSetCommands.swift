@@ -4,6 +4,7 @@ internal import BSON
 internal import Environment
 internal import Model
 internal import Node
+internal import Synchronization
 
 /// What a node with `document_replica_set` tells drivers and tools about its replica set.
 ///
@@ -12,6 +13,13 @@ enum ReplicaSetCommands {
     static let all: [Command] = [
         Command("replSetGetStatus", needs: .monitorNode, isAdminOnly: true, run: status),
         Command("replSetGetConfig", needs: .monitorNode, isAdminOnly: true, run: configuration),
+        Command(
+            "replSetStepDown",
+            needs: .manageNode,
+            fields: ["force", "secondaryCatchUpPeriodSecs"],
+            isAdminOnly: true,
+            run: stepDown
+        ),
         Command("replSetInitiate", needs: .manageNode, isAdminOnly: true, isWrite: true) { (invocation) throws(DocumentError) in
             let message: String = "already initialized: the set \(try replicaSet(invocation).name) follows the cluster's members"
             // Set-up scripts go on after an error of this name.
@@ -56,6 +64,33 @@ enum ReplicaSetCommands {
             "a node is no replica set member unless document_replica_set is set; see 'tholos admin status'",
             details: ["info": "mongos"]
         )
+    }
+
+    /// No member has to catch up, so it never waits.
+    private static func stepDown(_ invocation: Invocation) async throws(DocumentError) -> Document {
+        let set = try replicaSet(invocation)
+        let arguments = invocation.arguments
+        let isForced = try arguments.flag("force") == true
+        let asked = try arguments.count("replSetStepDown") ?? 0
+        let seconds = asked == 0 ? 60 : asked
+        guard seconds <= Int32.max else {
+            throw DocumentError(.badValue, "the stepdown period can be \(Int32.max) seconds at most")
+        }
+        let catchUp = try arguments.count("secondaryCatchUpPeriodSecs") ?? (isForced ? 0 : 10)
+        guard seconds >= catchUp else {
+            throw DocumentError(
+                .badValue,
+                "the stepdown period of \(seconds) s must be longer than secondaryCatchUpPeriodSecs, which is \(catchUp)"
+            )
+        }
+        guard set.primary == set.address, let stepDown = invocation.service.stepDownHandler.withLock({ $0 }) else {
+            throw DocumentError(10107, "this node is not the primary, so it cannot step down")
+        }
+        let hasSteppedDown: Bool = await completion { stepDown(UInt64(seconds) * 1_000_000_000, isForced, $0) }
+        guard hasSteppedDown else {
+            throw DocumentError(.exceededTimeLimit, "no other member can become the primary; pass force: true to step down anyway")
+        }
+        return Document()
     }
 
     private static func status(_ invocation: Invocation) throws(DocumentError) -> Document {

@@ -34,6 +34,16 @@ package final class CutOffSignal: Sendable {
         return seen < 0 || seen == changeCount.load(ordering: .acquiring) ? Self.slowdown : 0
     }
 
+    /// Whether a connection is closed in place of a reply.
+    ///
+    /// A driver behind a load balancer cannot choose its node. After a network error it drops all its connections to this one, and the
+    /// balancer gives it another.
+    package func disconnects(_ connection: ConnectionState, insteadOf reply: Document) -> Bool {
+        guard isLastResort, connection.isLoadBalanced.load(ordering: .relaxed) else { return false }
+        let writeErrors = reply["writeErrors"]?.asArray?.compactMap(\.asDocument) ?? []
+        return ([reply] + writeErrors).contains { $0["code"] == .int32(ErrorCode.hostUnreachable.number) }
+    }
+
     /// Throws if the state has changed since a monitor's last `hello`.
     func checkHello(on connection: ConnectionState) throws(DocumentError) {
         let count = changeCount.load(ordering: .acquiring)
