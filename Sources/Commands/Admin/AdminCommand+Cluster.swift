@@ -143,7 +143,8 @@ extension AdminCommand {
             abstract: "Remove a node that is permanently down.",
             discussion: """
                 The other nodes stream its ranges from the remaining replicas. A removed node cannot rejoin with its \
-                data. "removenode force" finishes a stuck removal without streaming; run repair afterwards.
+                data. "removenode force" finishes a stuck removal without streaming; run repair afterwards. \
+                If several nodes are lost, name them all, since one removal may wait for another.
 
                 EXAMPLES
                   tholos admin removenode 8d5ed9f4-7764-4dbd-bad8-43fddce94b7c
@@ -157,6 +158,9 @@ extension AdminCommand {
         )
         var subject: String
 
+        @Argument(help: ArgumentHelp("The host ids of further nodes to remove.", valueName: "other-host-id"))
+        var others: [String] = []
+
         @Flag(help: "Use former owners' outdated rows where no replica is left. Deleted rows may return.")
         var keepLastCopies: Bool = false
 
@@ -167,6 +171,7 @@ extension AdminCommand {
             let isWord = subject == "status" || subject == "force"
             var arguments: [String: AdminRequest.Value] = isWord
                 ? [subject: .flag(true)] : ["host_id": .text(subject)]
+            if !others.isEmpty { arguments["other_host_ids"] = .texts(others) }
             if keepLastCopies { arguments["keep_last_copies"] = .flag(true) }
             return AdminRequest(command: "removenode", arguments: arguments)
         }

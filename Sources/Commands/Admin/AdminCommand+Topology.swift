@@ -89,6 +89,7 @@ extension AdminCommand {
 
         func text(_ answer: MembershipChange) -> String {
             "The remaining nodes are the voters now; remove or replace the lost nodes\n"
+                + AnswerText.plan([], warnings: answer.warnings ?? [])
         }
     }
 

@@ -76,18 +76,20 @@ extension AnswerText {
         let losses = (answer.lostKeyspaces ?? []).map {
             "it had the only replica of all or part of \($0), so rows may be lost; restore them from a backup"
         }
-        return "Removed node \(id) in \(answer.milliseconds) ms\n" + (missing.isEmpty ? "" : advice) + plan([], warnings: losses)
+        let removed = (answer.hostIds ?? [id]).map { "Removed node \($0) in \(answer.milliseconds) ms\n" }.joined()
+        return removed + (missing.isEmpty ? "" : advice) + plan([], warnings: losses + (answer.warnings ?? []))
     }
 
     private static func removals(_ answer: RemovalFacts) -> String {
         guard !answer.removals.isEmpty else { return "RemovalStatus: No token removals in process.\n" }
+        let down = (answer.downNodes ?? []).map { "Node \($0) is down too, and a removal may need its rows: start or remove it.\n" }
         return answer.removals.map { removal -> String in
             let what = "RemovalStatus: Removing node \(removal.hostId) (\(removal.address)): "
             // Before it begins, and when its ranges are handed over.
             guard !removal.missing.isEmpty else { return what + "waiting for other topology changes.\n" }
             return what + "\(removal.rangesDone) of \(removal.rangesTotal) ranges."
                 + " Waiting for replication confirmation from [\(removal.missing.joined(separator: ", "))].\n"
-        }.joined()
+        }.joined() + down.joined()
     }
 
     static func repair(_ answer: RepairFacts) -> String {

@@ -48,6 +48,8 @@ package struct MembershipChange: Codable, Sendable, Equatable {
     /// The node that was changed.
     package var hostId: String
     package var milliseconds: Int
+    /// Of `resetvoters`; nil if there are none.
+    package var warnings: [String]?
 
     package init(hostId: String, milliseconds: Int) {
         self.hostId = hostId
@@ -79,6 +81,12 @@ package struct RemovalFacts: Codable, Sendable, Equatable {
     package var removals: [Removal] = []
     /// The node that was removed; nil if it was asked for the status.
     package var hostId: String?
+    /// All that were removed, if several were named.
+    package var hostIds: [String]?
+    /// The addresses of the nodes that are down, and whose rows a running removal may need; nil if there are none.
+    package var downNodes: [String]?
+    /// Nil if there are none.
+    package var warnings: [String]?
     /// The keyspaces of which it had the only replica of some ranges; nil if there are none.
     package var lostKeyspaces: [String]?
     package var milliseconds = 0

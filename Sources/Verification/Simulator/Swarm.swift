@@ -31,13 +31,14 @@ package struct Swarm: Sendable {
         if faults.contains(.staleNode) { faults.insert(.move) }
         self.faults = faults
         // Much is decided for each data center by itself: who has to answer, who may be missing, who votes.
-        dataCenterCount = nodeCount > 2 && random.pick(0...3) == 0 ? 2 : 1
+        let isSpread = nodeCount > 2 && random.pick(0...3) == 0
         lastingFault = LastingFault.Kind.allCases[random.pick(0...LastingFault.Kind.allCases.count - 1)]
         let levels = NodeOptions.featureLevelLimits
         let earlier = FeatureLevel(rawValue: UInt64(random.pick(levels.lowerBound...levels.upperBound - 1)))
         featureLevel = random.chance(0.5) ? .current : earlier
         raisesLevel = featureLevel < .current && random.chance(0.5)
         longLink = LongLink(&random)
+        dataCenterCount = isSpread ? [2, 2, 3][random.pick(0...2)] : 1
     }
 
     /// Takes each with the same chance, which is drawn first; one at least.

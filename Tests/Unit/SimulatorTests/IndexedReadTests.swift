@@ -24,6 +24,8 @@ final class SmallCluster {
     /// Of the nodes that start from now on.
     var shardCount: Int
     private let featureLevel: Int?
+    /// By machine; the others are in the first rack of dc1.
+    private let locations: [NodeLocation]
 
     init(
         seed: UInt64,
@@ -31,8 +33,10 @@ final class SmallCluster {
         shardCount: Int = 2,
         pageWorkMax: Int? = nil,
         featureLevel: Int? = nil,
-        planted: PlantedBugs = []
+        planted: PlantedBugs = [],
+        locations: [NodeLocation] = []
     ) throws {
+        self.locations = locations
         self.featureLevel = featureLevel
         self.pageWorkMax = pageWorkMax
         self.shardCount = shardCount
@@ -50,10 +54,11 @@ final class SmallCluster {
 
     func start(_ machine: Machine) throws {
         let seeds = [world.machines[0].address]
+        let location = locations.dropFirst(machine.index).first ?? NodeLocation(dataCenter: "dc1", rack: "r1")
         try machine.start(shardCount: shardCount) { [shardCount, pageWorkMax, featureLevel] outside in
             var options = NodeOptions(dataDirectory: "/data", shardCount: shardCount)
             options.featureLevelLimit = featureLevel
-            return try DatabaseProcess(outside, options: options, seeds: seeds, pageWorkMax: pageWorkMax, note: { _ in })
+            return try DatabaseProcess(outside, options: options, seeds: seeds, location: location, pageWorkMax: pageWorkMax, note: { _ in })
         }
     }
 

@@ -18,7 +18,8 @@ import Testing
             #expect((50...150).contains(swarms.count { $0.faults.contains(fault) }))
         }
         #expect(swarms.allSatisfy { !$0.workloads.isEmpty && !$0.faults.isEmpty })
-        #expect((25...75).contains(swarms.count { $0.dataCenterCount == 2 }))
+        #expect((25...75).contains(swarms.count { $0.dataCenterCount > 1 }))
+        #expect(Set(swarms.map(\.dataCenterCount)) == [1, 2, 3])
         #expect((1...1000 as ClosedRange<UInt64>).contains { Swarm(seed: $0, nodeCount: 5).workloads.count == 1 })
         #expect((30...90).contains(swarms.count { !$0.workloads.contains(where: WorkloadKind.transactional.contains) }))
         #expect(

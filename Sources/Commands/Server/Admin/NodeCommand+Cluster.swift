@@ -75,6 +75,7 @@ extension NodeCommand {
             "Remove a node that is permanently down.",
             [
                 .init("host_id", .text, "The node's host id, as status shows it."),
+                .init("other_host_ids", .texts, "The host ids of further nodes to remove."),
                 .init("status", .flag, "Only show the progress of running removals."),
                 .init("force", .flag, "Finish the running removal without waiting for streaming."),
                 .init("keep_last_copies", .flag, "Use former owners' outdated rows where no replica is left."),
@@ -89,9 +90,11 @@ extension NodeCommand {
             let member = try member(context)
             var lost: [NodeID] = []
             for text in arguments.texts("lost") { lost.append(NodeID(try hostID(text))) }
-            return try await change(context, context.system.hostID) { [lost] done in
+            var answer = try await change(context, context.system.hostID) { [lost] done in
                 member.resetVoters(without: lost, done: done)
             }
+            answer.warnings = member.coordinator.view.warningOfTornTransactions(without: lost, in: context.node.schema).map { [$0] }
+            return answer
         },
         NodeCommand(
             "reloadssl",
@@ -415,29 +418,32 @@ extension NodeCommand {
         let before = member.coordinator.view
         let prepare: @Sendable () async -> Void = { await context.documents.removeDroppedDatabases(isLeaving: false, losesDownNodes: true) }
         let keepsLastCopies = arguments.flag("keep_last_copies", default: false)
+        var ids: [NodeID] = []
         if isForced || arguments.flag("status", default: false) {
+            guard arguments.texts("other_host_ids").isEmpty else { throw AdminFailure(.badRequest, "status and force take no host ids") }
             guard !keepsLastCopies else { throw AdminFailure(.badRequest, "keep_last_copies needs a host id, not status or force") }
             let removals = await completion { done in member.removals { done($0) } }
             facts.removals = removals.map { RemovalFacts.Removal($0, member.coordinator.view) }
+            let down = before.nodes.filter { $0.state.ownsTokens && !$0.isLost && !member.coordinator.peers.isAlive($0.id) }
+            if !removals.isEmpty, !down.isEmpty { facts.downNodes = down.map(\.address.description).sorted() }
             if isForced {
                 guard let id = removals.first(where: { $0.node.state == .leaving })?.node.id.uuid else {
                     throw AdminFailure(.badRequest, "there is no running removal to force")
                 }
                 await prepare()
+                ids = [NodeID(id)]
                 removed = try await change(context, id) { done in member.forceRemoval(done: done) }
             }
         } else {
-            let id = try hostID(arguments)
-            removed = try await change(context, id) {
-                member.removeNode(NodeID(id), keepsLastCopies: keepsLastCopies, prepare: prepare, done: $0)
+            for text in [arguments.text("host_id") ?? ""] + arguments.texts("other_host_ids") {
+                if case let id = NodeID(try hostID(text)), !ids.contains(id) { ids.append(id) }
+            }
+            removed = try await change(context, ids[0].uuid) { [ids] in
+                member.removeNodes(ids, keepsLastCopies: keepsLastCopies, prepare: prepare, done: $0)
             }
         }
         facts.hostId = removed?.hostId
-        if let id = facts.hostId.flatMap({ UUID($0) }) {
-            let lost = before.keyspaces(lostWith: NodeID(id))
-                .filter { context.node.schema.tables(in: $0).contains(where: \.isWrittenByClients) }
-            if !lost.isEmpty { facts.lostKeyspaces = lost }
-        }
+        if !ids.isEmpty { facts.noteRemoval(of: ids, from: before, to: member.coordinator.view, context.node.schema) }
         facts.milliseconds = removed?.milliseconds ?? 0
         return facts
     }
@@ -455,6 +461,26 @@ extension NodeCommand {
             hostId: id.description,
             milliseconds: context.millisecondsSince(begin)
         )
+    }
+}
+
+extension RemovalFacts {
+    /// Adds what the operator must know once some nodes are gone.
+    fileprivate mutating func noteRemoval(of ids: [NodeID], from before: ClusterView, to after: ClusterView, _ schema: Schema) {
+        if ids.count > 1 { hostIds = ids.map(\.description) }
+        let isUsed = { (keyspace: String) in schema.tables(in: keyspace).contains(where: \.isWrittenByClients) }
+        let lost = before.keyspaces(lostWith: ids).filter(isUsed)
+        if !lost.isEmpty { lostKeyspaces = lost }
+        // Other commands may have given up further nodes meanwhile.
+        let staying = after.nodes.filter { $0.state.ownsTokens && !$0.isLost && !ids.contains($0.id) }
+        let gone = before.nodes.map(\.id).filter { id in !staying.contains { $0.id == id } }
+        var found = before.warningOfTornTransactions(without: gone, in: schema).map { [$0] } ?? []
+        for center in Set(ids.compactMap(before.dataCenter(of:))).subtracting(staying.map(\.location.dataCenter)).sorted() {
+            let names = schema.keyspaceNames.filter { isUsed($0) && Int(schema.keyspaces[$0]?.replication[center] ?? "") ?? 0 > 0 }
+            guard !names.isEmpty else { continue }
+            found.append("data center \(center) has no node now; start one there, or take it out of the replication of \(names.joined(separator: ", "))")
+        }
+        if !found.isEmpty { warnings = found }
     }
 }
 

@@ -97,7 +97,7 @@ struct Doctor {
             problems: doctor.sortedProblems,
             // A hold is no problem: scripts wait for a clean result between the nodes of a rolling upgrade.
             notes: (featureLevel.isHeld ? [featureLevel.summary] : []) + warnings + context.followedBackup.uncovered
-                + notesOfHeldTimeouts(state) + securityNotes
+                + notesOfFailureDomains(context.node) + notesOfHeldTimeouts(state) + securityNotes
         )
     }
 

@@ -37,7 +37,11 @@ struct KeyspaceOutage: Encodable, Hashable, Sendable {
 
     private static func all(seenBy node: Node, countingAsDown unfit: [NodeID]) -> [String: KeyspaceOutage] {
         guard let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone else { return [:] }
-        let down = Set(view.nodes.map(\.id).filter { !coordinator.peers.isAlive($0) } + unfit)
+        return all(in: view, down: Set(view.nodes.map(\.id).filter { !coordinator.peers.isAlive($0) } + unfit))
+    }
+
+    /// The outages that there would be if exactly these nodes were down.
+    static func all(in view: ClusterView, down: Set<NodeID>) -> [String: KeyspaceOutage] {
         var outages: [String: KeyspaceOutage] = [:]
         // Thousands of keyspaces may share a strategy, whose ranges are examined only once.
         for group in Dictionary(grouping: view.replicated, by: \.placement.map.strategy).values {
@@ -66,6 +70,32 @@ struct KeyspaceOutage: Encodable, Hashable, Sendable {
 extension Doctor {
     private static let keyspacesNamedMax: Int = 5
 
+    private static func list(_ keyspaces: [String]) -> String {
+        let unnamed = keyspaces.count - keyspacesNamedMax
+        return keyspaces.prefix(keyspacesNamedMax).map { AdminService.quoted($0) }.joined(separator: ", ")
+            + (unnamed > 0 ? " and \(unnamed) more" : "")
+    }
+
+    /// Names each data center and zone whose loss would stop a database, or changes of the schema.
+    ///
+    /// These are no problems, since an operator may have chosen them, and two data centers always have one.
+    static func notesOfFailureDomains(_ node: Node) -> [String] {
+        guard let view = node.coordinator?.view else { return [] }
+        let schema = node.schema
+        return FailureDomain.all(of: view.nodes).compactMap { domain in
+            let stopped = KeyspaceOutage.all(in: view, down: Set(domain.members)).filter { keyspace, outage in
+                !outage.downReplicas.isEmpty && schema.tables(in: keyspace).contains(where: \.isWrittenByClients)
+            }.keys.sorted()
+            let databases = stopped.isEmpty ? [] : ["the database\(stopped.count == 1 ? "" : "s") \(list(stopped))"]
+            let effects = databases + (domain.hasHalf(of: view.voters) ? ["changes of the schema"] : [])
+            guard !effects.isEmpty else { return nil }
+            let zone = domain.rack.map { "zone \(AdminService.quoted($0)) of " } ?? ""
+            return
+                "Losing \(zone)data center \(AdminService.quoted(domain.dataCenter)) would stop \(effects.joined(separator: ", and "))."
+                + " See 'What survives a failure' in docs/data-centers.md"
+        }
+    }
+
     /// Says which data the nodes that are down make unavailable. Keyspaces with the same outage share a finding.
     mutating func checkAvailability(_ node: Node) {
         let schema = node.schema
@@ -74,10 +104,7 @@ extension Doctor {
         }
         let groups = Dictionary(grouping: outages.keys.sorted()) { outages[$0] }
         for case (let outage?, let keyspaces) in groups.sorted(by: { $0.value[0] < $1.value[0] }) {
-            let unnamed = keyspaces.count - Self.keyspacesNamedMax
-            let names = keyspaces.prefix(Self.keyspacesNamedMax).map { AdminService.quoted($0) }.joined(separator: ", ")
-            let others = unnamed > 0 ? " and \(unnamed) more" : ""
-            let subject = keyspaces.count == 1 ? "Database \(names) is" : "Databases \(names)\(others) are"
+            let subject = keyspaces.count == 1 ? "Database \(Self.list(keyspaces)) is" : "Databases \(Self.list(keyspaces)) are"
             let extent = outage.isTotal ? "unavailable:" : "partly unavailable: for some keys,"
             let effect =
                 outage.hasUnreadableRanges

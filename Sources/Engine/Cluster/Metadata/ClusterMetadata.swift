@@ -97,39 +97,6 @@ package struct ClusterMetadata: Sendable {
         if case .schema(let edits, _, _) = entry.change { try requireSettled(for: edits) }
     }
 
-    /// Who should vote: an odd number of nodes that own tokens, spread over data centers and then
-    /// racks, today's voters before others where that is equal.
-    ///
-    /// - Parameters:
-    ///   - max: How many at most.
-    ///   - excluding: Those that must not, since they are down for long.
-    package func recommendedVoters(max: Int = 5, excluding: [NodeID] = []) -> [NodeID] {
-        var candidates = nodes.filter {
-            ($0.state == .normal || $0.state == .moving) && !excluding.contains($0.id)
-        }
-        let wanted = min(max, MetadataLimits.votersMax, candidates.count)
-        var chosen: [NodeRecord] = []
-        while chosen.count < wanted - (wanted + 1) % 2 || chosen.isEmpty {
-            let best = candidates.indices.min { a, b in
-                rank(candidates[a], after: chosen).lexicographicallyPrecedes(
-                    rank(candidates[b], after: chosen)
-                )
-            }
-            guard let best else { break }
-            chosen.append(candidates.remove(at: best))
-        }
-        return chosen.map(\.id).sorted()
-    }
-
-    /// The lower, the better a next voter; ties go to the first by id.
-    private func rank(_ node: NodeRecord, after chosen: [NodeRecord]) -> [Int] {
-        [
-            chosen.count { $0.location.dataCenter == node.location.dataCenter },
-            chosen.count { $0.location == node.location },
-            voters.contains(node.id) ? 0 : 1,
-        ]
-    }
-
     /// Where the node of an id stands in `nodes`.
     func index(of id: NodeID) -> Int? {
         let index = nodes.prefixCount { $0.id < id }

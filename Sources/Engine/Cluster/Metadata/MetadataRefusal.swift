@@ -94,6 +94,7 @@ package enum MetadataRefusal: Error, Hashable, Sendable, CustomStringConvertible
         case .lastNode(let id): "node \(id) is the last one that owns tokens"
         case .lastReplica(let keyspace, let dataCenter):
             "no node would be left for keyspace '\(keyspace)'" + Self.place(dataCenter)
+                + "; first change its replication, or start another node there at a new address"
         case .tooFewNodes(let keyspace, let dataCenter, let replicas, let left):
             "keyspace '\(keyspace)' wants \(replicas) replicas\(Self.place(dataCenter)), but only "
                 + "\(left) nodes would be left; change its replication or force it"

@@ -79,7 +79,7 @@ extension ClusterMember {
     }
 
     /// Whether dropped databases have left keyspaces, and a change would be legal without those.
-    private func isLegalButForDroppedDatabases(_ change: MetadataChange) -> Bool {
+    func isLegalButForDroppedDatabases(_ change: MetadataChange) -> Bool {
         var metadata = group.metadata
         let schema = metadata.schema
         let drops = schema.keyspaceNames.filter { !schema.hasKeyspace($0) }.map { SchemaEdit.dropKeyspace(name: $0) }
@@ -126,7 +126,7 @@ extension ClusterMember {
     }
 
     /// Wishes a change; `done` is called with nil when it is decided, or with what stands against it.
-    private func carryOut(_ change: MetadataChange, _ done: @escaping @Sendable (String?) -> Void) {
+    func carryOut(_ change: MetadataChange, _ done: @escaping @Sendable (String?) -> Void) {
         propose(change) { result in
             switch result {
             case .success: done(nil)
@@ -135,62 +135,8 @@ extension ClusterMember {
         }
     }
 
-    /// Removes a node that is down for good: what it had the others get from each other; `done` is called with nil
-    /// when it is gone. The others go on with it also without this one.
-    ///
-    /// - Parameters:
-    ///   - keepsLastCopies: whether former owners' rows may count again in ranges that have no other replica.
-    ///   - prepare: runs just before the node's rows are given up.
-    package func removeNode(
-        _ other: NodeID,
-        keepsLastCopies: Bool = false,
-        prepare: (@Sendable () async -> Void)? = nil,
-        done: @escaping @Sendable (String?) -> Void
-    ) {
-        control.execute { [self] in
-            guard let record = group.metadata.node(other) else { return done("there is no node \(other)") }
-            guard other != id else {
-                return done("a node cannot remove itself; use decommission")
-            }
-            guard !gossip.gossiper.isAlive(other) else {
-                guard coordinator.peers.fitness(of: other) != .diskFailing else {
-                    return done("node \(other) is still running, with a failing disk; stop it, then try again")
-                }
-                return done("node \(other) is up, or not marked down yet; run decommission on it, or try again if it has stopped")
-            }
-            guard gossip.hasSettled(self) else { return done(Self.hasYetToHear) }
-            if record.state == .registered || record.state == .left || record.state == .joining && !record.isHandedOver {
-                return carryOut(.remove(other), done)
-            }
-            guard !keepsLastCopies, lastCopyObstacle(toRemoving: other) != nil else {
-                guard let prepare, isLegalButForDroppedDatabases(.giveUp(other)) else { return remove(other, by: .giveUp(other), done) }
-                Task(executorPreference: control) { [self] in
-                    await prepare()
-                    control.execute { [self] in remove(other, by: .giveUp(other), done) }
-                }
-                return
-            }
-            // Gossip may not have spread the news of a cleanup yet.
-            control.schedule(after: 3_000_000_000) { [self] in
-                if let obstacle = lastCopyObstacle(toRemoving: other) { return done(obstacle) }
-                removeNode(other, prepare: prepare, done: done)
-            }
-        }
-    }
-
-    /// Wishes a change by which a lost node goes; `done` is called with nil when it is gone, or with what stands against it.
-    func remove(_ lost: NodeID, by change: MetadataChange, _ done: @escaping @Sendable (String?) -> Void) {
-        carryOut(change) { [self] failure in
-            if let failure { return done(failure) }
-            membership.onRemoved.append((lost, done))
-            // It may be over by now.
-            endMovements()
-            tickMembership()
-        }
-    }
-
     /// Just after a start, everybody seems to be down.
-    private static let hasYetToHear = "this node does not know yet which nodes are up; try again in a few seconds"
+    static let hasYetToHear = "this node does not know yet which nodes are up; try again in a few seconds"
 
     /// Has nodes that are left decide about the cluster, if most of those who did are lost for good; `done` is called with nil
     /// when they do.
@@ -203,6 +149,7 @@ extension ClusterMember {
                 try goOn(without: lost)
                 let voters = group.metadata.voters.map(\.description).joined(separator: ", ")
                 notice("The metadata log's voters are now \(voters). A majority of the previous voters was declared lost")
+                if let warning = coordinator.view.warningOfTornTransactions(without: lost, in: node.schema) { notice(warning) }
                 whenAdopted { [self] in
                     restartHistories(of: node.schema.keyspaceNames, losesReceipts: false) { failure in
                         done(failure.map { "the voters were reset, but \($0)" })

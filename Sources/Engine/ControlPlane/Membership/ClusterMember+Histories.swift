@@ -7,16 +7,6 @@ internal import Node
 
 /// Makes snapshot reads and change streams fail rather than skip writes that were lost with nodes, and retries rather than repeat them.
 extension ClusterMember {
-    /// The keyspaces with a range of which `lost` nodes may have had the only copies of a write at `QUORUM`.
-    func keyspaces(endangeredBy lost: [NodeID]) -> [String] {
-        guard !lost.isEmpty else { return [] }
-        return coordinator.view.replicated.filter { (_, placement) in
-            placement.map.ranges.contains { part in
-                part.replicas.natural.count { lost.contains($0) } > part.replicas.natural.count / 2
-            }
-        }.map(\.keyspace)
-    }
-
     private func lossEdits(_ keyspaces: [String], ofReceipts: Bool = true, in schema: Schema) -> [SchemaEdit] {
         var edits = schema.restartingHistories(of: keyspaces)
         // A database without collections would take the horizon of `admin`, which is that of the whole cluster.
@@ -44,10 +34,12 @@ extension ClusterMember {
 
     /// Hands the ranges of a movement over, once the schema records that writes may be lost.
     func handOver(_ mover: NodeRecord) {
-        let keyspaces: [String] = keyspaces(endangeredBy: Movement.node(mover).purpose.lost(coordinator.view.nodes))
+        let lost = Movement.node(mover).purpose.lost(coordinator.view.nodes)
+        let keyspaces = coordinator.view.keyspaces(endangeredBy: lost)
         guard !lossEdits(keyspaces, in: node.schema).isEmpty else {
             return step(.handOver(mover.id, movement: mover.movement))
         }
+        if let warning = coordinator.view.warningOfTornTransactions(without: lost, in: node.schema) { notice(warning) }
         membership.isBusy = true
         restartHistories(of: keyspaces) { [self] failure in
             membership.isBusy = false

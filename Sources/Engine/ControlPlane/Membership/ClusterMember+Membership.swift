@@ -248,11 +248,20 @@ extension ClusterMember {
             let join = MetadataChange.startJoin(id, tokens: old.tokens, replaces: old.id)
             // Who is in the way may wait for rows of the lost node, and doesn't when that is given up.
             switch refusal(of: join) {
-            case .rangesTouch?, .replicationChanging?: if !old.isLost { return step(.giveUp(old.id)) }
+            case .rangesTouch?, .replicationChanging?: if !old.isLost { return step(makingWay(for: old)) }
             default: break
             }
             step(join)
         }
+    }
+
+    /// The change that ends the wait of others for a lost node.
+    ///
+    /// At earlier feature levels a data center's only node cannot be given up, so a replication change goes back to waiting instead.
+    private func makingWay(for lost: NodeRecord) -> MetadataChange {
+        let running = group.metadata.replicationChanges.first { $0.phase == .clearing || $0.phase == .streaming }
+        guard let running, refusal(of: .giveUp(lost.id)) != nil else { return .giveUp(lost.id) }
+        return .suspendReplication(keyspace: running.keyspace, movement: running.movement)
     }
 
     /// Whether a node that leaves has given away the hints that it kept: nobody else has
@@ -461,10 +470,12 @@ extension ClusterMember {
         // Of an even number, one vote only makes the majority larger.
         let isWasted = upCount < voters.count || voters.count.isMultiple(of: 2)
         // Nearly always the right ones vote, and nobody needs to be compared with others.
-        guard isThreatened || isWasted || nodes.count(where: { isUp($0.id) }) > voters.count else { return }
+        let isSpread = voters.contains { $0.location != voters[0].location }
+        guard isThreatened || isWasted || isSpread || nodes.count(where: { isUp($0.id) }) > voters.count else { return }
         let found = metadata.recommendedVoters(excluding: nodes.filter { $0.isLost || !isUp($0.id) }.map(\.id))
         let isBetter = isThreatened || found.count > voters.count
             || isWasted && found.count >= (staying.count - 1) | 1
+            || found.count >= 3 && metadata.survivesMore(found, than: metadata.voters)
         if isBetter, !found.isEmpty, found != metadata.voters { step(.setVoters(found)) }
     }
 

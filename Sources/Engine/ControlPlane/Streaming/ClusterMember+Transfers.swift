@@ -54,7 +54,33 @@ extension ClusterMember {
             if coordinator.view.node(other)?.isLost == true { return giveWay(mover, to: other) }
             return tell(ofWaiting: "node \(other), which will own ranges of node \(mover.id), is down")
         }
-        if handover.missing.isEmpty { handOver(mover) }
+        guard !handover.missing.isEmpty else { return handOver(mover) }
+        guard let source = missingSource(of: mover) else { return }
+        tell(
+            ofWaiting: "the \(name(of: mover)) needs the rows of node \(source), which is down. Start it; or if it is lost for good,"
+                + " remove it with 'tholos admin removenode'"
+        )
+    }
+
+    /// A node that is down, and without which a movement cannot get all acknowledged writes; nil if there is none.
+    func missingSource(of mover: NodeRecord) -> NodeID? {
+        let view = coordinator.view
+        let lost = Movement.node(mover).purpose.lost(view.nodes)
+        let isAnyDown = view.nodes.contains { $0.state.ownsTokens && !lost.contains($0.id) && !coordinator.peers.isReachable($0.id) }
+        guard isAnyDown, gossip.hasSettled(self) else { return nil }
+        let schema = node.schema
+        let used = view.replicated.filter { schema.keyspaces[$0.keyspace]?.tables.isEmpty == false }
+        let blocking = Dictionary(grouping: used, by: \.placement.map.strategy).values.flatMap { group -> [NodeID] in
+            let placement = group[0].placement
+            let isTracked = group.contains { TrackedKeyspace($0.keyspace, in: schema) != nil }
+            return placement.map.ranges.filter { !$0.replicas.pending.isEmpty }.flatMap { range -> [NodeID] in
+                let owners = range.replicas.owners(in: view, coordinator.peers)
+                let center = mover.location.dataCenter
+                let sources = TransferSources(of: owners, lost: lost, placement.factors, dataCenter: center, needsMajority: isTracked)
+                return if case .blocked(let down) = sources { down } else { [] }
+            }
+        }
+        return blocking.min()
     }
 
     /// Asks those who gain something by a movement and don't have it yet how far they are; returns what is known by now.

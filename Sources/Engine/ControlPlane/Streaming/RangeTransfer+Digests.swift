@@ -97,14 +97,15 @@ extension RangeTransfer {
     /// The other nodes that a read of the span would ask; nil if too few are up.
     private func peers(of span: TransferPiece, in view: ClusterView) -> [NodeID]? {
         let part = plan.parts[span.part]
+        let sources = sources(of: span, in: view)
         return coordinator.firstAsked(
             for: span.range.first,
             in: part.subject.keyspace,
-            part.level,
+            sources.level,
             under: view,
             among: part.among,
             needed: (span.isHere ? [view.local] : []) + part.needed + displaced(part),
-            lost: purpose.lost(view.nodes) + part.unsure
+            lost: sources.omitted
         )?.filter { $0 != view.local }
     }
 

@@ -44,17 +44,17 @@ extension RangeTransfer {
                 flow?.release(ticket)
                 return goOn(piece, behind: nil)
             }
+            let sources = sources(of: piece, in: coordinator.view)
             coordinator.read(
                 request,
                 of: part.table,
                 token: token,
                 in: part.subject.keyspace,
-                part.level,
+                sources.level,
                 owner: shard,
                 among: part.among,
                 needed: (piece.isHere || knowsMore ? [coordinator.view.local] : []) + part.needed + displaced,
-                // Another may have been given up since this was planned.
-                lost: purpose.lost(coordinator.view.nodes) + part.unsure,
+                lost: sources.omitted,
                 flow: flow
             ) { [self] result in
                 switch result {

@@ -231,6 +231,20 @@ final class RangeTransfer: Sendable {
         }
     }
 
+    /// The level at which a piece is read now, and the owners that are left out.
+    func sources(of piece: TransferPiece, in view: ClusterView) -> (level: Consistency, omitted: [NodeID]) {
+        let part = plan.parts[piece.part]
+        // Another may have been given up since this was planned.
+        let lost = purpose.lost(view.nodes) + part.unsure
+        guard case .gain = purpose, part.level == .eachQuorum, let placement = view.placement(of: part.subject.keyspace) else {
+            return (part.level, lost)
+        }
+        let owners = placement.map.replicas(of: piece.range.first).owners(in: view, coordinator.peers)
+        guard case .allBut(let down) = TransferSources(of: owners, lost: lost, placement.factors, dataCenter: view.localDataCenter)
+        else { return (part.level, lost) }
+        return (.all, lost + down)
+    }
+
     func flow(of piece: TransferPiece) -> BulkFlow? { flows[plan.parts[piece.part].subject.keyspace] }
 
     /// Notes that some tokens of a piece are done.
@@ -301,5 +315,12 @@ extension RangeTransfer: FileCopy.Delegate {
             state.failure = state.failure ?? failure
         }
         proceed()
+    }
+}
+
+extension ReplicaSet {
+    /// The present owners. One that refuses connections counts as down.
+    func owners(in view: ClusterView, _ peers: PeerHealth) -> [Replica] {
+        natural.map { Replica($0, dataCenter: view.dataCenter(of: $0) ?? "", isAlive: peers.isReachable($0)) }
     }
 }

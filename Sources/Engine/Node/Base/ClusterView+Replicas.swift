@@ -11,11 +11,35 @@ extension ClusterView {
         return Set(ranges.flatMap(\.replicas.natural)).sorted().compactMap { node($0) }
     }
 
-    /// The keyspaces with a range whose last replica is on a node, sorted.
-    package func keyspaces(lostWith id: NodeID) -> [String] {
-        let gone = Set(nodes.filter(\.isLost).map(\.id) + [id])
+    /// The keyspaces with a range whose last replicas are on some nodes, sorted.
+    package func keyspaces(lostWith ids: [NodeID]) -> [String] {
+        let gone = Set(nodes.filter(\.isLost).map(\.id) + ids)
         return replicated.filter { _, placement in
-            placement.map.ranges.contains { $0.replicas.natural.contains(id) && gone.isSuperset(of: $0.replicas.natural) }
+            placement.map.ranges.contains {
+                $0.replicas.natural.contains(where: ids.contains) && gone.isSuperset(of: $0.replicas.natural)
+            }
         }.map(\.keyspace).sorted()
+    }
+
+    /// The keyspaces with a range of which `lost` nodes may have had the only copies of a write at `QUORUM`.
+    package func keyspaces(endangeredBy lost: [NodeID]) -> [String] {
+        guard !lost.isEmpty else { return [] }
+        return replicated.filter { _, placement in
+            placement.map.ranges.contains { $0.replicas.natural.count(where: lost.contains) > $0.replicas.natural.count / 2 }
+        }.map(\.keyspace)
+    }
+
+    /// Names the databases that may keep a part of a transaction once some nodes are given up; nil if there are none.
+    ///
+    /// The remaining replicas need not have received the writes in the order of their commits.
+    package func warningOfTornTransactions(without lost: [NodeID], in schema: Schema) -> String? {
+        let names = keyspaces(endangeredBy: lost).filter { name in
+            TrackedKeyspace(name, in: schema) != nil && schema.tables(in: name).contains(where: \.isWrittenByClients)
+        }
+        guard !names.isEmpty else { return nil }
+        return
+            "Most replicas of some rows are lost, so transactions may be torn in \(names.joined(separator: ", ")): some of their writes"
+            + " may be there and others missing. Check that data, or restore a backup. See 'When a data center is lost' in"
+            + " docs/troubleshooting.md"
     }
 }

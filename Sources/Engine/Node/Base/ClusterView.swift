@@ -20,6 +20,7 @@ package final class ClusterView: Sendable {
     /// The level whose messages and formats the cluster may use. Code that also runs on a lone node asks `StorageProxy.isEnabled`.
     package let featureLevel: FeatureLevel
     package let replicationChanges: [ReplicationChange]
+    package let voters: [NodeID]
     /// This node's data center; empty before it is registered.
     package let localDataCenter: String
     /// Whether there is no other node that owns or will own anything: then nothing is sent anywhere.
@@ -62,6 +63,7 @@ package final class ClusterView: Sendable {
         nodes = metadata.nodes
         featureLevel = metadata.featureLevel
         replicationChanges = metadata.replicationChanges
+        voters = metadata.voters
         // Most epochs change the schema and no node: then rows are where they were.
         let hasSameNodes = old?.nodes == metadata.nodes
         var maps: PersistentMap<[ReplicationStrategy?], Placement> = [:]

@@ -20,7 +20,7 @@ package struct SimulateCommand: ParsableCommand {
             command that reproduces it.
 
             Each seed draws which workloads and which kinds of faults its run has, few or all of them \
-            (swarm testing), whether there are two data centers, and its feature level. What is named with \
+            (swarm testing), how many data centers there are, and its feature level. What is named with \
             --workload, --faults, --data-centers or --feature-level is taken as it is; "all" is everything at once, and \
             "transactions" names the workloads from bank to session. After the last fault, every workload must \
             finish new work.

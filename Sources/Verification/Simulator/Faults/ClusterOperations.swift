@@ -159,8 +159,9 @@ final class ClusterOperations {
     private func emptyDisk(_ fault: Fault, _ machine: Machine) -> Bool {
         let center: String = location(of: machine).dataCenter
         guard members.count >= 3, isQuiet, !leaving.contains(machine.index), bearsLostDisk,
-            members.contains(where: { $0 !== machine && location(of: $0).dataCenter == center }),
-            let view, let id = view.node(at: machine.address)
+            let view, let id = view.node(at: machine.address),
+            view.featureLevel >= ClusterFeature.emptyDataCenters.level
+                || members.contains(where: { $0 !== machine && location(of: $0).dataCenter == center })
         else { return false }
         diskLostAt = world.now
         successor = machine
@@ -212,10 +213,6 @@ final class ClusterOperations {
             if isWaiting, rounds >= 3 {
                 let helper = members.first { $0.index != replacement && member(of: $0) != nil }
                 abortAll(by: helper)
-                // The only node of a data center cannot be given up, so a replication change would wait for it forever.
-                let center = location(of: world.machines[replacement]).dataCenter
-                let isAlone = members.count { location(of: $0).dataCenter == center } == 1
-                if isAlone, let helper { replication.cancel(by: helper) }
                 helper?.jobEnded()
             }
             look(after: replacement, for: lost, rounds: isWaiting ? rounds + 1 : 0)

@@ -77,7 +77,7 @@ package enum FaultKind: String, Sendable, CaseIterable {
         case .crash:
             "a node loses its power, or its process is killed (`all`), and is started again after the time;"
                 + " amount: after so many file operations and messages; below 0: after so many once it has heard of the next step"
-                + " of a movement"
+                + " of a movement; reach: its zone or data-center goes down with it"
         case .partition: "the nodes of the bits of amount, and all others, don't reach each other"
         case .oneWay: "nothing gets from the node to node amount"
         case .loss: "amount of 1,000 messages are lost"
@@ -117,6 +117,13 @@ package enum FaultKind: String, Sendable, CaseIterable {
 ///
 ///     12.345s crash node=1 for=2.000s amount=17 kept=torn
 package struct Fault: Hashable, Sendable, CustomStringConvertible {
+    /// Who crashes together with the node, if there are several data centers.
+    package enum Reach: String, Sendable {
+        case node
+        case zone
+        case dataCenter = "data-center"
+    }
+
     /// Milliseconds after the beginning.
     package var time: Int
     package var kind: FaultKind
@@ -127,6 +134,7 @@ package struct Fault: Hashable, Sendable, CustomStringConvertible {
     package var amount: Int
     /// What a crash leaves of what was not synced.
     package var kept: SimulatedDisk.Kept
+    package var reach: Reach = .node
 
     package init(
         time: Int,
@@ -149,6 +157,7 @@ package struct Fault: Hashable, Sendable, CustomStringConvertible {
         if duration > 0 { text += " for=\(Fault.seconds(duration))" }
         if amount != 0 { text += " amount=\(amount)" }
         if kind == .crash { text += " kept=\(kept.rawValue)" }
+        if reach != .node { text += " reach=\(reach.rawValue)" }
         return text
     }
 
@@ -175,6 +184,9 @@ package struct Fault: Hashable, Sendable, CustomStringConvertible {
             case "kept":
                 guard let value = SimulatedDisk.Kept(rawValue: String(parts[1])) else { return nil }
                 kept = value
+            case "reach":
+                guard let value = Reach(rawValue: String(parts[1])) else { return nil }
+                reach = value
             default: return nil
             }
         }

@@ -81,7 +81,7 @@ final class FaultInjector {
             guard operations.begin(fault, machine) else { return }
             guard fault.amount > 0 else { break }
             cut(Fault(time: fault.time, kind: .partition, duration: fault.duration + fault.amount, amount: 1 << fault.node))
-        case .crash: crash(machine, fault)
+        case .crash: for victim in victims(of: fault, machine) { crash(victim, fault) }
         case .partition, .oneWay: cut(fault)
         case .loss, .delay, .duplication: changeWeather(fault)
         case .staleNode: cutOffLog(machine, fault)
@@ -163,6 +163,16 @@ final class FaultInjector {
         let isLasting = fault.kind == .bitFlips && fault.amount < 0
         return world.machines.allSatisfy { other in
             other === machine || (isLasting ? other.disk.isSound : other.disk.bitFlipShare >= 0)
+        }
+    }
+
+    private func victims(of crash: Fault, _ machine: Machine) -> [Machine] {
+        guard crash.reach != .node, operations.dataCenterCount > 1 else { return [machine] }
+        let place = operations.location(of: machine)
+        return operations.members.filter { other in
+            let location = operations.location(of: other)
+            return other.isUp && !other.isHung && other.lastingFault == nil
+                && (crash.reach == .zone ? location == place : location.dataCenter == place.dataCenter)
         }
     }
 

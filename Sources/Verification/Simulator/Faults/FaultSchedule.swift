@@ -97,6 +97,8 @@ package struct FaultSchedule: Hashable, Sendable {
             // Half of them in the middle of something that writes or sends.
             fault.amount = random.pick(0...1) == 0 ? 0 : random.pick(1...200)
             fault.kept = [.torn, .torn, .none, .all][random.pick(0...3)]
+            // The time is as random as a draw.
+            if fault.amount == 0 { fault.reach = [.node, .node, .zone, .dataCenter][time % 4] }
         case .partition: fault.amount = random.pick(1...max(1, (1 << min(nodeCount, 62)) - 2))
         case .oneWay: fault.amount = (node + random.pick(1...max(1, nodeCount - 1))) % nodeCount
         case .loss: fault.amount = [5, 50, 200, 500][random.pick(0...3)]

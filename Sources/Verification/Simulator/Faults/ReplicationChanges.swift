@@ -65,17 +65,6 @@ final class ReplicationChanges {
         return all.filter { $0 != factors && $0[0] > 0 && $0.reduce(0, +) <= 5 }
     }
 
-    /// Alters the keyspace back, if its replication is changing.
-    func cancel(by machine: Machine) {
-        guard let process = machine.process as? DatabaseProcess, process.isReady,
-            let change = operations.view?.replicationChanges.first(where: { $0.keyspace == Self.keyspace }),
-            let former = ReplicationStrategy(options: change.source)
-        else { return }
-        let replication = Self.text((1...dataCenterCount).map { former.factor(in: "dc\($0)") }, isSimple: false)
-        let statement = ClientStatement("ALTER KEYSPACE \(Self.keyspace) WITH replication = \(replication)")
-        process.answer(ClientRequest(statement)) { _ in }
-    }
-
     /// Begins a change by a node.
     ///
     /// - Returns: false if an operator would do something else first.

@@ -198,7 +198,7 @@ def test_west_takes_over_when_east_is_lost(site):
     assert "(1 rows)" in site.run(f"{shell} 'CONSISTENCY LOCAL_QUORUM; SELECT id FROM bank.accounts'")
     site.run(f"! {shell} 'CONSISTENCY QUORUM; SELECT id FROM bank.accounts'")
     (commands,) = blocks("troubleshooting.md", "When a data center is lost")
-    site.run(commands.replace("ID1 ID2 ID3", " ".join(lost)).replace("removenode $id", "removenode $id || true"))
+    site.run(commands.replace("ID1 ID2 ID3", " ".join(lost)))
     site.wait_for_replication(WEST)
     assert "east" not in site.admin(WEST[0], "status")
     assert site.deposit(WEST[1]) == before + 1
