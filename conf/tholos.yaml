@@ -139,6 +139,12 @@
 # Values: a whole number from 1 to 256, or auto.
 # num_shards: auto
 
+# How many high bits of a token are ignored when its shard is chosen. With 10, the shards get equal
+# parts of a large ring. auto is 10 for a new member of a cluster, and afterwards what the node
+# last had; with one or two shards, it is 1.
+# Values: a whole number from 1 to 12, or auto.
+# ignored_token_bits: auto
+
 # Whether a new keyspace or database lives on one set of replicas by default.
 # Values: true or false.
 # colocate_new_keyspaces: false
@@ -450,6 +456,6 @@
 # stream_throughput: 0
 
 # With less free disk space, the node accepts only reads and deletions. auto is 1/8 of the disk, up
-# to 256MiB.
+# to 256MiB, plus what compacting the largest table takes, up to 1/4 of the disk.
 # Values: a size from 0MiB to 1TiB, or auto.
 # disk_reserve: auto

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Raw frames of CQL's protocol, for requests that no driver sends and for loads that a Python driver is too slow for."""
 
+import itertools
 import socket
 import struct
+from collections.abc import Iterable, Sequence
 
 ERROR, READY, AUTHENTICATE, SUPPORTED, RESULT, AUTH_SUCCESS = 0x00, 0x02, 0x03, 0x06, 0x08, 0x10
 STARTUP, OPTIONS, QUERY, PREPARE, EXECUTE, REGISTER, BATCH, AUTH_RESPONSE = 0x01, 0x05, 0x07, 0x09, 0x0A, 0x0B, 0x0D, 0x0F
@@ -103,6 +105,21 @@ class Connection:
             cells.append(int.from_bytes(body[offset + 4 : end], "big", signed=True))
             offset = end
         return cells
+
+    def pipeline(self, statement: bytes, rows: Iterable[Sequence[bytes]], level: int = ONE, depth: int = 64) -> list[str | None]:
+        """Executes a prepared statement for each row of values, `depth` at once. Returns each row's error, or None."""
+        errors: list[str | None] = []
+        waiting = iter(rows)
+        while batch := list(itertools.islice(waiting, depth)):
+            bodies = (statement + struct.pack(">HBH", level, 1, len(row)) + b"".join(map(sized, row)) for row in batch)
+            self.socket.sendall(b"".join(frame(EXECUTE, body, stream=stream) for stream, body in enumerate(bodies)))
+            found: list[str | None] = [None] * len(batch)
+            for _ in batch:
+                _, _, stream, opcode, length = HEADER.unpack(self.input.read(HEADER.size))
+                body = self.input.read(length)
+                found[stream] = error((opcode, body))[1] if opcode == ERROR else None
+            errors += found
+        return errors
 
     def prepare(self, text: str) -> bytes:
         """The statement's id with its length, as the body of an EXECUTE begins."""

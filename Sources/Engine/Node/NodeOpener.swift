@@ -132,12 +132,22 @@ struct NodeOpener {
             rewriteSize: options.manifestRewriteSize,
             diskFull: diskFull
         )
+        let isMember = try isMember()
+        let shardMap = ShardRule.map(for: options, isMember: isMember, fileSystem)
         let files = TableFiles(
             environment: environment,
             root: root,
             manifest: manifest,
             postingMemory: options.store.postingMemory,
             termExtractors: options.store.termExtractors,
+            stripeBits: shardMap.isInterleaved ? shardMap.ignoredBits : nil,
+            filters: ResidentFilters(sizeMax: options.store.filterMemory),
+            compactionReserve: CompactionReserve(
+                sizeMax: options.store.compactionReserveMax,
+                shardCount: options.shardCount,
+                fileSystem,
+                root: root
+            ),
             writesAddresses: { version.level >= ClusterFeature.rowAddresses.level },
             allowsMarks: { version.level >= ClusterFeature.repairMarks.level }
         )
@@ -152,12 +162,10 @@ struct NodeOpener {
         let live = try openSSTables(sweep.tables, files, &report)
         files.resumeExpiry()
         let absenceFile = AbsenceFile(files)
-        let isMember = try isMember()
         for entry in live where isMember && diskFull == nil {
             guard let statistics = entry.sstable?.reader.statistics else { continue }
             try LostRows(fileSystem, root: root).noteIfSalvaged(entry.file, statistics, in: manifest)
         }
-        let shardMap = ShardMap(count: options.shardCount, ignoredBits: options.ignoredTokenBits)
         var replay = try checkCommitLogs(sweep, isMember: isMember)
         if !environment.planted.contains(.continueLostTotal) { replay.beginEras(files, hasStopRecord: hasStopRecord) }
         if !replay.gaps.isEmpty || LostRows(fileSystem, root: root).arePending { manifest.voidAllProofs() }
@@ -297,8 +305,8 @@ struct NodeOpener {
         let path: String
         /// Nil if the file can't be opened.
         var sstable: LiveSSTable?
-        /// Why it can't be opened, and the tokens that it may have.
-        var damage: (error: CorruptionError, tokens: TokenRange)?
+        /// Why it can't be opened, and its statistics if those can be read.
+        var damage: (error: CorruptionError, statistics: SSTableStatistics?)?
 
         /// Takes from the file the tokens for which it is live and has no keys.
         var pointless: [ManifestEdit] {
@@ -306,28 +314,13 @@ struct NodeOpener {
             return TokenRange.subtract(file.ranges, tokens).map { .remove(file: file.number, range: $0) }
         }
 
-        /// The tokens of `owned` for which the file is live.
-        private func ranges(of owned: [TokenRange]) -> [TokenRange] {
-            owned.common(with: file.ranges)
-        }
-
-        /// The file as a shard sees it that owns `owned`, if it can't be opened and is live there.
-        func unreadableShare(of owned: [TokenRange]) -> UnreadableSSTable? {
+        /// The file as a shard sees it, if it can't be opened and is live there.
+        func unreadableShare(of store: ShardStore) -> UnreadableSSTable? {
             guard let damage else { return nil }
-            let own = ranges(of: owned).compactMap { $0.intersection(damage.tokens) }
+            let own = file.ranges.common(with: store.tokens(inFileWith: damage.statistics))
+                .common(with: [damage.statistics?.tokens ?? .all])
             guard !own.isEmpty else { return nil }
             return UnreadableSSTable(number: file.number, path: path, error: damage.error, ranges: own)
-        }
-
-        /// The SSTable as a shard sees it that owns `owned`; nil if it isn't live there.
-        func share(of owned: [TokenRange]) -> LiveSSTable? {
-            guard let sstable else { return nil }
-            return LiveSSTable(
-                number: sstable.number,
-                reader: sstable.reader,
-                live: ranges(of: owned),
-                of: owned
-            )
         }
     }
 
@@ -350,14 +343,14 @@ struct NodeOpener {
                     fileSystem: fileSystem,
                     path: entry.path,
                     fileNumber: file.number,
-                    quarantine: files.quarantine
+                    quarantine: files.quarantine,
+                    filters: files.filters
                 )
                 entry.sstable = LiveSSTable(number: file.number, reader: reader)
             } catch {
                 guard let damage = NodeOpener.damage(error, path: entry.path) else { throw error }
                 files.quarantine.note(damage, fileNumber: file.number)
-                let tokens = SSTableReader.tokens(fileSystem: fileSystem, path: entry.path)
-                entry.damage = (damage, tokens ?? TokenRange(.min, .max))
+                entry.damage = (damage, SSTableReader.statistics(fileSystem: fileSystem, path: entry.path))
                 report.unreadableFiles.append(damage.description)
             }
             live.append(entry)
@@ -409,10 +402,10 @@ struct NodeOpener {
         let eras = files.manifest.eras.merging(newEras) { $1 }
         let liveByTable = Dictionary(grouping: live, by: \.file.table)
         return executors.enumerated().map { index, executor in
-            let ranges = shardMap.ranges(of: index)
             let store = ShardStore(
                 index: index,
-                tokenRanges: ranges,
+                tokenRanges: shardMap.ranges(of: index),
+                interleaving: shardMap.isInterleaved ? shardMap : nil,
                 environment: environment,
                 executor: executor,
                 files: files,
@@ -422,8 +415,10 @@ struct NodeOpener {
                 let own = liveByTable[table.storageID] ?? []
                 store.addTable(
                     table,
-                    sstables: own.compactMap { $0.share(of: ranges) },
-                    unreadable: own.compactMap { $0.unreadableShare(of: ranges) },
+                    sstables: own.compactMap { entry in
+                        entry.sstable.flatMap { store.view(of: $0.reader, number: $0.number, live: entry.file.ranges) }
+                    },
+                    unreadable: own.compactMap { $0.unreadableShare(of: store) },
                     eras: eras[table.storageID] ?? CounterEras()
                 )
             }

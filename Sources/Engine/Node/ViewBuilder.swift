@@ -40,6 +40,8 @@ package final class ViewBuilder: Sendable {
         let tokens: [TokenRange]
         var left: ArraySlice<TokenRange>
         var stepCount = 0
+        /// Up to where the first range of `left` is noted as done.
+        var passed: Token?
     }
 
     private struct State {
@@ -112,7 +114,9 @@ package final class ViewBuilder: Sendable {
             guard !missing.isEmpty else { continue }
             // What a node has of others' rows is out of date.
             let owned = node.coordinator.flatMap { $0.view.isAlone ? nil : $0.view.rangesWritten(of: view.keyspace) }
-            let left = owned.map { missing.common(with: $0) } ?? missing
+            // An interleaved shard passes all its ranges with one cursor.
+            let spans = shard.store.spans.common(with: [TokenRange(missing[0].first, missing[missing.count - 1].last)])
+            let left = owned.map { spans.common(with: $0) } ?? spans
             step(Work(run: run, base: base.storageID, tokens: missing, left: left[...]), from: nil, node, shard)
         }
     }
@@ -168,9 +172,11 @@ package final class ViewBuilder: Sendable {
         state.withLock { state in
             state.rowCounts[work.run.view, default: 0] += rowCount
             if let done {
-                state.done[work.run.view] = TokenRange.union(state.done[work.run.view] ?? [], done)
+                let passed = work.tokens.common(with: [TokenRange(next.passed ?? done.first, done.last)])
+                for range in passed { state.done[work.run.view, default: []].unite(range) }
             }
         }
+        next.passed = last == nil ? nil : done?.last ?? next.passed
         if next.stepCount % Self.stepsPerSave == 0 { save(node) }
         return next
     }
@@ -178,9 +184,7 @@ package final class ViewBuilder: Sendable {
     private func finish(_ work: Work, _ node: Node) {
         state.withLock { state in
             state.running.remove(work.run)
-            state.done[work.run.view] = work.tokens.reduce(state.done[work.run.view] ?? []) {
-                TokenRange.union($0, $1)
-            }
+            state.done[work.run.view] = TokenRange.joined(work.tokens + (state.done[work.run.view] ?? []))
         }
         save(node)
     }

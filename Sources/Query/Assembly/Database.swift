@@ -47,7 +47,7 @@ package final class Database: Sendable {
     package init(environment: Environment, options: NodeOptions, executors: [any Executor], settings: Settings = Settings()) throws
     {
         var options = options
-        // ScyllaDB's Go driver ignores shards if this is 0. Each further bit would double a shard's token ranges.
+        // ScyllaDB's Go driver ignores shards if this is 0.
         options.ignoredTokenBits = max(options.ignoredTokenBits, 1)
         options.store.termExtractors = CollectionTables.extractors
         try Self.checkIndexesAreSupported(in: options.dataDirectory, environment.fileSystem)

@@ -7,7 +7,8 @@ internal import Storage
 ///
 /// At their limits the memtables take 3/16 of the memory and keep 1/16 for reuse, the block cache takes 1/8, requests in
 /// flight 1/32 on each port, and vector indexes 1/4. All else that clients control, responses included, shares the 1/4 of the
-/// `MemoryBudget`. The rest is for the program, connections, the indexes and filters of SSTables, flushes and compactions.
+/// `MemoryBudget`. The filters of SSTables take up to 1/32, and what waits for other nodes 1/8. The rest is for the program,
+/// connections, the indexes of SSTables, flushes and compactions.
 package struct MemoryShares {
     /// Nil for no limit.
     package var memory: Int?
@@ -28,6 +29,9 @@ package struct MemoryShares {
         answers = memory.map { min($0 / 16, 512 << 20) }
     }
 
+    /// The messages that wait for other nodes, on all connections together.
+    package var peerQueues: Int { memory.map { max($0 / 8, 16 << 20) } ?? .max }
+
     /// Each shard needs memory of its own for the largest request and for compactions.
     package var shardCountMax: Int { memory.map { max(1, $0 / (256 << 20)) } ?? .max }
 }
@@ -39,6 +43,7 @@ extension NodeOptions {
         memory = shares.memory
         if let memory {
             store.postingMemory = min(store.postingMemory, max(1 << 20, memory / 32 / shardCount))
+            store.filterMemory = memory / 32
             store.compactionMemory = memory / 16 / shardCount
             store.largeBlockSlots = LargeBlockSlots(count: max(1, memory / (512 << 20)))
         }

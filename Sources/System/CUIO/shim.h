@@ -96,6 +96,9 @@ static inline void tholos_report_crash_on(int number) {
 
 static inline long tholos_sync_volume(int descriptor) { return syscall(SYS_syncfs, descriptor); }
 
+// Allocates a part of a file, and keeps its size. The mode 1 is FALLOC_FL_KEEP_SIZE.
+static inline long tholos_allocate(int descriptor, long offset, long count) { return syscall(SYS_fallocate, descriptor, 1, offset, count); }
+
 // The magic number of a file's file system, or 0 if it is unknown.
 static inline long tholos_volume_type(int descriptor) {
     struct statfs status;

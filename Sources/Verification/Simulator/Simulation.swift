@@ -467,6 +467,8 @@ package final class Simulation {
         if starts > 0, random.pick(0...9) == 0 { shardCounts[index] = random.pick(1...options.shardCountMax) }
         starts += 1
         var nodeOptions = limits(of: machine).options(shardCount: shardCounts[index], tableCount: tableCount)
+        // So may their rule. As on a server, one or two are not interleaved.
+        if shardCounts[index] > 2 { nodeOptions.ignoredTokenBits = [1, 4, 10, 10][Int(SplitMix64.mixed(options.seed &+ UInt64(starts)) % 4)] }
         // So small that a few rows make several units, pieces, leaves and fragments.
         let scale = [256, 4096, 1 << 17][Int(SplitMix64.mixed(options.seed) % 3)]
         (nodeOptions.unitSizeMin, nodeOptions.markedSizeMin) = (4 * scale, 0)

@@ -235,8 +235,9 @@ import Testing
     }
 
     @Test func everyFieldOfTheConfigurationHasASetting() {
-        // All but `choosesAdminPort`, which only tests set, `resetsSuperuser`, which is a flag, and `origins`.
-        let fields = Mirror(reflecting: Configuration()).children.count - 3
+        // All but `choosesAdminPort`, which only tests set, `resetsSuperuser`, which is a flag, `compactionReserveMax`, which
+        // follows from `disk_reserve`, and `origins`.
+        let fields = Mirror(reflecting: Configuration()).children.count - 4
         #expect(fields == Setting.all.count)
     }
 

@@ -10,12 +10,14 @@ import Testing
 @Suite("SSTable filters and statistics")
 struct SSTableFilterTests {
     @Test("A filter meets its chance of false positives", arguments: [0.5, 0.1, 0.01, 0.001])
-    func chance(chance: Double) {
+    func chance(chance: Double) throws {
         let keys = 20_000
         let shape = FilterShape(keyCount: keys, falsePositiveChance: chance)
         var numbers = SeededNumbers(seed: 1)
         let present = (0..<keys).map { _ in numbers.next() }
-        let filter = PartitionFilter.build(present, shape: shape)
+        var builder = FilterBuilder(fileSystem: MemoryFileSystem(), path: "1", memory: 32 << 20)
+        for hash in present { try builder.add(hash) }
+        let filter = try builder.build(0..<shape.lineCount, of: shape, spilled: nil)
         func contains(_ hash: UInt64) -> Bool {
             let line = filter.view.base + shape.line(of: hash) * FilterShape.lineBytes
             return PartitionFilter.contains(hash, in: line, probes: shape.probeCount)

@@ -31,6 +31,7 @@ struct SSTableFixtureTests {
         "1.3": ["plain-lz4", "written-keys"],
         "1.4": ["plain-lz4"],
         "1.5": ["addresses"],
+        "1.6": ["stripe"],
     ]
 
     /// All that there are, without what their names end in.
@@ -80,6 +81,7 @@ struct SSTableFixtureTests {
             "local times \(statistics.minLocalTime) to \(statistics.maxLocalTime)",
             "clustering \(hex(statistics.minClustering)) to \(hex(statistics.maxClustering))",
         ]
+        if let stripe = statistics.stripe { lines.append("stripe of \(stripe.ignoredBits) bits, \(stripe.lowest) to \(stripe.highest)") }
         for entry in try entries(reader) {
             let open = entry.open.map { " \($0.timestamp)/\($0.localTime)" } ?? ""
             lines.append("\(hex(entry.key)) \(hex(entry.value))\(open)")

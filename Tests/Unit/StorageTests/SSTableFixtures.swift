@@ -436,5 +436,9 @@ struct SSTableFixture {
             $0.termExtractors = ByteTerms.factory
             $0.writesAddresses = true
         },
+        SSTableFixture("stripe", (0..<5).map { (ByteTerms.key("\($0)"), TestEntries.value([UInt8($0)], timestamp: moment)) }) {
+            $0.schema = encoded(ByteTerms.table)
+            $0.stripeBits = 10
+        },
     ]
 }

@@ -341,6 +341,30 @@ struct InternodeNetworkTests {
         }
     }
 
+    @Test("All queues together keep within their space, and full ones leave room for another")
+    func queueSpace() async throws {
+        try await withTwo(nil, nil) { a, b in
+            let peer = b.network.address
+            var settings = InternodeSettings(address: NodeAddress(ip: [127, 0, 91, 3], port: peer.port), cluster: "c")
+            settings.queueSpace = 4 << 20
+            settings.waitForSlowPeers()
+            let network = try await InternodeNetwork.start(settings, on: a.loops, notice: { _ in })
+            let used = Collected(0)
+            var random = SplitMix64(seed: 1)
+            let noise = (0..<64 << 10).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+            // All in one turn, before there is a connection.
+            a.loops.executors[0].execute {
+                for other in [network.address, peer] {
+                    for _ in 0..<200 { network.send(noise, to: other) }
+                }
+                used.change { $0 = network.queueSpace.used }
+            }
+            #expect(await eventually { b.seen.messages.count >= 15 && network.queueSpace.used == 0 })
+            #expect((2 << 20...4 << 20).contains(used.value) && b.seen.messages.count < 32)
+            await network.shutdown()
+        }
+    }
+
     @Test("A message that is longer than a node takes isn't sent to it, and the others arrive")
     func tooLongForPeer() async throws {
         try await withTwo(nil, nil) { a, b in

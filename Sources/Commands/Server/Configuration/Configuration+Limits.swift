@@ -19,6 +19,7 @@ extension Configuration {
         vectorIndexMemory = vectorIndexMemory ?? shares.vectorIndexes
         answerSpace = answerSpace ?? shares.answers
         nativeTransportRequestSpace = nativeTransportRequestSpace ?? size / 32
+        if diskReserve == nil, disk < .max { compactionReserveMax = disk / 4 }
         diskReserve = diskReserve ?? min(disk / 8, 256 << 20)
         documentHistorySpace = documentHistorySpace ?? (disk == .max ? nil : disk / 10)
         auditLogSizeMax = auditLogSizeMax ?? max(1 << 20, min(disk / 64, 1 << 30))

@@ -113,6 +113,7 @@ extension Configuration {
                 problem: "\(first) (\(values[0])) \(words) \(second) (\(values[1]))"
             )
         }
+        try require(seeds != nil || ignoredTokenBits ?? 1 == 1, "ignored_token_bits", "is only for a node with", "seeds")
         try require(
             statementSizeMax <= nativeTransportFrameSizeMax || origins.byName["cql_statement_size_max"] == nil,
             "cql_statement_size_max",

@@ -29,6 +29,9 @@ extension NodeOptions {
         store.concurrentCompactions = max(2, compactors / shardCount)
         store.compactionThroughput = (configuration.compactionThroughput << 20) / shardCount
         store.diskReserve = configuration.diskReserve ?? 256 << 20
+        store.compactionReserveMax = configuration.compactionReserveMax
+        ignoredTokenBits = configuration.ignoredTokenBits ?? 1
+        choosesTokenBits = configuration.ignoredTokenBits == nil
         lastCopiesLifetime = configuration.autoSnapshotLifetime?.components.seconds
         if configuration.autoSnapshot {
             autoSnapshots = AutoSnapshotOptions(

@@ -52,6 +52,8 @@ package struct Configuration: Sendable, Equatable {
     package var memory: Int?
     /// How many shards share the data; nil for one a core.
     package var shardCount: Int?
+    /// How many high bits of a token are ignored when its shard is chosen; nil to go by the data folder.
+    package var ignoredTokenBits: Int?
     package var autoSnapshot = true
     package var colocatesNewKeyspaces: Bool = false
     /// Nil to keep them until they are cleared.
@@ -156,6 +158,8 @@ package struct Configuration: Sendable, Equatable {
     /// MiB a second; 0 for no bound.
     package var streamThroughput = 0
     package var diskReserve: Int?
+    /// By how much an automatic `diskReserve` may grow. It is no setting.
+    package var compactionReserveMax: Int = 0
 
     var origins: SettingOrigins = SettingOrigins()
 

@@ -210,6 +210,15 @@ extension Setting {
                     "The number of shards, each with its own thread. auto is one per CPU, and at most one per 256MiB of"
                         + " memory."
                 ),
+                .number(
+                    "ignored_token_bits",
+                    \.ignoredTokenBits,
+                    1...12,
+                    absent: "auto",
+                    "How many high bits of a token are ignored when its shard is chosen. With 10, the shards get equal parts of a"
+                        + " large ring. auto is 10 for a new member of a cluster, and afterwards what the node last had; with one or"
+                        + " two shards, it is 1."
+                ),
                 .flag(
                     "colocate_new_keyspaces",
                     \.colocatesNewKeyspaces,
@@ -593,7 +602,7 @@ extension Setting {
                     0...(1 << 40),
                     absent: "auto",
                     "With less free disk space, the node accepts only reads and deletions. auto is 1/8 of the disk, up to"
-                        + " 256MiB."
+                        + " 256MiB, plus what compacting the largest table takes, up to 1/4 of the disk."
                 ),
             ]
         ),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Assembly
 import CQL
 import CQLProtocol
 internal import Cluster
@@ -43,6 +44,7 @@ final class ClusterPart: Sendable {
         }
         var internode = InternodeSettings(address: settings.address, cluster: settings.clusterName)
         internode.handshakeLimit = handshakeLimit
+        internode.queueSpace = MemoryShares(memory: configuration.memory).peerQueues
         internode.listenAddress = try ClusterSettings.listenAddress(configuration)
         // A seed that restarts empty must hear from the members before it founds a cluster.
         internode.reconnectDelays = internode.reconnectDelays.lowerBound...400_000_000
@@ -206,6 +208,7 @@ extension HintOptions {
         window = configuration.hintWindow.components.seconds
         sizeMax = configuration.hintSizeMax == 0 ? .max : configuration.hintSizeMax
         throughput = configuration.hintThroughput
+        queueSizeMax = min(queueSizeMax, MemoryShares(memory: configuration.memory).peerQueues)
     }
 }
 

@@ -105,6 +105,10 @@ package protocol AppendableFile: AnyObject, Sendable {
     ///
     /// - Parameter isSyncedAtOnce: whether a sync will follow each `append`, which may then wait for the disk itself.
     func reserve(_ size: Int, isSyncedAtOnce: Bool) throws(FileError)
+    /// Takes the disk space for so many bytes without changing the file's size, so that appends succeed on a full disk.
+    ///
+    /// - Returns: false if the disk lacks the space, or its file system cannot do that.
+    func allocate(upTo size: Int) -> Bool
     /// Gives back what was set aside and not used.
     func trim() throws(FileError)
     /// Closes the file without syncing it.
@@ -113,6 +117,7 @@ package protocol AppendableFile: AnyObject, Sendable {
 
 extension AppendableFile {
     package func reserve(_ size: Int, isSyncedAtOnce: Bool) throws(FileError) {}
+    package func allocate(upTo size: Int) -> Bool { false }
     package func trim() throws(FileError) {}
 }
 

@@ -322,6 +322,12 @@ private final class POSIXAppendableFile: AppendableFile, @unchecked Sendable {  
         }
     }
 
+    func allocate(upTo size: Int) -> Bool {
+        lock.lock()
+        defer { lock.unlock() }
+        return descriptor >= 0 && size > appended && tholos_allocate(descriptor, appended, size - appended) == 0
+    }
+
     func trim() throws(FileError) {
         lock.lock()
         defer { lock.unlock() }

@@ -100,11 +100,12 @@ package enum ClusterFeature: String, Sendable {
     case emptyDataCenters = "removing the last node of a data center that has replicas"
     case preferredPrimaries = "preferring the primary in the data center with most replicas"
     case distantTurns = "turns at contended rows across data centers"
+    case unorderedDigests = "digests of scans that do not depend on the order of shards"
 
     package var level: FeatureLevel {
         switch self {
         case .transferUnits, .unitLoads, .fragments, .digestLists, .repairMarks: .fileTransfers
-        case .emptyDataCenters, .preferredPrimaries, .distantTurns: .fileTransfers
+        case .emptyDataCenters, .preferredPrimaries, .distantTurns, .unorderedDigests: .fileTransfers
         case .historyDeltas: .majorities
         case .paxosSurveys, .mixedBatches, .turns: .majorities
         case .sharedRounds, .confirmations: .safeguards

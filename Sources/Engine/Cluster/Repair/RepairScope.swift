@@ -49,8 +49,8 @@ package struct RepairScope: Sendable, Equatable {
         return range.without(unchanged.filter { size * ($0.fraction / range.fraction) >= Double(sizeMin) })
     }
 
-    /// What two replicas have unchanged since the same repair.
-    private static func common(_ one: [RepairedRange], _ other: [RepairedRange]) -> [RepairedRange] {
+    /// What two replicas, or two shards, have unchanged since the same repair.
+    package static func common(_ one: [RepairedRange], _ other: [RepairedRange]) -> [RepairedRange] {
         var found: [RepairedRange] = []
         var (index, otherIndex) = (0, 0)
         while index < one.count, otherIndex < other.count {

@@ -25,11 +25,6 @@ extension TokenRange {
     }
 }
 
-extension Array where Element == TokenRange {
-    /// Adds tokens to runs that are in order and don't touch, and keeps them so.
-    mutating func unite(_ range: TokenRange) { self = TokenRange.union(self, range) }
-}
-
 extension ByteWriter {
     /// Appends a run of tokens: the first and the last one (8 bytes each).
     mutating func append(_ range: TokenRange) {

@@ -31,14 +31,17 @@ package enum UnitPlan {
         }
     }
 
-    /// What one shard of the source has.
+    /// What one shard of the source has, or all of them if they are interleaved.
     package struct Share: Sendable {
         /// The wanted tokens of the shard, in order and apart.
         package let ranges: [TokenRange]
         /// For each file, its extents in order.
         package let files: [[Extent]]
+        /// How many shards have their files side by side in each of the ranges.
+        package let shardCount: Int
 
-        package init(ranges: [TokenRange], files: [[Extent]]) {
+        package init(ranges: [TokenRange], files: [[Extent]], shardCount: Int = 1) {
+            self.shardCount = shardCount
             self.ranges = ranges
             self.files = files
         }
@@ -57,7 +60,8 @@ package enum UnitPlan {
         // Each time window gives a file in each unit, so hundreds of windows need larger units, or their files would be tiny.
         let overlap = shares.flatMap { segments(of: Array($0.files.joined())).map(\.fileCount) }.max() ?? 0
         let scale = max(overlap / ordinaryOverlap, 1)
-        let size = max(min(total / unitCount, sizeMax * scale), sizeMin * scale, 1)
+        let shardCount = shares.map(\.shardCount).max() ?? 1
+        let size = max(min(total / unitCount, sizeMax * max(scale, shardCount)), sizeMin * scale, 1)
         var units: [TransferUnit] = []
         for share in shares where !share.files.isEmpty {
             for unit in cut(share, size: size) {
@@ -75,7 +79,7 @@ package enum UnitPlan {
 
     private static func cut(_ share: Share, size: Int) -> [TransferUnit] {
         let segments = segments(of: Array(share.files.joined()))
-        let whole = share.files.compactMap { spanToKeepWhole($0, among: segments, unitSize: size) }
+        let whole = share.files.compactMap { spanToKeepWhole($0, of: share, among: segments, unitSize: size) }
         var units: [TransferUnit] = []
         var (start, filled): (Token, Double) = (.min, 0)
         // Set once the unit is full.
@@ -104,8 +108,11 @@ package enum UnitPlan {
     }
 
     /// The tokens of a file that is about as large as a unit and dense enough to be the most of one.
-    private static func spanToKeepWhole(_ file: [Extent], among segments: [Segment], unitSize: Int) -> TokenRange? {
-        guard let first = file.first, let last = file.last, case let size = file.reduce(0, { $0 + $1.size }),
+    ///
+    /// Interleaved shards cut their files at the same tokens, so one stands for those of all.
+    private static func spanToKeepWhole(_ file: [Extent], of share: Share, among segments: [Segment], unitSize: Int) -> TokenRange?
+    {
+        guard let first = file.first, let last = file.last, case let size = share.shardCount * file.reduce(0, { $0 + $1.size }),
             size >= unitSize / 2, size <= 2 * unitSize
         else { return nil }
         let span = TokenRange(first.range.first, last.range.last)

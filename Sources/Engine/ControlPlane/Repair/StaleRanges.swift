@@ -189,18 +189,32 @@ final class StaleRanges: @unchecked Sendable {  // Owner: the member's control e
         part: @escaping @Sendable (TableStore) -> TableStore?
     ) async throws -> ReadAnswer.Data {
         let token = request.bounds.lower.withView { Key.token(of: $0) }
-        let result: Result<ReadAnswer.Data, StorageError> = await completion { done in
-            node.shard(of: token).run { shard in
-                shard.store.read { () throws(StorageError) -> ReadAnswer.Data in
+        let read: MergedRead.Reader = { shard, run, done in
+            shard.store.read { () throws(RequestFailure) -> ReplicaRead.Result in
+                do throws(StorageError) {
                     guard let whole = shard.store.table(storageID: request.storageID) else { throw .tableDropped }
-                    guard let table = part(whole) else { return ReadAnswer.Data(horizon: nil, rowCount: 0, mutation: []) }
-                    var run = ReplicaRead.Run(request).forOneTurn()
-                    let border = ReplicaService.cut(&run, at: token, to: shard)
-                    let page = try table.readingWithheld { () throws(StorageError) in try ReplicaRead.read(run, of: table) }
-                    return ReadAnswer.Data(horizon: page.horizon ?? border, rowCount: page.rowCount, mutation: page.mutation)
-                } done: {
-                    done($0)
+                    guard let table = part(whole) else { return .empty }
+                    return try table.readingWithheld { () throws(StorageError) in try ReplicaRead.read(run, of: table) }
+                } catch {
+                    throw RequestFailure(error)
                 }
+            } done: {
+                done($0)
+            }
+        }
+        let result: Result<ReadAnswer.Data, RequestFailure> = await completion { done in
+            node.shard(of: token).run { shard in
+                var run = ReplicaRead.Run(request).forOneTurn()
+                let isMerged = node.shardMap.interleaves(run.bounds)
+                let border = isMerged ? nil : ReplicaService.cut(&run, at: token, to: shard)
+                let finish: MergedRead.Completion = { result in
+                    done(
+                        result.map { ReadAnswer.Data(horizon: $0.horizon ?? border, rowCount: $0.rowCount, mutation: $0.mutation) }
+                    )
+                }
+                guard isMerged else { return read(shard, run, finish) }
+                let merge = ShardMerge(run, of: request.storageID, node.shardMap, hasConditions: false, nil)
+                MergedRead(merge, on: node, home: shard, mayBorrow: false, read: read).start(finish)
             }
         }
         return try result.get()

@@ -77,7 +77,7 @@ package struct BulkLoader: Sendable {
         let memory = try await reserve(2 * size)
         return try await node.readingFiles { (fileSystem) -> StagedUnit? in
             defer { memory.resize(to: 0) }
-            guard (try? fileSystem.freeSpace(node.files.root)) ?? .max >= node.options.store.diskReserve + size else {
+            guard (try? fileSystem.freeSpace(node.files.root)) ?? .max >= node.diskReserve + size else {
                 throw Obstacle(reason: "the node's disk is nearly full")
             }
             let sorted = Memtable(capacity: 1 << 32, initialCapacity: 2 * size + Memtable.initialCapacity)

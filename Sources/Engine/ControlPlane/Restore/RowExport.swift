@@ -74,6 +74,9 @@ package struct RowExport: Sendable {
         )
         shard.executor.execute {
             guard let coordinator = node.proxy.coordinator(of: table.keyspace, on: shard) else {
+                if let own = ReplicaSource(interleavedOn: node) {
+                    return own.read(request, of: table) { result in done(result.flatMap { page(of: $0, request) }) }
+                }
                 return shard.store.read({ () throws(ProxyError) in try page(of: shard, request, at: token) }, done: done)
             }
             coordinator.read(request, of: table, token: token, in: table.keyspace, level, owner: shard, lost: []) { result in

@@ -67,11 +67,12 @@ extension RangeTransfer {
             }
         }
         guard let peers = peers(of: span, in: batch.view) else { return readByRows(span, untilDigests: true) }
+        let shardMap = coordinator.node.shardMap
         var rest: TransferPiece? = span
         while let span = rest.take() {
             guard !isFull(batch), !isStopping else { return state.withLock { $0.spans.append(span) } }
             let limit = DigestScan.Limit.leaf(coordinator.options.bulkPieceSize)
-            let scan = DigestScan(span.bounds, of: part.table.storageID, now: batch.now, proof: span.proof, limit: limit)
+            let scan = DigestScan(span.bounds, of: part.table.storageID, shardMap, now: batch.now, proof: span.proof, limit: limit)
             let failure: RequestFailure? = await completion { coordinator.replica.run(scan, .own, done: $0) }
             guard failure == nil, let covered = scan.covered else { return readByRows(span, untilDigests: true) }
             let (piece, tail) = span.split(at: covered.upper)

@@ -100,6 +100,14 @@ extension NodeContext {
     /// The shard that owns a token.
     package func shard(of token: Token) -> Shard { shards[shardMap.shard(of: token)] }
 
+    /// With fewer free bytes, only deletions are accepted.
+    package var diskReserve: Int { shards[0].store.diskReserve }
+
+    /// Calls `done` when all that the shards have written so far is durable.
+    package func whenDurable(_ done: @escaping @Sendable (StorageError?) -> Void) {
+        onEachShard({ shard, finish in shard.store.whenDurable(finish) }, done: done)
+    }
+
     /// The schema as of the last change for which the stores of all shards are ready.
     package var schema: Schema { published.withLock { $0 } }
 

@@ -13,6 +13,8 @@ package struct NodeOptions: Sendable {
     package var nodeName: String?
     /// The high bits of a token that are ignored when its shard is looked up (`ShardMap`).
     package var ignoredTokenBits = 0
+    /// Whether a member of a cluster goes by its folder instead (`ShardRule`).
+    package var choosesTokenBits: Bool = false
     /// What each shard's store gets.
     package var store = StoreOptions()
     package var commitLog = CommitLogOptions()

@@ -7,7 +7,7 @@ package enum FolderPrivacy {
     private static let ownNames: Set<String> = [
         "audit", "cluster", "commitlog", "data", "hints", "lock", "manifest", "metadata", "proofs", "repairs", "segments",
         "stopped", "timestamps", "transfer", "views", "feature-level", "clock", "last-backup", "backup-ids", "predecessors",
-        "expiry-clock", "spill", "restores",
+        "expiry-clock", "spill", "restores", "shard-rule", "compaction-reserve",
     ]
     /// Ends a cycle of symbolic links.
     private static let depthMax: Int = 8

@@ -71,12 +71,22 @@ package struct StorageProxy: Sendable {
         RangeScan(request, proxy: self, completion: completion).start()
     }
 
-    /// One key range for each run of tokens that a shard owns, in token order.
+    /// Cuts some tokens into ranges whose scans can run in parallel, in order.
     ///
-    /// Scans of them can run in parallel.
-    package var shardRanges: [KeyBounds] {
-        node.shards.flatMap(\.store.tokenRanges).sorted { $0.first < $1.first }.map { KeyBounds($0) }
+    /// They are the shards' ranges. Interleaved shards are all visited for each range, so only a large table is cut there.
+    package func scanRanges(of table: TableSchema, in tokens: TokenRange = .all) -> [TokenRange] {
+        guard node.shardMap.isInterleaved else {
+            return node.shards.flatMap(\.store.tokenRanges).sorted { $0.first < $1.first }.common(with: [tokens])
+        }
+        // A range should be worth a full turn of each shard.
+        let rows: Int = node.currentShard.map { $0.store.table(storageID: table.storageID)?.fragmentCount ?? 0 } ?? .max
+        let count: Int = min(max(rows / 4096, 1), node.shards.count)
+        let lanes = ShardMap(count: count)
+        return (0..<count).flatMap { lanes.ranges(of: $0) }.common(with: [tokens])
     }
+
+    /// Whether scans read rows where they are stored, without a copy.
+    package var scansInPlace: Bool { isAlone && !node.shardMap.isInterleaved }
 
     /// Runs each update as an atomic read-modify-write of its partition, and returns a result for each, in order.
     ///

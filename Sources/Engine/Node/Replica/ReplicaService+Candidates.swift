@@ -16,41 +16,40 @@ extension ReplicaService {
         on shard: Shard,
         done: @escaping @Sendable (Result<ReadAnswer, RequestFailure>) -> Void
     ) {
+        var run = ReplicaRead.Run(request)
+        let border = ReplicaService.cut(&run, at: token, to: shard)
+        let (wantsUsage, omitted) = (request.wantsUsage, request.omittedColumns)
+        readCandidates(run, of: request, terms, on: shard) { result in
+            done(result.map { ReadAnswer($0, $0.horizon ?? border, withUsage: wantsUsage).omitting(omitted) })
+        }
+    }
+
+    /// The same for a part of the request's keys.
+    func readCandidates(
+        _ run: ReplicaRead.Run,
+        of request: ReadRequest,
+        _ terms: RequestTerms,
+        on shard: Shard,
+        done: @escaping MergedRead.Completion
+    ) {
         guard let table = shard.store.table(storageID: request.storageID) else {
             return done(.failure(.unknownTable(request.storageID)))
         }
-        var run = ReplicaRead.Run(request)
-        let border = ReplicaService.cut(&run, at: token, to: shard)
         let conditions = request.conditions.map {
             (index: $0.index, condition: IndexCondition($0, table.schema))
         }
         let read = CandidateRead.make(run, conditions, in: table)
-        CandidateRequest(
-            service: self,
-            read: read,
-            storageID: request.storageID,
-            omittedColumns: request.omittedColumns,
-            wantsUsage: request.wantsUsage,
-            token: token,
-            border: border,
-            terms: terms,
-            done: done
-        ).step(on: shard)
+        CandidateRequest(service: self, read: read, storageID: request.storageID, terms: terms, done: done).step(on: shard)
     }
 }
 
-/// Runs the steps of a read by conditions, and answers it.
+/// Runs the steps of a read by conditions.
 private struct CandidateRequest: Sendable {
     let service: ReplicaService
     let read: CandidateRead
     let storageID: UUID
-    let omittedColumns: ColumnSet
-    let wantsUsage: Bool
-    let token: Token
-    /// Where the shard's tokens end, if the request goes beyond them.
-    let border: [UInt8]?
     let terms: RequestTerms
-    let done: @Sendable (Result<ReadAnswer, RequestFailure>) -> Void
+    let done: MergedRead.Completion
 
     func step(on shard: Shard) {
         if let result = shard.store.readFirst({ () throws(RequestFailure) in try advance(on: shard) }) {
@@ -76,17 +75,17 @@ private struct CandidateRequest: Sendable {
         case .success(let rows?):
             // The last block may have come from the disk.
             if let failure = service.staleness(of: terms) { return done(.failure(failure)) }
-            done(.success(ReadAnswer(rows, rows.horizon ?? border, withUsage: wantsUsage).omitting(omittedColumns)))
+            done(.success(rows))
         case .success(nil):
             // Others have the shard in between; who has moved rows or given up meanwhile is heard.
-            shard.executor.execute { service.run(on: token, terms, refused: { done(.failure($0)) }, { step(on: $0) }) }
+            shard.executor.execute { service.run(on: shard, terms, refused: { done(.failure($0)) }, { step(on: $0) }) }
         }
     }
 }
 
 extension ReadAnswer {
     /// The answer to a read by conditions: it isn't compared by its digest.
-    fileprivate init(_ result: ReplicaRead.Result, _ horizon: [UInt8]?, withUsage: Bool) {
+    init(_ result: ReplicaRead.Result, _ horizon: [UInt8]?, withUsage: Bool) {
         let data = Data(
             horizon: horizon,
             rowCount: result.rowCount,

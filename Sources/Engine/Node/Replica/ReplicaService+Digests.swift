@@ -12,7 +12,7 @@ extension ReplicaService {
 
     /// Runs a scan to its end, with other work between its turns. On any thread.
     package func run(_ scan: DigestScan, _ terms: RequestTerms, done: @escaping @Sendable (RequestFailure?) -> Void) {
-        let shard = node.shard(of: scan.position.withView { Key.token(of: $0) })
+        let shard = node.shards[scan.shard]
         let turn = { @Sendable [self] in
             guard node.environment.clock.monotonicNanoseconds() < terms.deadline else {
                 return done(RequestFailure(.timeout, "the digest has taken too long"))
@@ -36,7 +36,7 @@ extension ReplicaService {
         var answer = DigestAnswer()
         for leaf in request.leaves {
             let limit = DigestScan.Limit.atMost(Self.leafExcess * max(leaf.size, 128 << 10))
-            let scan = DigestScan(leaf.bounds, of: leaf.storageID, now: request.now, proof: leaf.proof, limit: limit)
+            let scan = DigestScan(leaf.bounds, of: leaf.storageID, node.shardMap, now: request.now, proof: leaf.proof, limit: limit)
             let failure: RequestFailure? = await completion { run(scan, terms, done: $0) }
             if let failure, failure.reason == .staleEpoch { return .failure(failure) }
             if failure?.reason == .timeout { break }

@@ -18,12 +18,21 @@ extension ReplicaService {
         guard list.read.storageID != PaxosStore.table.storageID, list.read.storageID != OpenWriteStore.table.storageID else {
             return done(.failure(.unknownTable(list.read.storageID)))
         }
-        let read = NodeListRead(list, terms, self, done)
+        guard node.shardMap.isInterleaved, !list.read.isReversed, list.read.rowsMax > 1 || !list.read.conditions.isEmpty else {
+            return start(NodeListRead(list, terms, self, home: node.currentShard, nil, done))
+        }
+        let home = node.currentShard
+        probe(list.items.map { list.ranges[$0.position] }, for: list.read, terms) { [self] occupancy in
+            start(NodeListRead(list, terms, self, home: home, occupancy, done))
+        }
+    }
+
+    private func start(_ read: NodeListRead) {
         var targets: [Shard] = []
         targets.reserveCapacity(node.shards.count)
         for index in node.shards.indices where read.owners.contains(index) { targets.append(node.shards[index]) }
         if targets.isEmpty { return read.finish(count: 0, ReadUsage()) }
-        if list.items.count <= NodeContext.briefCountMax {
+        if read.owners.count <= NodeContext.briefCountMax {
             node.readBriefly(on: targets) { [targets] in ShardListRead(read, targets[$0]).advance() }
         } else {
             for shard in targets { shard.executor.execute { ShardListRead(read, shard).advance() } }
@@ -40,20 +49,31 @@ private final class NodeListRead: Sendable {
     let service: ReplicaService
     /// The shard of each item.
     let owners: [Int]
+    let occupancy: ShardOccupancy?
     private let home: Shard
     private let done: Completion
     private let byteCount: Atomic<Int> = Atomic(0)
     private let state: Mutex<(answer: ReadListAnswer, finishedCount: Int)>
 
-    init(_ list: ReadListRequest, _ terms: RequestTerms, _ service: ReplicaService, _ done: @escaping Completion) {
+    init(
+        _ list: ReadListRequest,
+        _ terms: RequestTerms,
+        _ service: ReplicaService,
+        home: Shard?,
+        _ occupancy: ShardOccupancy?,
+        _ done: @escaping Completion
+    ) {
         let node = service.node
         self.list = list
         self.terms = terms
         self.service = service
         self.done = done
         owners = list.items.map { node.shardMap.shard(of: list.ranges.token(at: $0.position)) }
-        home = node.currentShard ?? node.shards[0]
-        state = Mutex((ReadListAnswer(count: list.items.count, expectedSize: 320 * list.items.count { !$0.wantsDigest }), 0))
+        self.home = home ?? node.shards[0]
+        self.occupancy = occupancy
+        var answer = ReadListAnswer(count: list.items.count, expectedSize: 320 * list.items.count { !$0.wantsDigest })
+        if let occupancy { answer.usage = occupancy.usage }
+        state = Mutex((answer, 0))
     }
 
     var isFull: Bool { byteCount.load(ordering: .relaxed) > list.bytesMax }
@@ -144,7 +164,7 @@ private final class ShardListRead: @unchecked Sendable {  // Owner: the shard's 
         waitingCount += 1
         var request = read.list.read
         request.bounds = bounds
-        read.service.read(request, token, read.terms, on: shard, looksUp: false) { [self] result in
+        read.service.read(request, token, read.terms, on: shard, looksUp: false, occupancy: read.occupancy) { [self] result in
             if case .success(let answer) = result { record(answer, at: index) }
             waitingCount -= 1
             if waitingCount == 0, !isAdvancing { shard.executor.execute { self.advance() } }

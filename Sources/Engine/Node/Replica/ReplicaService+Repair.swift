@@ -16,16 +16,15 @@ extension ReplicaService {
     ) {
         let answer = Collected(RepairAnswer())
         let watermarks = Collected<[UInt64?]>([])
+        let unchanged = Collected<[[RepairedRange]]>([])
         onShards(of: message, terms) { share, table, finish in
             let store = share.shard.store
             switch message.step {
             case .begin:
                 table.changes.begin(message.repair)
-                let (unchanged, size) = (store.unchanged(in: share.ranges, of: table), store.size(of: table, in: share.ranges))
-                answer.change {
-                    $0.unchanged = ($0.unchanged + unchanged).sorted { $0.range.first < $1.range.first }
-                    $0.size += size
-                }
+                let (own, size) = (store.unchanged(in: share.ranges, of: table), store.size(of: table, in: share.ranges))
+                unchanged.change { $0.append(own) }
+                answer.change { $0.size += size }
                 finish(nil)
             case .confirm:
                 guard table.changes.hasBegun(message.repair) else {
@@ -40,6 +39,8 @@ extension ReplicaService {
             }
         } done: { [self] failure in
             if let failure { return done(.failure(failure)) }
+            let runs = combined(unchanged.value)
+            answer.change { $0.unchanged = runs }
             if message.step == .prove { node.control?.note(.repaired(message)) }
             guard let fullAt = message.fullAt, node.files.writesMarks() else { return done(.success(answer.value)) }
             switch message.step {
@@ -88,12 +89,12 @@ extension ReplicaService {
         let watermark = node.files.manifest.takeFileNumber()
         let proof = node.files.manifest.marks(of: message.storageID).proof(of: message.range)
         let marks = Collected<RepairAnswer.Marks?>(RepairAnswer.Marks(proof: proof?.repair, fullAt: proof?.fullAt ?? 0))
-        let unchanged = Collected<[RepairedRange]>([])
+        let unchanged = Collected<[[RepairedRange]]>([])
         onShards(of: message, terms) { share, table, finish in
             let store = share.shard.store
             // A write since the beginning may be in a file below the watermark, so the comparison must not skip it.
             let own = store.unchanged(in: share.ranges, of: table)
-            unchanged.change { $0 += own }
+            unchanged.change { $0.append(own) }
             // A file that is on its way may have a number below the watermark, and become live after the comparison.
             if store.isDamaged(table) || store.awaitsSSTables(of: message.storageID) {
                 marks.change { $0 = nil }
@@ -103,12 +104,18 @@ extension ReplicaService {
                 marks.change { $0?.unprovenSize += size }
             }
             finish(nil)
-        } done: { failure in
+        } done: { [self] failure in
             var answer = answer
             answer.marks = marks.value
-            answer.unchanged = unchanged.value.sorted { $0.range.first < $1.range.first }
+            answer.unchanged = combined(unchanged.value)
             done(failure.map { .failure($0) } ?? .success(answer))
         }
+    }
+
+    /// What is unchanged on the node, from what is on each shard. Each interleaved shard speaks of all the range.
+    private func combined(_ unchanged: [[RepairedRange]]) -> [RepairedRange] {
+        guard node.shardMap.isInterleaved else { return unchanged.joined().sorted { $0.range.first < $1.range.first } }
+        return unchanged.dropFirst().reduce(unchanged.first ?? [], RepairScope.common)
     }
 
     /// Runs `body` on each shard that has tokens of a repair's range.
@@ -118,10 +125,10 @@ extension ReplicaService {
         _ body: @escaping @Sendable (Share, TableStore, _ finish: @escaping @Sendable (RequestFailure?) -> Void) -> Void,
         done: @escaping @Sendable (RequestFailure?) -> Void
     ) {
-        let shares: [Share] = node.shards.map { ($0, $0.store.tokenRanges.common(with: [message.range])) }.filter { !$0.1.isEmpty }
+        let shares: [Share] = node.shards.map { ($0, $0.store.spans.common(with: [message.range])) }.filter { !$0.1.isEmpty }
         let gate = Countdown<RequestFailure>(shares.count, done: done)
         for share in shares {
-            run(on: share.ranges[0].first, terms, refused: { gate.finish($0) }) { shard in
+            run(on: share.shard, terms, refused: { gate.finish($0) }) { shard in
                 guard let table = shard.store.table(storageID: message.storageID) else {
                     return gate.finish(RequestFailure.unknownTable(message.storageID))
                 }

@@ -37,21 +37,35 @@ extension ReplicaService {
         }
     }
 
-    /// Reads a page of states, at most to the end of one shard's tokens.
+    /// Reads a page of states: of all shards if they are interleaved, and otherwise at most to the end of one's range.
     private func readStates(of ids: Set<UUID>, from start: [UInt8], _ terms: RequestTerms, done: @escaping SurveyCompletion) {
         let token: Token = start.withView { Key.token(of: $0) }
-        run(on: token, terms, refused: { done(.failure($0)) }) { [self] shard in
-            let own: TokenRange = shard.store.tokenRanges.first { $0.contains(token) } ?? .all
-            let border: [UInt8]? = own.last == .max ? nil : KeyBounds(own).upper
-            let ranges = shard.openPromises.rangesWithStates(of: ids, on: shard).common(with: [own])
-            let now: Int64 = node.environment.clock.secondsSinceEpoch()
-            shard.store.read { () throws(StorageError) in
-                let page = try PaxosStore.survey(ids, in: ranges, from: start, on: shard, now: now)
-                return PaxosSurveyAnswer(findings: page.findings, next: page.next ?? border)
-            } done: { [self] result in
-                if let failure = staleness(of: terms) { return done(.failure(failure)) }
-                // A commit counts towards a majority only once it is durable.
-                shard.store.whenDurable { error in done((error.map { .failure($0) } ?? result).mapError { RequestFailure($0) }) }
+        let shards: [Shard] = node.shardMap.isInterleaved ? node.shards : [node.shard(of: token)]
+        let pages: Collected<[PaxosSurveyAnswer]> = Collected([])
+        let gate = Countdown<RequestFailure>(shards.count) { failure in
+            if let failure { return done(.failure(failure)) }
+            let next: [UInt8]? = pages.value.compactMap(\.next).min { $0.lexicographicallyPrecedes($1) }
+            // The coordinator passes over the findings behind `next`.
+            done(.success(PaxosSurveyAnswer(findings: pages.value.flatMap(\.findings), next: next)))
+        }
+        for shard in shards {
+            run(on: shard, terms, refused: { gate.finish($0) }) { [self] shard in
+                let own: TokenRange = shard.store.spans.first(reaching: token) ?? .all
+                let border: [UInt8]? = own.last == .max ? nil : KeyBounds(own).upper
+                let ranges = shard.openPromises.rangesWithStates(of: ids, on: shard).common(with: [own])
+                let now: Int64 = node.environment.clock.secondsSinceEpoch()
+                shard.store.read { () throws(StorageError) in
+                    let page = try PaxosStore.survey(ids, in: ranges, from: start, on: shard, now: now)
+                    return PaxosSurveyAnswer(findings: page.findings, next: page.next ?? border)
+                } done: { [self] result in
+                    if let failure = staleness(of: terms) { return gate.finish(failure) }
+                    switch result {
+                    case .success(let page): pages.change { $0.append(page) }
+                    case .failure(let error): return gate.finish(RequestFailure(error))
+                    }
+                    // A commit counts towards a majority only once it is durable.
+                    shard.store.whenDurable { error in gate.finish(error.map { RequestFailure($0) }) }
+                }
             }
         }
     }

@@ -69,7 +69,16 @@ package final class ReplicaService: Sendable {
         refused: @escaping @Sendable (RequestFailure) -> Void,
         _ body: @escaping @Sendable (Shard) -> Void
     ) {
-        node.shard(of: token).run { [self] shard in
+        run(on: node.shard(of: token), terms, refused: refused, body)
+    }
+
+    func run(
+        on shard: Shard,
+        _ terms: RequestTerms,
+        refused: @escaping @Sendable (RequestFailure) -> Void,
+        _ body: @escaping @Sendable (Shard) -> Void
+    ) {
+        shard.run { [self] shard in
             if let failure = staleness(of: terms) { return refused(failure) }
             if !isExpired(terms) { body(shard) }
         }
@@ -310,7 +319,7 @@ package final class ReplicaService: Sendable {
 
     // MARK: Reads
 
-    /// Reads a run of keys as far as one shard has it. On any thread.
+    /// Reads a run of keys as far as one shard has it, or from all if they are interleaved. On any thread.
     ///
     /// - Parameter wasLookedUp: whether the short way was tried already if this is the turn of the row's shard, and couldn't
     ///   tell.
@@ -342,10 +351,12 @@ package final class ReplicaService: Sendable {
         _ terms: RequestTerms,
         on shard: Shard,
         looksUp: Bool,
+        occupancy: ShardOccupancy? = nil,
         done: @escaping @Sendable (Result<ReadAnswer, RequestFailure>) -> Void
     ) {
         if let failure = staleness(of: terms) { return done(.failure(failure)) }
         if isExpired(terms) { return }
+        if isMerged(request) { return readMerged(request, terms, on: shard, occupancy, done: done) }
         guard request.conditions.isEmpty else { return readCandidates(request, token, terms, on: shard, done: done) }
         if looksUp, let answer = ReplicaService.readRow(request, on: shard) {
             if request.wantsCounterLimit { return done(.success(counterFences[shard.index].stamp(answer, to: request))) }
@@ -398,13 +409,7 @@ package final class ReplicaService: Sendable {
             }
             return answer
         }
-        var run = ReplicaRead.Run(request).forOneTurn()
-        // One row must have the digest of `replicaRow`. Replicas that differ about the level only cause a mismatch.
-        if request.rowsMax > 1, table.schema.view == nil, let level = node.clusterLevel {
-            run.hashesMutation = level >= ClusterFeature.readDigests.level
-        }
-        run.wantsDigest = request.wantsDigest
-        run.omitsTombstones = request.omitsTombstones
+        var run = plainRun(for: request, of: table.schema)
         let border = Self.cut(&run, at: token, to: shard)
         let result: ReplicaRead.Result
         do throws(StorageError) {
@@ -414,9 +419,25 @@ package final class ReplicaService: Sendable {
         } catch {
             throw RequestFailure(error)
         }
+        return self.answer(to: request, with: result, border: border, terms)
+    }
+
+    /// What is read for a request without conditions.
+    func plainRun(for request: ReadRequest, of table: TableSchema) -> ReplicaRead.Run {
+        var run = ReplicaRead.Run(request).forOneTurn()
+        // One row must have the digest of `replicaRow`. Replicas that differ about the level only cause a mismatch.
+        if request.rowsMax > 1, table.view == nil, let level = node.clusterLevel {
+            run.hashesMutation = level >= ClusterFeature.readDigests.level
+        }
+        run.wantsDigest = request.wantsDigest
+        run.omitsTombstones = request.omitsTombstones
+        return run
+    }
+
+    func answer(to request: ReadRequest, with result: ReplicaRead.Result, border: [UInt8]?, _ terms: RequestTerms) -> ReadAnswer {
         var answer: ReadAnswer = ReadAnswer(result, border: border, wantsDigest: request.wantsDigest)
         if request.wantsUsage { answer.usage = result.usage }
-        if run.omitsTombstones { answer.data?.work = result.usage.tombstones }
+        if request.omitsTombstones { answer.data?.work = result.usage.tombstones }
         answer.checkpoint = result.checkpoint
         if terms.isLocal, result.mutation.count < 16 << 10 { return answer }
         return answer.omitting(request.omittedColumns)
@@ -424,7 +445,7 @@ package final class ReplicaService: Sendable {
 
     /// Cuts a run that begins at `token` to what a shard has of it; returns where it was cut, nil if it wasn't.
     package static func cut(_ run: inout ReplicaRead.Run, at token: Token, to shard: Shard) -> [UInt8]? {
-        guard let own = shard.store.tokenRanges.first(where: { $0.contains(token) }), own.last != .max else {
+        guard let own = shard.store.tokenRanges.first(reaching: token), own.last != .max else {
             return nil
         }
         if run.bounds.upper.count >= 8, run.bounds.upper.withView({ Key.token(of: $0) }) <= own.last { return nil }

@@ -36,6 +36,8 @@ struct CompactionPlan: Sendable {
     var dueTime: Int64?
     /// That of the outputs (`RepairMarks`); nil if the node keeps no marks.
     var vintage: UInt64?
+    /// Set on a nearly full disk. It then fails before fewer bytes are free, and deletes each input as early as it can.
+    var freeSpaceMin: Int?
 }
 
 /// Merges SSTables of one table in one shard into new ones, without what can be purged: one output for
@@ -79,7 +81,7 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
         /// Whether it may still have keys in `part`.
         func holds(_ part: TokenRange) -> Bool {
             guard let common = sstable.tokens?.intersection(part) else { return false }
-            return ranges.contains { $0.intersection(common) != nil }
+            return ranges.first(reaching: common.first)?.intersection(common) != nil
         }
     }
 
@@ -190,10 +192,26 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
     /// About how many bytes have come of those that are merged.
     var writtenSize: Int { publishedSize + (output?.writer.estimatedCount ?? 0) }
 
+    /// The bytes of the inputs that are done with.
+    private var freedSize: Int = 0
+    /// What `takeBorrowedSize` has told of.
+    private var borrowedSize: Int = 0
+
+    /// By how many bytes it has come to take more of the disk than its inputs did, since this was asked last.
+    ///
+    /// - Parameter isOver: whether it has ended, and so gives all back.
+    func takeBorrowedSize(isOver: Bool) -> Int {
+        let size: Int = isOver ? 0 : max(writtenSize - freedSize, 0)
+        return size - exchange(&borrowedSize, with: size)
+    }
+
     /// Merges until about `budget` bytes of keys and values have passed or a slice is complete. After an
     /// error only `abandon` may follow.
     func step(_ files: TableFiles, budget: Int) throws(StorageError) -> Progress {
         if plan.reason == .expired { return try drop(files) }
+        if let least = plan.freeSpaceMin, output != nil, (try? files.environment.fileSystem.freeSpace(files.root)) ?? .max < least {
+            throw .file(FileError(operation: .append, path: files.root, reason: .diskFull))
+        }
         var handled = 0
         while handled < budget {
             if isOutputComplete { return try finishOutput(files, budget: budget) }
@@ -286,6 +304,9 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
     /// Where the output ends, if it does before `token`, of which nothing was merged yet.
     private func outputEnd(before token: Token) -> Token? {
         let size = output?.writer.estimatedCount
+        if plan.freeSpaceMin != nil, left.contains(where: { $0.sstable.tokens.map { $0.last < token } == true }) {
+            return Token(token.value - 1)
+        }
         if let end = sliceEnd, token > end {
             // Without an output there is nothing to be made larger, and the inputs' part can go.
             if size.map({ $0 >= plan.fileSize.lowerBound }) ?? true { return end }
@@ -319,7 +340,10 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
             guard !taken.isEmpty else { continue }
             removals.append(TableFiles.Removal(sstable: left[index].sstable, ranges: taken))
         }
-        for input in left where input.ranges.isEmpty { finishedReadCount += input.blocks.readCount }
+        for input in left where input.ranges.isEmpty {
+            finishedReadCount += input.blocks.readCount
+            freedSize += input.size
+        }
         left.removeAll { $0.ranges.isEmpty }
         let written = output
         output = nil

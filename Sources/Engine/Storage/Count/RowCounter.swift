@@ -37,7 +37,7 @@ private final class RowCounter: @unchecked Sendable {  // Owner: the shard's exe
     private let isChanging: Bool
     /// The shard's tokens of each requested range.
     private let ranges: [[TokenRange]]
-    /// The fractions of all tokens that the shard owns, and that are requested of it.
+    /// The fractions of all tokens that the shard owns, and that `ranges` have.
     private let share: (owned: Double, requested: Double)
     /// Whether `totals` describes the requested rows and no others.
     private let hasTotals: Bool
@@ -52,16 +52,17 @@ private final class RowCounter: @unchecked Sendable {  // Owner: the shard's exe
         done: @escaping @Sendable (Result<[RowTally], StorageError>) -> Void
     ) {
         (self.request, self.table, self.store, self.done) = (request, table, store, done)
-        totals = SourceTotals(table, column: request.column, owned: store.tokenRanges)
+        totals = SourceTotals(table, column: request.column, owned: store.spans)
         isChanging = table.recentWriteTime.map { store.environment.clock.monotonicNanoseconds() - $0 < Self.quietTime } ?? false
-        ranges = request.ranges.map { [$0].common(with: store.tokenRanges) }
-        share = (store.tokenRanges.reduce(0) { $0 + $1.share }, ranges.joined().reduce(0) { $0 + $1.share })
-        hasTotals = totals.isComplete && TokenRange.subtract(store.tokenRanges, request.ranges).isEmpty
+        ranges = request.ranges.map { [$0].common(with: store.spans) }
+        let owned: Double = store.interleaving.map { 1 / Double($0.count) } ?? store.spans.reduce(0) { $0 + $1.share }
+        share = (owned, ranges.joined().reduce(0) { $0 + $1.share })
+        hasTotals = totals.isComplete && TokenRange.subtract(store.spans, request.ranges).isEmpty
     }
 
     private func segmentCounts() -> SegmentCounts {
         if let known = table.segmentCounts, !known.isTooCoarse(for: totals.entries) { return known }
-        let span: TokenRange = TokenRange(store.tokenRanges.first?.first ?? .min, store.tokenRanges.last?.last ?? .max)
+        let span: TokenRange = TokenRange(store.spans.first?.first ?? .min, store.spans.last?.last ?? .max)
         let fresh: SegmentCounts = SegmentCounts(span: span, entries: totals.entries)
         table.segmentCounts = fresh
         return fresh

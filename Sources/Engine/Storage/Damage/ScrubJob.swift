@@ -140,7 +140,7 @@ extension TableFiles {
         let isLossy = report.isLostWhole || !report.lost.isEmpty
         let eras = isLossy ? nextEra(of: schema, in: old.ranges) : CounterEras()
         // Shards in which it has no keys, as it says itself, don't know of one that can't be opened.
-        let tokens = old.tokens ?? SSTableReader.tokens(fileSystem: environment.fileSystem, path: old.path)
+        let tokens = old.tokens ?? SSTableReader.statistics(fileSystem: environment.fileSystem, path: old.path)?.tokens
         let replaced = DamagedSSTable(number: old.number, path: old.path, ranges: old.ranges, tokens: tokens)
         try replace(replaced, with: reader, of: schema, in: owned, beginning: eras)
         return ScrubbedSSTable(old: old, reader: reader, report: report, eras: eras)

@@ -38,7 +38,7 @@ extension ShardStore {
                             number: file.number,
                             reader: reader,
                             live: file.ranges,
-                            of: tokenRanges
+                            of: spans
                         )
                         table.open(file.number, as: sstable)
                     }
@@ -58,7 +58,8 @@ extension ShardStore {
             fileSystem: environment.fileSystem,
             path: file.path,
             fileNumber: file.number,
-            quarantine: files.quarantine
+            quarantine: files.quarantine,
+            filters: files.filters
         )
     }
 }
@@ -125,7 +126,7 @@ extension ShardStore {
         case .success(.done(let reader)):
             // Dropped meanwhile, so what became live is nobody's.
             guard isThere else { return removeFiles(ofDropped: table.schema) }
-            let sstable = LiveSSTable(number: reader.fileNumber, reader: reader, live: file.ranges, of: tokenRanges)
+            let sstable = LiveSSTable(number: reader.fileNumber, reader: reader, live: file.ranges, of: spans)
             table.open(file.number, as: sstable)
             files.tasks.tell(
                 "Shard \(index): the rows of \(file.path), which can't be opened, are all there: \(reader.path) has them now"
@@ -196,7 +197,7 @@ extension TableFiles {
     /// Whether an SSTable is live for some of these tokens. It isn't any more where another shard has found that it has no keys.
     func isLive(_ number: UInt64, in ranges: [TokenRange], of schema: TableSchema) -> Bool {
         let live = manifest.liveFiles(of: schema.storageID).first { $0.number == number }?.ranges ?? []
-        return ranges.contains { own in live.contains { $0.intersection(own) != nil } }
+        return !ranges.common(with: live).isEmpty
     }
 
     /// Makes a new SSTable live in the place of a damaged one, or none if nothing is left of that.
@@ -217,7 +218,7 @@ extension TableFiles {
         }
         // Also tokens of other shards, if it has no keys there: they would never take them from it.
         let keyless = old.tokens.map { TokenRange.subtract([.all], $0) } ?? []
-        for range in owned + keyless { edits.append(.remove(file: old.number, range: range)) }
+        for range in TokenRange.joined(owned + old.ranges + keyless) { edits.append(.remove(file: old.number, range: range)) }
         let dead = try append(edits, for: reader.map { [$0.path] } ?? [])
         if dead.contains(old.number) {
             remove(.file(old.path))

@@ -76,7 +76,7 @@ extension ShardStore {
             DamagedSSTable(
                 number: sstable.number,
                 path: sstable.reader.path,
-                ranges: sstable.ranges ?? tokenRanges,
+                ranges: sstable.ranges ?? spans,
                 tokens: sstable.tokens
             )
         }
@@ -133,7 +133,7 @@ extension ShardStore {
             return removeFiles(ofDropped: table.schema)
         }
         let sstable = file.reader.flatMap { reader in
-            LiveSSTable(number: reader.fileNumber, reader: reader, live: file.old.ranges, of: tokenRanges)
+            LiveSSTable(number: reader.fileNumber, reader: reader, live: file.old.ranges, of: spans)
         }
         if let old = table.sstables.first(where: { $0.number == file.old.number }) {
             let removal = TableFiles.Removal(sstable: old, ranges: file.old.ranges)

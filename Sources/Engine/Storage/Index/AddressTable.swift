@@ -16,14 +16,25 @@ struct AddressTable {
     private static let probesMax: Int = 64
 
     private var slots: [Slot]
+    /// How many more rows get a slot.
+    private var freeCount: Int
 
-    init(rowCount: Int) { slots = Array(repeating: Slot(), count: rowCount + rowCount / 2 + Self.probesMax) }
+    /// - Parameter memory: its most bytes. The rows that do not fit go without an address until they are compacted.
+    init(rowCount: Int, memory: Int = .max) {
+        freeCount = min(rowCount, memory / MemoryLayout<Slot>.stride / 3 * 2)
+        slots = Array(repeating: Slot(), count: freeCount + freeCount / 2 + Self.probesMax)
+    }
 
     /// Call it for every row, also for those without an address.
     mutating func insert(_ address: RowAddress, of key: ByteView) {
         let token = key.leadingWord()
         guard let index = index(of: token) else { return }
-        slots[index] = Slot(token: token, address: slots[index].token == token ? .none : address)
+        if slots[index].token == token {
+            slots[index].address = .none
+        } else if freeCount > 0 {
+            slots[index] = Slot(token: token, address: address)
+            freeCount -= 1
+        }
     }
 
     func address(of key: ByteView) -> RowAddress { index(of: key.leadingWord()).map { slots[$0].address } ?? .none }

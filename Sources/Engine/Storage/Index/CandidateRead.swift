@@ -28,6 +28,7 @@ package final class CandidateRead: @unchecked Sendable {  // Used on one shard's
     private var kept = ByteWriter(capacity: 0)
     private var canonical = ByteWriter(capacity: 512)
     private var rowCount = 0
+    private var marks: [TokenMark] = []
     /// The bytes of the static row that comes with each answer of its partition: it leaves room for as many rows as without it.
     private var staticSize = 0
     private var cost = ReadCost()
@@ -85,6 +86,7 @@ package final class CandidateRead: @unchecked Sendable {  // Used on one shard's
         (conditions, columnBounds, scan) = ([], nil, IndexScan())
         (rowCount, staticSize, cost, usage) = (0, 0, ReadCost(), ReadUsage())
         test.restart([], now: 0)
+        marks = []
         writer.removeAll()
         kept.removeAll()
         canonical.removeAll()
@@ -143,8 +145,14 @@ package final class CandidateRead: @unchecked Sendable {  // Used on one shard's
             rowCount: rowCount,
             mutation: writer.bytes.array,
             digest: (0, 0),
-            cost: cost
+            cost: cost,
+            marks: marks.isEmpty ? [] : marks + [TokenMark(.max, writer, rowCount: rowCount)]
         )
+    }
+
+    private func add(key: ByteView, value: ByteView) {
+        if run.marksTokens { marks.note(key, writer, rowCount: rowCount) }
+        writer.add(key: key, value: value)
     }
 
     /// All up to `key` is done with.
@@ -240,15 +248,15 @@ package final class CandidateRead: @unchecked Sendable {  // Used on one shard's
         }
         if key[partition.count] == Key.staticRow {
             noteStatic(partition)
-            return writer.add(key: key, value: canonical.view)
+            return add(key: key, value: canonical.view)
         }
         if run.wantsStatic, !staticPartition.view.equals(partition) {
             // The static row takes its place.
             let row = canonical.array
             try takeStatic(of: partition, table)
-            row.withView { writer.add(key: key, value: $0) }
+            row.withView { add(key: key, value: $0) }
         } else {
-            writer.add(key: key, value: canonical.view)
+            add(key: key, value: canonical.view)
         }
         rowCount += 1
     }
@@ -285,7 +293,7 @@ package final class CandidateRead: @unchecked Sendable {  // Used on one shard's
 
     private func takeStatic(of partition: ByteView, _ table: TableStore) throws(StorageError) {
         try withStatic(of: partition, table) { (key, value) throws(MalformedBytes) in
-            if let value, try form(value) { writer.add(key: key, value: canonical.view) }
+            if let value, try form(value) { add(key: key, value: canonical.view) }
         }
         noteStatic(partition)
     }

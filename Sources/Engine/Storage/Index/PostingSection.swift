@@ -70,7 +70,7 @@ final class PostingCollector {
     /// Uses a memtable's postings in place of those of the entries. Call it before `add`.
     func adopt(_ postings: MemtablePostings, rowCount: Int) {
         known = postings
-        if writesAddresses { knownAddresses = AddressTable(rowCount: rowCount) }
+        if writesAddresses { knownAddresses = AddressTable(rowCount: rowCount, memory: sorter.memoryMax) }
     }
 
     /// Takes the postings of an entry.

@@ -13,6 +13,10 @@ package final class RecordLogWriter {
     private var durable = 0
     /// How long the file is, in bytes.
     package private(set) var size = 0
+    /// Up to where the file's space is allocated; `max` if it needs none ahead.
+    private var allocated: Int
+    /// The logs of metadata record the drops and compactions that free a full disk. So each keeps space for thousands of records.
+    private static let spareSize: Int = 512 << 10
 
     /// Creates the file and makes its header durable; its name is durable when the caller has synced
     /// the folder.
@@ -22,6 +26,7 @@ package final class RecordLogWriter {
         header: RecordLogFormat.Header
     ) throws(FileError) {
         salt = header.salt
+        allocated = [.metadata, .manifest, .cluster].contains(header.kind) ? 0 : .max
         file = try fileSystem.create(path)
         RecordLogFormat.append(header, to: &buffer)
         try file.append(buffer.view)
@@ -70,6 +75,7 @@ package final class RecordLogWriter {
 
     /// Makes all records so far durable.
     package func sync() throws(FileError) {
+        if allocated - size < Self.spareSize / 2, file.allocate(upTo: size + Self.spareSize) { allocated = size + Self.spareSize }
         try file.sync()
         durable = size
     }

@@ -30,15 +30,15 @@ struct ManifestState: Equatable {
         for edit in edits {
             switch edit {
             case .add(let number, let table, let range):
-                var file = files[number] ?? LiveFile(number: number, table: table, ranges: [])
-                file.ranges = TokenRange.union(file.ranges, range)
+                var file = files.removeValue(forKey: number) ?? LiveFile(number: number, table: table, ranges: [])
+                file.ranges.unite(range)
                 files[number] = file
                 numbers[file.table, default: []].insert(number)
                 dead.remove(number)
                 nextFile = max(nextFile, number == .max ? .max : number + 1)
             case .remove(let number, let range):
-                guard var file = files[number] else { continue }
-                file.ranges = TokenRange.subtract(file.ranges, range)
+                guard var file = files.removeValue(forKey: number) else { continue }
+                file.ranges.subtract(range)
                 files[number] = file.ranges.isEmpty ? nil : file
                 guard file.ranges.isEmpty else { continue }
                 dead.insert(number)

@@ -39,6 +39,8 @@ package struct ReplicaRead: ~Copyable {
         package var omittedCollections: [UInt32] = []
         /// Whether the result needs no mutation.
         package var wantsDigest: Bool = false
+        /// Whether the result gets `marks`.
+        package var marksTokens: Bool = false
         /// The most bytes that all of it may come to: a row alone may have many more than are enough. Whoever merges the answers
         /// has 4 GiB for them, and needs twice the bytes of a row.
         package var sizeMax = 1 << 30
@@ -81,6 +83,11 @@ package struct ReplicaRead: ~Copyable {
         package var checkpoint: [UInt8]?
         /// The bytes that the elements of `omittedCollections` have in all sources.
         package var omittedSize: Int = 0
+        /// Where the entries of each token begin, and at last where all end.
+        var marks: [TokenMark] = []
+
+        /// That of a run without entries, apart from its digest.
+        package static var empty: Result { Result(horizon: nil, rowCount: 0, mutation: [], digest: (0, 0), cost: ReadCost()) }
     }
 
     private let run: Run
@@ -98,6 +105,7 @@ package struct ReplicaRead: ~Copyable {
     /// The bytes of the static row that comes with each answer of its partition: a long one must leave room for more than one row.
     private var staticSize = 0
     private var isEmpty = true
+    private var marks: [TokenMark] = []
     /// The range deletion that is open behind the last entry, and where it opened.
     private var open: Deletion?
     private var openEdge: [UInt8] = []
@@ -319,7 +327,8 @@ package struct ReplicaRead: ~Copyable {
             mutation: isEmpty || run.wantsDigest ? [] : writer.bytes.array,
             digest: run.hashesMutation ? Checksum.xxh3Words(writer.bytes.view) : digest,
             cost: cost,
-            usage: usage
+            usage: usage,
+            marks: run.marksTokens ? marks + [TokenMark(.max, writer, rowCount: rowCount)] : []
         )
     }
 
@@ -499,6 +508,7 @@ package struct ReplicaRead: ~Copyable {
     }
 
     private mutating func add(_ key: ByteView, _ value: ByteView) {
+        if run.marksTokens { marks.note(key, writer, rowCount: rowCount) }
         writer.add(key: key, value: value)
         isEmpty = false
     }

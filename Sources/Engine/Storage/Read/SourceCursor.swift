@@ -146,14 +146,14 @@ package enum SourceCursor {
         case .sstable(let cursor, let source):
             try cursor.reader.partitionDeletion(of: partition, through: source)
         case .partial(let cursor, let source, let ranges):
-            ranges.contains { $0.contains(Key.token(of: partition)) }
+            ranges.holds(Key.token(of: partition))
                 ? try cursor.reader.partitionDeletion(of: partition, through: source) : nil
         }
     }
 
     /// Whether a key counts. What is too short for a key is for whoever reads it to complain of.
     private static func isLive(_ key: ByteView, in ranges: [TokenRange]) -> Bool {
-        key.count < 8 || ranges.contains { $0.contains(Key.token(of: key)) }
+        key.count < 8 || ranges.holds(Key.token(of: key))
     }
 
     /// Moves forward to the first entry whose token is in a range; behind all ranges it stays.
@@ -163,7 +163,7 @@ package enum SourceCursor {
     ) throws(StorageError) {
         while cursor.isValid, cursor.key.count >= 8 {
             let token = Key.token(of: cursor.key)
-            guard let next = ranges.first(where: { $0.last >= token }), next.first > token else {
+            guard let next = ranges.first(reaching: token), next.first > token else {
                 return
             }
             let start = cursor.place

@@ -209,7 +209,7 @@ extension TableStore {
             // All that come now are at most as late.
             if let shadow, shadow.timestamp >= reader.statistics.maxTimestamp { return spans.count }
             // Nearly every file is live for all tokens.
-            if let ranges = byTimestamp[index].ranges, !ranges.contains(where: { $0.contains(row.token) }) { continue }
+            if let ranges = byTimestamp[index].ranges, !ranges.holds(row.token) { continue }
             if !row.isStatic, !reader.statistics.hasPartitionDeletions,
                 !reader.mayHold(row: row.key, partitionLength: row.partition.count)
             {

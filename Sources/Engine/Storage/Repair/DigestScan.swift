@@ -7,7 +7,7 @@ package import Model
 ///
 /// The digest is a sum over the entries in their canonical form. So it does not depend on where turns, shards or files end, and
 /// replicas with the same digest have the same entries. As in `ReplicaRead`, what may be purged does not count.
-package final class DigestScan: @unchecked Sendable {  // Owner: the shard that has `position`.
+package final class DigestScan: @unchecked Sendable {  // Owner: `shard`.
     package enum Limit: Sendable {
         /// The run ends after about so many bytes, between two tokens unless a partition is much longer.
         case leaf(Int)
@@ -21,12 +21,16 @@ package final class DigestScan: @unchecked Sendable {  // Owner: the shard that 
     private static let workSize: Int = 16
 
     package let storageID: UUID
-    private let bounds: KeyBounds
+    private let map: ShardMap
+    private var bounds: KeyBounds
+    private var sweep: ShardSweep
+    /// The `size` at the start of the sweep's visit.
+    private var sizeBeforeVisit: Int = 0
     private let now: Int64
     private let proof: UInt64?
     private let limit: Limit
     /// The key from which the next turn reads.
-    package private(set) var position: [UInt8]
+    private var position: [UInt8]
     /// The keys that the digest covers; nil until it is done.
     package private(set) var covered: KeyBounds?
     package private(set) var digest: (high: UInt64, low: UInt64) = (0, 0)
@@ -45,16 +49,24 @@ package final class DigestScan: @unchecked Sendable {  // Owner: the shard that 
 
     /// - Parameter proof: if set, the files that this repair has proven are left out. Tombstones then always count, since one
     ///   that may be purged can still hide a row in those files.
-    package init(_ bounds: KeyBounds, of storageID: UUID, now: Int64, proof: UInt64?, limit: Limit) {
+    package init(_ bounds: KeyBounds, of storageID: UUID, _ map: ShardMap, now: Int64, proof: UInt64?, limit: Limit) {
         self.storageID = storageID
+        self.map = map
         self.bounds = bounds
         self.now = now
         self.proof = proof
         self.limit = limit
         position = bounds.lower
+        sweep = if case .leaf = limit { ShardSweep(bounds, map) } else { ShardSweep(whole: bounds, map) }
     }
 
     package var isDone: Bool { covered != nil || hasGivenUp }
+
+    /// The shard of the next turn.
+    package var shard: Int { sweep.visit?.shard ?? 0 }
+
+    /// The size, with what the followers of a leader are expected to add.
+    private var countedSize: Int { sweep.visit?.role == .leader ? size + (size - sizeBeforeVisit) * (map.count - 1) : size }
 
     /// The size at which it ends even inside a partition.
     private var sizeMax: Int {
@@ -64,24 +76,45 @@ package final class DigestScan: @unchecked Sendable {  // Owner: the shard that 
         }
     }
 
-    /// Takes one turn, on the shard that has `position`. After `.wouldBlock`, the next one goes on where this one was.
+    /// Takes one turn, on `shard`. After `.wouldBlock`, the next one goes on where this one was.
     package func step(_ table: TableStore, in store: ShardStore) throws(StorageError) {
-        let first = position.withView { Key.token(of: $0) }
-        let own = store.tokenRanges[store.tokenRanges.prefixCount { $0.last < first }]
-        let border = KeyBounds(own).upper
-        let isLast = border.isEmpty || !bounds.upper.isEmpty && !border.lexicographicallyPrecedes(bounds.upper)
-        let upper = isLast ? bounds.upper : border
-        if position != upper {
-            let last = isLast && !upper.isEmpty ? Self.lastToken(below: upper) : own.last
-            guard let cursor = try cursor(table, upTo: upper, TokenRange(first, last), store) else { return hasGivenUp = true }
+        guard let upper = sweep.visit?.bounds.upper else { return beginVisit() }
+        if upper.isEmpty || position.lexicographicallyPrecedes(upper) {
+            let tokens = KeyBounds(lower: position, upper: upper).tokens
+            guard let cursor = try cursor(table, upTo: upper, tokens, store) else { return hasGivenUp = true }
             guard try hash(cursor, of: table) else { return }
         }
-        if isLast { covered = bounds } else { position = border }
+        let leafSize = if case .leaf(let size) = limit { size } else { 0 }
+        sweep.advance(isSparse: (size - sizeBeforeVisit) * map.count * 4 < leafSize && size * 2 < leafSize)
+        beginVisit()
     }
 
-    private static func lastToken(below bound: [UInt8]) -> Token {
-        let token = Token(biased: TableStore.leadingWord(bound))
-        return bound.count > 8 ? token : Token(token.value - 1)
+    private func beginVisit() {
+        guard let visit = sweep.visit else { return finish(before: sweep.end ?? bounds.upper) }
+        // No range deletion reaches from one shard to another.
+        (position, sizeBeforeVisit, openDeletion) = (visit.bounds.lower, size, nil)
+    }
+
+    private func finish(before key: [UInt8]) {
+        covered = KeyBounds(lower: bounds.lower, upper: key)
+        if map.isInterleaved { tokens.sort { $0.token < $1.token } }
+    }
+
+    /// Ends a leaf before a key, as far as the visit's role allows.
+    private func endLeaf(before key: [UInt8]) {
+        switch sweep.visit?.role {
+        case .inOrder, nil: finish(before: key)
+        case .leader:
+            sweep.stopLeader(before: key)
+            beginVisit()
+        case .follower:
+            // Otherwise it is at the end of its keys anyway.
+            guard key != sweep.visit?.bounds.upper else { return }
+            bounds = KeyBounds(lower: bounds.lower, upper: key)
+            sweep = ShardSweep(bounds, map)
+            (digest, tokens, size, isAtStart) = ((0, 0), [], 0, true)
+            beginVisit()
+        }
     }
 
     /// Nil if the table lacks the proof.
@@ -116,8 +149,8 @@ package final class DigestScan: @unchecked Sendable {  // Owner: the shard that 
         while try next(cursor, purge) {
             if Key.token(of: cursor.key) != token {
                 token = Key.token(of: cursor.key)
-                if case .leaf(let leafSize) = limit, size >= leafSize * scale {
-                    covered = KeyBounds(lower: bounds.lower, upper: KeyBounds(TokenRange(token, token)).lower)
+                if case .leaf(let leafSize) = limit, sweep.visit?.role != .follower, countedSize >= leafSize * scale {
+                    endLeaf(before: KeyBounds(TokenRange(token, token)).lower)
                     return false
                 }
                 if !horizon.isUniform { purge.graceHorizon = horizon.time(of: token) }
@@ -126,7 +159,7 @@ package final class DigestScan: @unchecked Sendable {  // Owner: the shard that 
             size += cursor.key.count + cursor.value.count
             lastKey.removeAll()
             lastKey.append(cursor.key)
-            if size >= min(turnEnd, sizeMax) { return pause(behind: lastKey.array) }
+            if size >= turnEnd || countedSize >= sizeMax { return pause(behind: lastKey.array) }
         }
         guard cursor.isPaused else { return true }
         size += cursor.cost.work * Self.workSize
@@ -153,8 +186,8 @@ package final class DigestScan: @unchecked Sendable {  // Owner: the shard that 
 
     private func pause(behind key: [UInt8]) -> Bool {
         position = key + [0]
-        guard size >= sizeMax else { return false }
-        if case .leaf = limit { covered = KeyBounds(lower: bounds.lower, upper: position) } else { hasGivenUp = true }
+        guard countedSize >= sizeMax else { return false }
+        if case .leaf = limit { endLeaf(before: position) } else { hasGivenUp = true }
         return false
     }
 

@@ -49,6 +49,17 @@ enum FilterPages {
         (page(of: line, in: section), line * FilterShape.lineBytes % Int(section.pageCount))
     }
 
+    /// Checks all pages, with one in memory at a time.
+    static func check(_ section: Section, _ shape: FilterShape, of reader: SSTableReader) throws(StorageError) {
+        var scratch = ByteWriter(capacity: Int(section.pageCount) + SSTableFormat.trailerCount)
+        let pageLineCount = Int(section.pageCount) / FilterShape.lineBytes
+        for line in stride(from: 0, to: shape.lineCount, by: pageLineCount) {
+            let handle = page(of: line, in: section)
+            guard try reader.readBlock(handle, scratch: &scratch).count == min(pageLineCount, shape.lineCount - line) * FilterShape.lineBytes
+            else { throw reader.corruption(handle, "filter pages of one size", "others") }
+        }
+    }
+
     /// Reads and checks all pages, as one run of lines.
     static func read(
         _ section: Section,

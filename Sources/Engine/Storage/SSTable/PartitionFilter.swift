@@ -160,19 +160,4 @@ package enum PartitionFilter {
         }
         return true
     }
-
-    /// The filter of the partitions with `hashes`.
-    static func build(_ hashes: [UInt64], shape: FilterShape) -> Block {
-        let block = Block(count: shape.count, alignment: FilterShape.lineBytes) { bytes in
-            guard let base = bytes.baseAddress else { return false }
-            base.initializeMemory(as: UInt8.self, repeating: 0, count: bytes.count)
-            for hash in hashes {
-                let line = base + shape.line(of: hash) * FilterShape.lineBytes
-                insert(hash, into: line, probes: shape.probeCount)
-            }
-            return true
-        }
-        guard let block else { invariantFailure("a filter has at least one line") }
-        return block
-    }
 }

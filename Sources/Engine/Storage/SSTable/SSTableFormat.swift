@@ -19,8 +19,10 @@ package enum SSTableFormat {
     /// A reader refuses a greater major version.
     package static let majorVersion: UInt16 = 1
     /// A greater minor version only adds what older readers may pass over.
-    package static let minorVersion: UInt16 = 5
-    /// That of a file whose postings have no `RowAddress`.
+    package static let minorVersion: UInt16 = 6
+    /// That of a file without `SSTableStatistics.stripe`.
+    static let minorVersionWithoutStripe: UInt16 = 5
+    /// That of one whose postings have no `RowAddress` either.
     static let minorVersionWithoutAddresses: UInt16 = 4
 
     /// Bytes of the header: magic 8, major 2, minor 2, zero 4, salt 8, checksum 8.

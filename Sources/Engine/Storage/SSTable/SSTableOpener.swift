@@ -113,8 +113,8 @@ struct SSTableOpener: ~Copyable {
     }
 
     /// The tokens from the first to the last key.
-    mutating func readTokens() throws(StorageError) -> TokenRange? {
-        try readStatistics(try section(.statistics, in: try readDirectory())).tokens
+    mutating func readOnlyStatistics() throws(StorageError) -> SSTableStatistics {
+        try readStatistics(try section(.statistics, in: try readDirectory()))
     }
 
     /// Reads everything that a reader keeps. Unless it `needsAll`, what follows from the rows is done without where that is

@@ -2,7 +2,7 @@
 
 package import Bytes
 package import Environment
-package import Model
+internal import Model
 internal import Synchronization
 
 /// An open SSTable: its top index, filter and statistics in memory, its blocks on disk.
@@ -34,6 +34,7 @@ package final class SSTableReader: Sendable {
     let directory: BlockHandle
     /// The whole filter when it is small enough to be kept; else its pages are read when needed.
     let residentFilter: Block?
+    private let filters: ResidentFilters?
     let filterSection: Section?
     let termFilter: (section: Section, shape: FilterShape)?
     /// What data blocks were compressed with.
@@ -47,7 +48,8 @@ package final class SSTableReader: Sendable {
     /// `ColumnRanges` of each index block, with its length; nil when they weren't recorded.
     let rangeSets: Block?
 
-    init(_ parts: SSTableParts, fileNumber: UInt64, quarantine: Quarantine? = nil) {
+    init(_ parts: SSTableParts, fileNumber: UInt64, quarantine: Quarantine? = nil, filters: ResidentFilters? = nil) {
+        self.filters = filters
         self.quarantine = quarantine
         path = parts.file.path
         self.fileNumber = fileNumber
@@ -62,7 +64,7 @@ package final class SSTableReader: Sendable {
         topIndex = parts.topIndex
         footerOffset = parts.file.size - SSTableFormat.footerCount
         directory = parts.footer.directory
-        residentFilter = parts.filter
+        residentFilter = parts.filter.flatMap { filters?.reserve($0.count) == false ? nil : $0 }
         filterSection = parts.filterSection
         termFilter = TermFilter.layout(in: parts.sections)
         dictionary = parts.dictionary
@@ -70,19 +72,23 @@ package final class SSTableReader: Sendable {
         rangeSets = parts.rangeSets
     }
 
+    deinit { filters?.release(residentFilter?.count ?? 0) }
+
     /// Opens the file `path`: reads what stands at its end.
     ///
     /// - Parameters:
     ///   - fileNumber: names the file in caches; must differ between files that share one.
     ///   - quarantine: takes note of damage. What follows from the rows, such as the filter, is then done without where it is
     ///     damaged.
+    ///   - filters: bounds the memory of the node's filters.
     /// - Throws: `.corruption` when it isn't an SSTable or is damaged; `.unsupported` when it was
     ///   written in a newer format; `.file` when it can't be read.
     package static func open(
         fileSystem: any FileSystem,
         path: String,
         fileNumber: UInt64 = 0,
-        quarantine: Quarantine? = nil
+        quarantine: Quarantine? = nil,
+        filters: ResidentFilters? = nil
     ) throws(StorageError) -> SSTableReader {
         let file: any ReadableFile
         do throws(FileError) {
@@ -90,26 +96,27 @@ package final class SSTableReader: Sendable {
         } catch {
             throw .file(error)
         }
-        return try open(file, fileNumber: fileNumber, quarantine: quarantine)
+        return try open(file, fileNumber: fileNumber, quarantine: quarantine, filters: filters)
     }
 
     /// Opens a file of any kind.
     static func open(
         _ file: any ReadableFile,
         fileNumber: UInt64,
-        quarantine: Quarantine? = nil
+        quarantine: Quarantine? = nil,
+        filters: ResidentFilters? = nil
     ) throws(StorageError) -> SSTableReader {
         var opener = try SSTableOpener(file)
         let parts = try opener.readParts(needsAll: quarantine == nil)
         for damage in parts.damages { quarantine?.note(damage, fileNumber: fileNumber, isDerived: true) }
-        return SSTableReader(parts, fileNumber: fileNumber, quarantine: quarantine)
+        return SSTableReader(parts, fileNumber: fileNumber, quarantine: quarantine, filters: filters)
     }
 
-    /// The tokens of a file that can't be opened, if at least its statistics can be read.
-    package static func tokens(fileSystem: any FileSystem, path: String) -> TokenRange? {
+    /// The statistics of a file that can't be opened, if at least those can be read.
+    package static func statistics(fileSystem: any FileSystem, path: String) -> SSTableStatistics? {
         do {
             var opener = try SSTableOpener(try fileSystem.open(path))
-            return try opener.readTokens()
+            return try opener.readOnlyStatistics()
         } catch {
             return nil
         }

@@ -89,6 +89,7 @@ package final class SSTableVerifier {
             reader.statistics.columnRanges == nil
             ? StatisticsBuilder()
             : StatisticsBuilder(schema: reader.schema, coarse: reader.statistics.coarseRanges)
+        builder.gatherStripe(ignoredBits: reader.statistics.stripe?.ignoredBits)
         report = SSTableVerification(path: reader.path)
     }
 

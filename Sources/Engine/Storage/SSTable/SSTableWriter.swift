@@ -25,7 +25,7 @@ package struct SSTableWriterOptions: Sendable {
     package var schema: [UInt8] = []
     /// The table whose secondary indexes get their postings in the file; nil for none.
     package var table: TableSchema?
-    /// The memory in which postings are sorted, in bytes.
+    /// The memory in which postings are sorted, in bytes. The filters and the addresses of rows are built in as much.
     package var postingMemory = 32 << 20
     /// `StoreOptions.termExtractors`.
     package var termExtractors: TermExtractorFactory?
@@ -39,6 +39,8 @@ package struct SSTableWriterOptions: Sendable {
     package var replacedPercentage: Int?
     /// Whether the postings of a collection get a `RowAddress`.
     package var writesAddresses: Bool = false
+    /// Set to record `SSTableStatistics.stripe`, for a `ShardMap` that ignores so many bits.
+    package var stripeBits: Int?
 
     package init() {}
 }
@@ -73,7 +75,7 @@ package final class SSTableWriter {
     private var index: BlockIndexBuilder
     private var statistics: StatisticsBuilder
     private var paxos: PaxosSummary.Builder?
-    private var hashes: [UInt64] = []
+    private var filter: FilterBuilder
     /// Those that are written, starting with the rows; empty while entries may be added.
     private var sections: [Section] = []
     private var firstKey: [UInt8] = []
@@ -127,7 +129,10 @@ package final class SSTableWriter {
                 writesAddresses: options.writesAddresses
             )
         }
-        minorVersion = postings?.writesAddresses == true ? SSTableFormat.minorVersion : SSTableFormat.minorVersionWithoutAddresses
+        let plainVersion: UInt16 =
+            postings?.writesAddresses == true ? SSTableFormat.minorVersionWithoutStripe : SSTableFormat.minorVersionWithoutAddresses
+        minorVersion = options.stripeBits == nil ? plainVersion : SSTableFormat.minorVersion
+        filter = FilterBuilder(fileSystem: fileSystem, path: path, memory: options.postingMemory)
         data = BlockBuilder(
             restartInterval: SSTableFormat.dataRestartInterval,
             capacity: options.blockCount * 2
@@ -136,6 +141,7 @@ package final class SSTableWriter {
         statistics = options.table.map { StatisticsBuilder($0) } ?? StatisticsBuilder(schema: options.schema)
         paxos = options.table?.holdsPaxosStates == true ? PaxosSummary.Builder() : nil
         output = BlockOutput(file, salt: SSTableFormat.salt(identity: options.identity), minor: minorVersion)
+        statistics.gatherStripe(ignoredBits: options.stripeBits)
     }
 
     /// How many bytes the file has so far, the blocks that are being built included: for a caller that
@@ -201,7 +207,7 @@ package final class SSTableWriter {
         guard openDeletion == nil else { throw misplaced(key, SSTableWriter.ending) }
         if options.filterFalsePositiveChance < 1 {
             let partition = key.prefix(statistics.currentPartitionLength)
-            hashes.append(PartitionFilter.hash(partition: partition))
+            try filter.add(PartitionFilter.hash(partition: partition))
         }
     }
 
@@ -328,6 +334,7 @@ package final class SSTableWriter {
         } catch {
             output.close()
             postings?.discard()
+            filter.discard()
             // What remains of the file is also removed when the engine starts; errors don't matter here.
             try? fileSystem.remove(path + SSTableWriter.temporarySuffix)
             throw error
@@ -397,13 +404,13 @@ package final class SSTableWriter {
         result.identity = options.identity
         result.replacedPercentage = options.replacedPercentage
         result.paxos = paxos?.finished()
-        if !hashes.isEmpty {
+        if filter.count > 0 {
             let shape = FilterShape(
-                keyCount: hashes.count,
+                keyCount: filter.count,
                 falsePositiveChance: options.filterFalsePositiveChance
             )
             result.filterProbeCount = shape.probeCount
-            sections.append(try FilterPages.write(PartitionFilter.build(hashes, shape: shape), as: .filter, to: &output))
+            sections.append(try filter.write(shape, to: &output))
         }
         if statistics.gathersRanges {
             let handle = try output.store(rangeSets.view, codec: options.codec, level: 1)
@@ -454,6 +461,7 @@ package final class SSTableWriter {
         isDone = true
         output.close()
         postings?.discard()
+        filter.discard()
         try? fileSystem.remove(path + SSTableWriter.temporarySuffix)
     }
 }

@@ -52,7 +52,7 @@ extension TableFiles {
     func setAside(_ removals: [Removal], of schema: TableSchema, until due: Int64) throws(StorageError) {
         var table = Snapshots.Table(schema: schema, statements: "")
         table.fileNumbers = Set(removals.map(\.sstable.number))
-        table.ranges = removals.flatMap(\.ranges).reduce([], TokenRange.union)
+        table.ranges = TokenRange.joined(removals.flatMap(\.ranges))
         do throws(FileError) {
             _ = try Snapshots(self).takeLast(of: table, fate: "\(SetAsideFiles.prefix)\(due)")
         } catch {

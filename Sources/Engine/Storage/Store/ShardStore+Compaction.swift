@@ -140,6 +140,19 @@ extension ShardStore {
         return min(size, sliceSize(of: inputs, choice) / 4 * 5 + partitions)
     }
 
+    /// The free bytes with which `compact` of any one table of the shard succeeds, however little was deleted.
+    var roomToCompact: Int {
+        tables.values.reduce(0) { most, table in
+            if table.compactionRoom == nil, !table.sstables.isEmpty {
+                let all: [SSTableFacts] = table.lastingFacts ?? table.sstables.compactMap { lastingFacts($0) }
+                // Time windows are not merged with each other.
+                let peak: Int = table.compaction.kind == .timeWindow ? all.map(\.size).max() ?? 0 : tokenSpace.peak(ofMerging: all)
+                table.compactionRoom = peak + peak / 8
+            }
+            return max(most, table.compactionRoom ?? 0)
+        }
+    }
+
     /// Notes how far compaction of a table is behind.
     ///
     /// - Parameter lacksRoom: `lacksRoomForAll`.
@@ -209,7 +222,7 @@ extension ShardStore {
         conditions.setAsideHorizon = setAsideHorizon(of: table)
         // A scan of an index seeks in every file, so a collection gets few of them while the disk has plenty of room.
         if table.schema.collection != nil, !table.schema.indexes.isEmpty {
-            // A writer holds a hash of 8 bytes for each row.
+            // A writer keeps a hash of 8 bytes for each row.
             let rowCountMax: Int = min(options.compactionMemory / 8, 16 << 20)
             conditions.sliceSizeMin = min(max(256 << 20, rowCountMax * table.meanStoredRowSize), disk.free / 64)
         }
@@ -264,14 +277,14 @@ extension ShardStore {
     /// From where to where the shard has tokens of a file, and about what part of the file's bytes; nil for nothing.
     private func part(of sstable: LiveSSTable) -> (tokens: TokenRange, share: Double)? {
         guard let tokens = sstable.tokens else { return nil }
-        let isOwned = tokenRanges.contains { $0.contains(tokens.first) }
-            && tokenRanges.contains { $0.contains(tokens.last) }
+        let isOwned = spans.contains { $0.contains(tokens.first) }
+            && spans.contains { $0.contains(tokens.last) }
         // Nearly always.
         if isOwned, sstable.ranges == nil { return (tokens, 1) }
-        let parts = (sstable.ranges ?? tokenRanges).compactMap { $0.intersection(tokens) }
+        let parts = (sstable.ranges ?? spans).compactMap { $0.intersection(tokens) }
         guard let first = parts.first, let last = parts.last else { return nil }
         // Keys are spread evenly over the tokens between a file's first and last.
-        let whole = isOwned ? tokenRanges.compactMap { $0.intersection(tokens) } : [tokens]
+        let whole = isOwned ? spans.compactMap { $0.intersection(tokens) } : [tokens]
         return (TokenRange(first.first, last.last), ShardStore.width(parts) / ShardStore.width(whole))
     }
 
@@ -310,15 +323,19 @@ extension ShardStore {
         )
     }
 
+    /// - Parameter isTight: whether it may take nearly all the free space. The caller has acquired the `CompactionReserve`.
     func compact(
         _ table: TableStore,
         _ choice: CompactionChoice,
+        isTight: Bool = false,
         done: @escaping @Sendable (StorageError?) -> Void
     ) {
         let numbers = Set(choice.inputs)
         let facts = facts(table).filter { numbers.contains($0.number) }
         let size = facts.reduce(0) { $0 + $1.size }
-        let plan = plan(choice, of: table, facts)
+        var plan = plan(choice, of: table, facts)
+        // The rest is for deletions.
+        if isTight { plan.freeSpaceMin = min(options.diskReserve, disk.free) / 4 }
         table.busy.formUnion(numbers)
         compactionTurn += 1
         table.compactionTurn = compactionTurn
@@ -346,7 +363,9 @@ extension ShardStore {
         let blockSize: Int = choice.reason == .expired ? 0 : plan.inputs.map(\.reader.statistics.largestBlockSize).max() ?? 0
         whenMayCompact(compaction, blockSize: blockSize) { [self] slots in
             runInSteps(task.kind) { [self] in
-                if step(compaction, table, outcome) {
+                let isOver: Bool = step(compaction, table, outcome)
+                files.compactionReserve.borrow(compaction.job.takeBorrowedSize(isOver: isOver))
+                if isOver {
                     slots?.release()
                     return nil
                 }
@@ -408,7 +427,7 @@ extension ShardStore {
 
     /// Reads from now on what has come of some files, and has the table's compactions look there for what deletions may hide.
     func replaceFiles(of table: TableStore, by output: CompactionOutput) {
-        table.replace(output.removals, with: output.sstable, in: tokenRanges)
+        table.replace(output.removals, with: output.sstable, in: spans)
         for job in table.compactionJobs { job.note(output, live: table.sstables) }
         tellCompactions(ofWritesTo: table)
     }

@@ -132,7 +132,7 @@ extension ShardStore {
         guard !table.isFlushRunning, let memtable = table.flushing.first else { return body(nil) }
         table.isFlushRunning = true
         backgroundJobs += 1
-        let job = FlushJob(memtable, of: table, ranges: tokenRanges)
+        let job = FlushJob(memtable, of: table, ranges: spans)
         let task = makeTask(.flush, on: table, total: memtable.byteCount, predictedSize: memtable.byteCount)
         whenLogged(memtable) { [self] error in
             if let error {
@@ -248,7 +248,7 @@ extension ShardStore {
     }
 
     private func flushNow(batches: [[TableStore]]) throws(StorageError) {
-        let jobs = batches.map { $0.map { FlushJob($0.flushing[0], of: $0, ranges: tokenRanges) } }
+        let jobs = batches.map { $0.map { FlushJob($0.flushing[0], of: $0, ranges: spans) } }
         let results = RecoveryFlush(jobs, files).run()
         // All new files are recorded before a failure is thrown, so that `takeBackFlushes` finds them.
         for case (let table, .success(let sstables)?) in zip(batches.joined(), results) {
@@ -264,7 +264,7 @@ extension ShardStore {
         rotate(table)
         while let memtable = table.flushing.first {
             let bytes = memtable.byteCount
-            let job = FlushJob(memtable, of: table, ranges: tokenRanges)
+            let job = FlushJob(memtable, of: table, ranges: spans)
             table.finishFlush(try job.run(files))
             release(bytes: bytes)
         }

@@ -157,15 +157,20 @@ extension ShardStore {
             inputs: Array(inputs),
             sliceCount: levels.sliceCount(for: own, of: all)
         )
-        if !hasRoom(for: own, choice, of: table) {
-            let full = FileError(operation: .create, path: files.root, reason: .diskFull)
-            return ShardStore.tell(request, .file(full))
+        let isTight: Bool = !hasRoom(for: own, choice, of: table)
+        // Nobody knows how much of the inputs is deleted, so it is tried with all the room there is, once no others have any.
+        guard !isTight || files.tasks.room == 0 && files.compactionReserve.tryAcquire() else {
+            return executor.schedule(after: 100_000_000) { [self] in
+                self.request(request.kind, of: table) { ShardStore.tell(request, $0) }
+            }
         }
-        guard let pass = firstPass(of: choice, in: table, all) else {
-            return compact(table, choice) { ShardStore.tell(request, $0) }
-        }
-        compact(table, pass) { [self] error in
-            if let error { return ShardStore.tell(request, error) }
+        let pass: CompactionChoice? = firstPass(of: choice, in: table, all)
+        compact(table, pass ?? choice, isTight: isTight) { [self] error in
+            if isTight {
+                files.compactionReserve.release()
+                checkDisk()
+            }
+            guard pass != nil, error == nil else { return ShardStore.tell(request, error) }
             compactAll(table) { ShardStore.tell(request, $0) }
         }
     }
@@ -177,12 +182,12 @@ extension ShardStore {
         _ request: CompactionRequest
     ) {
         guard let kept else { return ShardStore.tell(request, nil) }
-        let gone = TokenRange.subtract(tokenRanges, kept)
+        let gone = TokenRange.subtract(spans, kept)
         // What hides its rows must not go before them.
         if let file = table.unreadable.first(where: { $0.concerns(gone) }) {
             return ShardStore.tell(request, .corruption(file.error))
         }
-        let removals = table.removals(keeping: kept, of: tokenRanges)
+        let removals = table.removals(keeping: kept, of: spans)
         guard !removals.isEmpty else {
             guard merges else { return ShardStore.tell(request, nil) }
             // The node may have deleted the rows by itself, which leaves them in the files.
@@ -205,7 +210,7 @@ extension ShardStore {
                 table.busy.subtract(numbers)
                 if failure == nil {
                     table.freezeSnapshot()
-                    table.replace(removals, with: nil, in: tokenRanges)
+                    table.replace(removals, with: nil, in: spans)
                     table.deadTerms.removeAll()
                     table.eras.begin(eras)
                     // If the tokens come back to this node, a repair has to bring their rows.
@@ -239,7 +244,7 @@ extension ShardStore {
         withRowsOutside kept: [TokenRange],
         done: @escaping @Sendable (StorageError?) -> Void
     ) {
-        let foreign = TokenRange.subtract(tokenRanges, kept)
+        let foreign = TokenRange.subtract(spans, kept)
         let partial = table.sstables.filter { sstable in
             guard let live = sstable.ranges, let tokens = sstable.tokens else { return false }
             return !TokenRange.subtract(foreign, live).common(with: [tokens]).isEmpty

@@ -14,6 +14,13 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     package let index: Int
     /// The tokens that the shard owns, in order.
     package let tokenRanges: [TokenRange]
+    /// The ranges in which a cursor gives this shard's rows and no others, and for which its files are recorded.
+    ///
+    /// They are `tokenRanges`, or all tokens if the shards are interleaved. Then only a file that has other shards' keys too
+    /// is limited to the shard's many ranges (`tokens(inFileWith:)`), so that nothing else depends on their number.
+    package let spans: [TokenRange]
+    /// The node's rule, if it is interleaved.
+    let interleaving: ShardMap?
     let tokenSpace: TokenSpace
     let environment: Environment
     let executor: any Executor
@@ -94,6 +101,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     package init(
         index: Int,
         tokenRanges: [TokenRange],
+        interleaving: ShardMap? = nil,
         environment: Environment,
         executor: any Executor,
         files: TableFiles,
@@ -101,7 +109,9 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     ) {
         self.index = index
         self.tokenRanges = tokenRanges
-        tokenSpace = TokenSpace(tokenRanges)
+        self.interleaving = interleaving
+        spans = interleaving == nil ? tokenRanges : [.all]
+        tokenSpace = TokenSpace(spans)
         self.environment = environment
         self.executor = executor
         logHandle = LogHandle(executor)
@@ -220,7 +230,7 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
             reserve: memtableReserve,
             indexLimits: options.indexes,
             extractors: options.termExtractors,
-            tokens: tokenRanges
+            tokens: spans
         )
         (table.postingBacklog, table.firstTerms.slots) = (postingBacklog, firstTermSlots)
         table.deadTerms.counted.pool = countedBlocks

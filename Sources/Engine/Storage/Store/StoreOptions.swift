@@ -25,6 +25,8 @@ package struct StoreOptions: Sendable {
     /// Bytes of the disk that are kept free for deletions and compactions: with less, other writes are
     /// refused.
     package var diskReserve = 0
+    /// The most bytes by which the reserve grows, so that `compact` has room (`CompactionReserve`).
+    package var compactionReserveMax: Int = 0
     /// How many compactions may run at once.
     package var concurrentCompactions = 2
     /// The memory for the input blocks of one compaction, which merges fewer files at once if their rows are large.
@@ -37,9 +39,11 @@ package struct StoreOptions: Sendable {
 
     /// The bounds of reads through secondary indexes.
     package var indexes = IndexLimits()
-    /// The memory in which the postings of a file that is written are sorted; beyond it they go to temporary files.
+    /// The memory in which the postings and the filter of a file that is written are built; beyond it they go to temporary files.
     package var postingMemory = 32 << 20
-    /// The memory for the vectors and graphs of SSTables. Unlike the other sizes it is that of all shards together.
+    /// The memory of `ResidentFilters`. It is that of all shards together.
+    package var filterMemory: Int = .max
+    /// The memory for the vectors and graphs of SSTables. It is that of all shards together.
     package var vectorMemory: Int = .max
     /// Makes the extractors of indexes that have a definition. Without it such indexes get no postings and aren't built.
     package var termExtractors: TermExtractorFactory?

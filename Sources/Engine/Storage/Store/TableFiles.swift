@@ -19,6 +19,10 @@ package final class TableFiles: Sendable {
     private let postingMemory: Int
     /// `StoreOptions.termExtractors`.
     private let termExtractors: TermExtractorFactory?
+    /// `SSTableWriterOptions.stripeBits`.
+    private let stripeBits: Int?
+    package let filters: ResidentFilters
+    package let compactionReserve: CompactionReserve
     /// How far secondary indexes are built.
     package let indexBuilds = IndexBuilds()
     package let vectorMemory: VectorMemory = VectorMemory()
@@ -50,6 +54,9 @@ package final class TableFiles: Sendable {
         manifest: Manifest,
         postingMemory: Int = StoreOptions().postingMemory,
         termExtractors: TermExtractorFactory? = nil,
+        stripeBits: Int? = nil,
+        filters: ResidentFilters = ResidentFilters(),
+        compactionReserve: CompactionReserve = CompactionReserve(),
         writesAddresses: @escaping @Sendable () -> Bool = { false },
         allowsMarks: @escaping @Sendable () -> Bool = { false }
     ) {
@@ -58,6 +65,9 @@ package final class TableFiles: Sendable {
         self.manifest = manifest
         self.postingMemory = postingMemory
         self.termExtractors = termExtractors
+        self.stripeBits = stripeBits
+        self.filters = filters
+        self.compactionReserve = compactionReserve
         self.writesAddresses = writesAddresses
         self.allowsMarks = allowsMarks
         quarantine = Quarantine(clock: environment.clock)
@@ -134,6 +144,7 @@ package final class TableFiles: Sendable {
         options.postingMemory = postingMemory
         options.termExtractors = termExtractors
         options.writesAddresses = writesAddresses()
+        options.stripeBits = stripeBits
         options.origin = origin
         options.createdAt = environment.clock.microsecondsSinceEpoch()
         return options
@@ -257,7 +268,8 @@ package final class TableFiles: Sendable {
                 fileSystem: environment.fileSystem,
                 path: path,
                 fileNumber: number,
-                quarantine: quarantine
+                quarantine: quarantine,
+                filters: filters
             )
         } catch {
             removeWithMarker(path)

@@ -8,7 +8,7 @@ package import Model
 package struct LiveSSTable: Sendable {
     package let number: UInt64
     package let reader: SSTableReader
-    /// The tokens for which it is live, if those aren't all that the shard owns: a compaction that is
+    /// The tokens for which it is live, if those aren't all of the shard's `spans`: a compaction that is
     /// under way, or another shard before their number changed, has taken the rest. What the file says of
     /// other tokens must not be read: the deletions that hid it may have been purged.
     package let ranges: [TokenRange]?
@@ -28,7 +28,7 @@ package struct LiveSSTable: Sendable {
     ///
     /// - Parameters:
     ///   - live: the tokens of the shard for which it is live.
-    ///   - owned: all tokens of the shard.
+    ///   - owned: `ShardStore.spans`.
     package init?(number: UInt64, reader: SSTableReader, live: [TokenRange], of owned: [TokenRange]) {
         guard let tokens = reader.statistics.tokens,
             live.contains(where: { $0.intersection(tokens) != nil })
@@ -42,7 +42,7 @@ package struct LiveSSTable: Sendable {
     /// Whether a partition with this token may be in it.
     func mayHold(_ token: Token) -> Bool {
         guard let tokens, tokens.contains(token) else { return false }
-        return ranges?.contains { $0.contains(token) } ?? true
+        return ranges?.holds(token) ?? true
     }
 
     /// A source of a merge that gives what is live.
@@ -111,7 +111,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     package private(set) var sstables: [LiveSSTable] {
         didSet {
             byTimestamp = TableStore.byTimestamp(sstables)
-            lastingFacts = nil
+            (lastingFacts, compactionRoom) = (nil, nil)
             rowVersions?.noteChangeOfAll()
             wideRangeCounts = [:]
             firstTerms.removeAll()
@@ -119,6 +119,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     }
     /// What compactions go by of each of them and never changes, when it was asked for.
     @ShardOwned var lastingFacts: [SSTableFacts]?
+    /// The same for the free space that `compact` needs.
+    @ShardOwned var compactionRoom: Int?
     /// The same files, those with the latest write first.
     private(set) var byTimestamp: [LiveSSTable] {
         didSet { spans = TableStore.spans(byTimestamp) }
@@ -466,10 +468,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
             let live = sstable.ranges ?? owned
             let gone = TokenRange.subtract(live, kept)
             guard gone.contains(where: { $0.intersection(tokens) != nil }) else { return nil }
-            let isAnyLeft = live.contains { range in
-                guard let own = range.intersection(tokens) else { return false }
-                return kept.contains { $0.intersection(own) != nil }
-            }
+            let isAnyLeft = !live.common(with: [tokens]).common(with: kept).isEmpty
             return TableFiles.Removal(sstable: sstable, ranges: isAnyLeft ? gone : live)
         }
     }

@@ -298,7 +298,7 @@ extension ShardStore {
                 return SharedSSTable(
                     sstable.number,
                     sstable.reader,
-                    live: (sstable.ranges ?? tokenRanges).compactMap { $0.intersection(tokens) },
+                    live: (sstable.ranges ?? spans).compactMap { $0.intersection(tokens) },
                     wanted: wanted,
                     isDamaged: files.quarantine.holds(file: sstable.number)
                 )
@@ -344,10 +344,7 @@ extension ShardStore {
         table.awaitedCount -= 1
         table.eras.begin(eras)
         guard !received.isEmpty else { return }
-        table.add(received.compactMap { sstable in
-            let live = tokenRanges.common(with: sstable.ranges)
-            return LiveSSTable(number: sstable.number, reader: sstable.reader, live: live, of: tokenRanges)
-        })
+        table.add(received.compactMap { view(of: $0.reader, number: $0.number, live: $0.ranges) })
         table.changes.forget()
         // Open cursors and a history that starts later must notice these rows, whose timestamps may be old.
         noteWriteTime(of: table)
@@ -362,7 +359,7 @@ extension SSTableReader {
     ///
     /// - Parameter isWanted: is asked now and then; when it says no, the error is `.stopped`.
     func checkBlocks(while isWanted: () -> Bool = { true }) throws(StorageError) {
-        _ = try wholeFilter()
+        if let section = filterSection, let shape = filterShape { try FilterPages.check(section, shape, of: self) }
         try checkBlocks(below: topIndex, while: isWanted)
         try checkPostings(while: isWanted)
     }

@@ -48,7 +48,7 @@ package final class SSTablePart: @unchecked Sendable {  // Owner: the job that r
         self.inputs = inputs
         self.schema = schema
         self.files = files
-        ranges = inputs.flatMap(\.ranges).reduce([], TokenRange.union)
+        ranges = TokenRange.joined(inputs.flatMap(\.ranges))
         estimatedSize = max(size, 1)
     }
 

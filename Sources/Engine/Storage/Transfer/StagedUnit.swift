@@ -36,7 +36,7 @@ package final class StagedUnit: Sendable {
     }
 
     /// Its tokens, in order.
-    package var ranges: [TokenRange] { sstables.compactMap { $0.live() }.flatMap(\.ranges).reduce([], TokenRange.union) }
+    package var ranges: [TokenRange] { TokenRange.joined(sstables.compactMap { $0.live() }.flatMap(\.ranges)) }
 
     package var size: Int { sstables.reduce(0) { $0 + $1.reader.count } }
 

@@ -22,7 +22,7 @@ extension ShardStore {
         in ranges: [TokenRange],
         done: @escaping @Sendable (StorageError?) -> Void
     ) {
-        handOnDeletions(of: view, in: ranges.common(with: tokenRanges)[...], from: nil, done: done)
+        handOnDeletions(of: view, in: ranges.common(with: spans)[...], from: nil, done: done)
     }
 
     private func handOnDeletions(

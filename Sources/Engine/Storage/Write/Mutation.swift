@@ -50,6 +50,19 @@ package struct MutationWriter: ~Copyable {
         bytes.putLittleEndian(count, at: countOffset)
     }
 
+    /// The bytes before the first entry of a table.
+    static var groupHeaderSize: Int { 20 }
+
+    /// How many entries the table has that was begun last.
+    var entryCount: Int { Int(count) }
+
+    /// Adds so many encoded entries of another mutation.
+    mutating func add(entries: ByteView, count added: Int) {
+        bytes.append(entries)
+        count += UInt32(added)
+        bytes.putLittleEndian(count, at: countOffset)
+    }
+
     /// The offsets of an entry whose value is being appended to `bytes`.
     package struct OpenEntry {
         fileprivate let start: Int

@@ -288,7 +288,7 @@ extension ShardStore {
         guard disk.isFull || options.diskReserve > 0 else { return true }
         let wanted = room(for: inputs, choice)
         // The other half is for what is written meanwhile.
-        if wanted + files.tasks.room <= disk.free / 2 { return true }
+        if wanted + files.tasks.room <= disk.free / 2, !files.compactionReserve.isInUse, fitsAtPeak(inputs) { return true }
         let now = environment.clock.monotonicNanoseconds()
         disk.toldAt = disk.toldAt.filter { now - $0.value < 3_600_000_000_000 }
         guard !disk.isFull, disk.toldAt[table.schema.storageID] == nil else { return false }
@@ -301,14 +301,25 @@ extension ShardStore {
         return false
     }
 
+    /// Whether a merge leaves room for deletions even where its wide inputs are still there beside their outputs.
+    private func fitsAtPeak(_ inputs: [SSTableFacts]) -> Bool {
+        let room: Int = disk.free - min(options.diskReserve, disk.free) / 4 - files.tasks.room
+        return inputs.reduce(0) { $0 + $1.size } <= room || tokenSpace.peak(ofMerging: inputs) <= room
+    }
+
+    /// With fewer free bytes, only deletions are accepted.
+    package var diskReserve: Int { options.diskReserve + files.compactionReserve.size }
+
     /// Looks in the background how much room the disk has.
     func checkDisk() {
         guard !disk.isChecking, !isClosed else { return }
         disk.isChecking = true
         disk.bytesUnchecked = 0
+        let need: Int? = files.compactionReserve.canGrow ? roomToCompact : nil
         environment.background.execute { [self] in
             // A disk that doesn't say how full it is isn't taken for full.
             let free = (try? environment.fileSystem.freeSpace(files.root)) ?? .max
+            if let need { files.compactionReserve.note(need: need, of: index, spare: free - 2 * options.diskReserve) }
             executor.execute { [self] in noteFreeSpace(free) }
         }
     }
@@ -321,9 +332,11 @@ extension ShardStore {
     private func noteFreeSpace(_ free: Int) {
         disk.isChecking = false
         disk.free = free
-        let reserve = options.diskReserve
+        let reserve = diskReserve
         if disk.isFull {
-            guard free > reserve + reserve / 8, pendingReplay == nil else { return checkDiskLater() }
+            guard free > reserve + options.diskReserve / 8, pendingReplay == nil, !files.compactionReserve.isInUse else {
+                return checkDiskLater()
+            }
             disk.isFull = false
             noteAdmission()
             for table in allTables {

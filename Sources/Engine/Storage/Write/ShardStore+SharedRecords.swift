@@ -52,7 +52,7 @@ extension ShardStore {
     ) -> SharedSegment? {
         guard !refusesWrites, let log else { return nil }
         // A log that owes a large record refuses all others, also the deletions that would make room.
-        guard mutation.count < 1 << 20 || mutation.count < disk.free - options.diskReserve else { return nil }
+        guard mutation.count < 1 << 20 || mutation.count < disk.free - diskReserve else { return nil }
         var waiter: CommitLogWaiter?
         guard (try? logPendingParts(to: log)) != nil, let position = try? log.append(mutation, for: &waiter, isOversize: true)
         else { return nil }

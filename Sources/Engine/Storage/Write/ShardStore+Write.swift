@@ -86,7 +86,7 @@ extension ShardStore {
         if disk.isFull, !withViews, !usesReserve, !ShardStore.isTakenByFullDisk(mutation, only), !isDeletionWithReceipts(mutation) {
             admission.refusedWrites += 1
             noteAdmission()
-            return completion(.diskFull(path: files.root, reserve: options.diskReserve))
+            return completion(.diskFull(path: files.root, reserve: diskReserve))
         }
         if views.areThere, !withViews {
             if changesViews(mutation) { return admitWithViews(mutation, changes, completion: completion) }

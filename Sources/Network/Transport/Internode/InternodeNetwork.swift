@@ -22,6 +22,8 @@ package struct InternodeSettings: Sendable {
     package var isTLSOptional: Bool = false
     /// How many bytes may wait for a peer before what comes after them is dropped.
     package var queueBytesMax = 64 << 20
+    /// The same for all connections together, apart from those for bulk data, which their windows bound.
+    package var queueSpace: Int = .max
     /// The longest message that this node takes; others are told.
     package var payloadMax = InternodeFrame.payloadMax
     package var connectTimeout: UInt64 = 2_000_000_000
@@ -48,6 +50,7 @@ package final class InternodeNetwork: Network {
     /// Nil for open connections.
     let tls: InternodeTLS?
     private let peers: [PeerTable]
+    let queueSpace: QueueSpace
     private let listener: Mutex<PortListener?>
     /// The incoming connections that have not greeted yet.
     let handshakes: IdleConnections = IdleConnections()
@@ -73,6 +76,7 @@ package final class InternodeNetwork: Network {
         if let warning = tls?.warning { notice(warning) }
         notices = RareNotices(notice)
         peers = loops.executors.map { PeerTable($0) }
+        queueSpace = QueueSpace(size: settings.queueSpace, loopCount: loops.executors.count)
         listener = Mutex(nil)
     }
 
@@ -253,7 +257,7 @@ final class PeerTable: @unchecked Sendable {  // Owner: the loop.
 
     func bulkConnection(to peer: NodeAddress, _ network: InternodeNetwork) -> PeerConnection {
         if let connection = bulkConnections[peer] { return connection }
-        let connection = PeerConnection(to: peer, on: loop, network, encoder: encoder, isClosed: isClosed)
+        let connection = PeerConnection(to: peer, on: loop, network, encoder: encoder, isClosed: isClosed, isBulk: true)
         bulkConnections[peer] = connection
         return connection
     }

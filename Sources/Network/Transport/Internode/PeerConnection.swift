@@ -32,14 +32,14 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
     /// and came back at another address, would stay for ever.
     private static let options: [Socket.Option] = [.userTimeout(seconds: 5), .keepAlive]
 
-    /// The most memory that is kept for messages while none wait: there is a connection from each loop to each peer.
-    private static let keptCapacity = 1 << 20
-
     let peer: NodeAddress
     private let loop: EventLoop
     let network: InternodeNetwork
     private var state: State
     private var queue = ByteWriter(capacity: 4096)
+    private let isBulk: Bool
+    /// What `QueueSpace` has counted of it.
+    private var countedSize: Int = 0
     /// How long nothing is tried after the next failure, in nanoseconds.
     private var delay: UInt64
     private var lastRefusal = ""
@@ -50,7 +50,15 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
     /// Shared by all connections of the loop.
     private let encoder: InternodeEncoder
 
-    init(to peer: NodeAddress, on loop: EventLoop, _ network: InternodeNetwork, encoder: InternodeEncoder, isClosed: Bool) {
+    init(
+        to peer: NodeAddress,
+        on loop: EventLoop,
+        _ network: InternodeNetwork,
+        encoder: InternodeEncoder,
+        isClosed: Bool,
+        isBulk: Bool = false
+    ) {
+        self.isBulk = isBulk
         self.encoder = encoder
         self.peer = peer
         self.loop = loop
@@ -73,9 +81,11 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         guard message.count <= payloadMax else {
             return network.tell("Dropped a message to the node at \(peer): it accepts at most \(payloadMax) bytes")
         }
-        // A message that is longer than that itself goes, too, as with a large row.
-        guard queue.count < network.settings.queueBytesMax else { return }
+        // A message that is longer than the room goes, too, as with a large row.
+        if !isBulk, !network.queueSpace.admits(queue.count) { flush() }
+        guard queue.count < network.settings.queueBytesMax, isBulk || network.queueSpace.admits(queue.count) else { return }
         encoder.append(message, to: &queue)
+        if queue.count >= QueueSpace.unit { countBacklog() }
         switch state {
         case .idle: connect()
         case .open(let connection): connection.flushLater()
@@ -86,7 +96,20 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
     func flush() {
         guard case .open(let connection) = state, connection.isWritable else { return }
         connection.write(queue.view)
-        queue.removeAll(keepingAtMost: Self.keptCapacity)
+        emptyQueue()
+    }
+
+    private func emptyQueue() {
+        queue.removeAll(keepingAtMost: network.queueSpace.keptCapacity)
+        countBacklog()
+    }
+
+    /// A connection that is not writable calls `flush` when it is again, so its own buffer counts until then.
+    private func countBacklog() {
+        guard !isBulk else { return }
+        var backlog: Int = queue.count
+        if case .open(let connection) = state, !connection.isWritable { backlog += connection.unsentByteCount }
+        network.queueSpace.note(backlog, counted: &countedSize)
     }
 
     /// Nil if the current attempt is plain.
@@ -129,7 +152,7 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         case .closed, .waiting, .idle: return
         case .open:
             state = .idle
-            queue.removeAll(keepingAtMost: Self.keptCapacity)
+            emptyQueue()
             // Only another attempt tells a lost connection from a lost node, for which requests must not wait.
             if network.isWatched { connect() }
             return
@@ -140,7 +163,7 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
             network.tell("Cannot connect to the node at \(peer): \(refusal)")
         }
         state = .waiting(loop.timer(after: delay) { [self] in endDelay() })
-        queue.removeAll(keepingAtMost: Self.keptCapacity)
+        emptyQueue()
         delay = min(delay * 2, network.settings.reconnectDelays.upperBound)
         network.noteUnreachable(peer)
     }
@@ -157,6 +180,6 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         flush()
         if case .open(let connection) = state { connection.close() }
         state = .closed
-        queue.removeAll(keepingAtMost: Self.keptCapacity)
+        emptyQueue()
     }
 }

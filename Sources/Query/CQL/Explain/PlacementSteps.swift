@@ -60,7 +60,7 @@ struct PlacementSteps {
             partitions.detail += ", in \(PlanStep.count(replicaSets.count, "token range"))"
         } else if !SystemSchema.isVirtual(table) {
             let shards: ShardMap = processor.node.shardMap
-            let count: Int = (0..<shards.count).count { shards.ranges(of: $0).contains { $0.intersection(range) != nil } }
+            let count: Int = (0..<shards.count).count { shards.firstToken(of: $0, in: range) != nil }
             partitions.detail += ", on \(PlanStep.count(count, "shard"))"
         }
     }

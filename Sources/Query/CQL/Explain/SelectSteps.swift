@@ -21,8 +21,9 @@ struct SelectSteps {
     func root(isMasked: Bool) throws(CQLError) -> (PlanStep, RejectedIndexes?) {
         try parameters.requireReadable()
         let remote: ReplicaSource? = ReplicaSource(of: table.keyspace, at: parameters.consistency, processor.node)
+        let shards: ShardMap = processor.node.shardMap
         let request: SelectRequest =
-            try SelectRequest(plan, text.bindings, parameters, processor.node.shardMap, remote?.map, processor.memory)
+            try SelectRequest(plan, text.bindings, parameters, shards, remote?.map, processor.memory, parts: shards.uncutParts)
         if let nearest = plan.nearest { _ = try NearestSelect(plan, nearest, text.bindings, parameters, remote, processor) }
         let placement: PlacementSteps = try PlacementSteps(plan.restrictions, of: table, text.bindings, processor)
         // A serial read sends no conditions to the replicas.

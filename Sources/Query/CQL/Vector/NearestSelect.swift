@@ -66,7 +66,8 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
         if parameters.pagingState != nil { throw PagingState.invalid }
         // With the replicas' map, a request has the conditions that they can test, but also a piece for each of their ranges.
         let map: ReplicaMap? = plan.testable.isEmpty ? nil : remote?.map
-        request = try SelectRequest(plan, bindings, parameters, processor.node.shardMap, map, processor.memory)
+        let shards: ShardMap = processor.node.shardMap
+        request = try SelectRequest(plan, bindings, parameters, shards, map, processor.memory, parts: shards.uncutParts)
         guard request.limit <= NearestOrdering.limitMax else {
             throw NearestOrdering.badLimit(request.limit == .max ? "NO LIMIT" : String(request.limit))
         }

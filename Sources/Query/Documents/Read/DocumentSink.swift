@@ -158,13 +158,19 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     var outputSize: Int { size }
 
     func beginTurn() -> Bool {
-        guard extraTurns > 0, !hasFailed, deferred.isEmpty, !areGroupsFull, groups?.size ?? size < sizeMax else { return false }
+        guard extraTurns > 0, resume() else { return false }
         extraTurns -= 1
+        return true
+    }
+
+    func resume() -> Bool {
         rowCount = 0
         hasTime = true
         operation.beginReplicaTurn()
-        return true
+        return !hasFailed && deferred.isEmpty && !areGroupsFull && load < 1
     }
+
+    var load: Double { Double(groups?.size ?? size) / Double(sizeMax) }
 
     func finish() -> [UInt8]? {
         // The coordinator can leave its shard, and so gets the rows instead.

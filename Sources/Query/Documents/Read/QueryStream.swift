@@ -260,8 +260,7 @@ final class QueryStream: FoldableStream {
         await operation.awaitCommits(to: collection)
         let scan = ScanContext(collection.table, filter: query.filter, operation)
         self.scan = scan
-        let shards = operation.service.node.shardMap
-        return TokenScan(scan, ranges: (0..<shards.count).flatMap { shards.ranges(of: $0) }.common(with: [tokens]))
+        return TokenScan(scan, ranges: operation.proxy.scanRanges(of: collection.table, in: tokens))
     }
 
     private func open(_ table: TableSchema) throws(DocumentError) -> any DocumentStream {

@@ -69,7 +69,8 @@ import Testing
         let node = try cluster.database(1).node
         let tables = [try #require(node.schema.table("k", "c"))]
         let answers = Collected<[[UInt8]]>([])
-        for bounds in node.proxy.shardRanges {
+        let ranges = node.proxy.scanRanges(of: OpenWriteStore.table).map { KeyBounds($0) }
+        for bounds in ranges {
             let request = ReadRequest(
                 storageID: OpenWriteStore.table.storageID,
                 bounds: bounds,
@@ -83,7 +84,7 @@ import Testing
                 answers.change { $0.append((try? result.get())?.data?.mutation ?? []) }
             }
         }
-        _ = cluster.world.run(for: SimulatedTime.second) { answers.value.count == node.proxy.shardRanges.count }
+        _ = cluster.world.run(for: SimulatedTime.second) { answers.value.count == ranges.count }
         var keys: Set<[UInt8]> = []
         for answer in answers.value {
             try MutationReader.forEachEntry(of: OpenWriteStore.moving(answer, of: tables)) { _, key, _ in

@@ -108,10 +108,11 @@ final class SSTableSource: Sendable {
 
     private func plan(_ table: UUID, _ ranges: [TokenRange], until deadline: UInt64, _ answer: @escaping ReplicaService.Answer) {
         share(table, ranges, flushes: true, until: deadline, answer) { [node] found in
-            let shares = zip(node.shards, found).map { shard, files in
+            var shares = zip(node.shards, found).map { shard, files in
                 let extents = files.map { file in zip(file.ranges, file.sizes).map { UnitPlan.Extent($0, size: $1) } }
-                return UnitPlan.Share(ranges: shard.store.tokenRanges.common(with: ranges), files: extents)
+                return UnitPlan.Share(ranges: shard.store.spans.common(with: ranges), files: extents)
             }
+            if node.shardMap.isInterleaved { shares = [UnitPlan.Share(ranges: ranges, files: shares.flatMap(\.files), shardCount: shares.count)] }
             answer(.streamAnswer, UnitList(UnitPlan.units(of: shares, sizeMin: node.options.unitSizeMin)).bytes)
         }
     }

@@ -74,7 +74,7 @@ package final class OpenPromises: @unchecked Sendable {  // Owner: the shard's e
         else { return [.all] }
         let noted = ids.compactMap { tokens[$0] }.flatMap { $0.count < Self.tokenCountMax ? $0.map { TokenRange($0, $0) } : [.all] }
         let ranges = noted + Self.storedRanges(\.states, of: ids, in: table)
-        return ranges.count > Self.rangeCountMax ? [.all] : Self.joined(ranges)
+        return ranges.count > Self.rangeCountMax ? [.all] : TokenRange.joined(ranges)
     }
 
     /// - Parameter deadline: on the monotonic clock.
@@ -121,7 +121,7 @@ package final class OpenPromises: @unchecked Sendable {  // Owner: the shard's e
         _ node: NodeContext,
         _ done: @escaping Completion
     ) {
-        let ranges = joined(candidates).common(with: shard.store.tokenRanges)
+        let ranges = TokenRange.joined(candidates).common(with: shard.store.spans)
         guard !ranges.isEmpty else { return done(noted) }
 
         @Sendable func read(from start: [UInt8], after earlier: Set<TablePartition>) {
@@ -162,6 +162,4 @@ package final class OpenPromises: @unchecked Sendable {  // Owner: the shard's e
             return suffixes.compactMap { suffix in suffix.withView { summary.table(withSuffix: $0) } }.flatMap(list)
         }
     }
-
-    private static func joined(_ ranges: [TokenRange]) -> [TokenRange] { ranges.first.map { TokenRange.union(ranges, $0) } ?? [] }
 }

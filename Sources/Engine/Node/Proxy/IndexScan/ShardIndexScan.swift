@@ -134,7 +134,7 @@ final class ShardIndexScan: @unchecked Sendable {  // Owner: the shard's executo
 
     /// The shard's tokens that are asked for. Mostly those are all.
     private var tokens: [TokenRange] {
-        let own = shard.store.tokenRanges
+        let own = shard.store.spans
         guard let asked = round.request.tokens, asked.first != .all else { return own }
         return asked.common(with: own)
     }

@@ -43,10 +43,34 @@ extension StorageProxy {
     package func fold(_ ranges: [KeyBounds], _ query: FoldQuery, completion: @escaping @Sendable ([FoldedRange]?) -> Void) {
         let owner: Shard = node.currentShard ?? node.shards[0]
         owner.run { shard in
-            guard let coordinator = coordinator(of: query.table.keyspace, on: shard), coordinator.refusal(shard) == nil else {
-                return completion(nil)
+            guard let coordinator = coordinator(of: query.table.keyspace, on: shard) else {
+                return foldOwnStore(ranges, query, completion: completion)
             }
+            guard coordinator.refusal(shard) == nil else { return completion(nil) }
             CoordinatedFold(ranges, query, self, coordinator, owner: shard, completion: completion).start()
+        }
+    }
+
+    /// Interleaved shards are read fastest this way, even if this node alone has the rows.
+    private func foldOwnStore(_ ranges: [KeyBounds], _ query: FoldQuery, completion: @escaping @Sendable ([FoldedRange]?) -> Void) {
+        guard node.shardMap.isInterleaved, let service = node.coordinator?.replica else { return completion(nil) }
+        var request = FoldListRequest(now: query.now, storageID: query.table.storageID, digestsRows: false)
+        (request.ranges, request.program, request.bytesMax) = (ranges, query.program, query.bytesMax)
+        ReplicaFoldList(request: request, terms: .own, service: service, node: node).start { [node] result in
+            guard case .success(let answer) = result else { return completion(nil) }
+            let results: [FoldedRange] = zip(ranges, answer.parts).map { range, part in
+                switch part {
+                case .notReached: .notReached
+                case .tooLarge: .needsRows
+                case .page(let page):
+                    .page(
+                        output: page.output,
+                        rowCount: page.rowCount,
+                        remaining: page.next.isEmpty ? nil : KeyBounds(lower: page.next, upper: range.upper)
+                    )
+                }
+            }
+            node.whenDurable { completion($0 == nil ? results : nil) }
         }
     }
 

@@ -47,7 +47,7 @@ final class LocalNearest: @unchecked Sendable {  // Each shard uses its own part
         let budget = node.memory.forRequest()
         parts = node.shards.compactMap { shard in
             var own: VectorQuery = query
-            own.tokens = query.tokens.common(with: shard.store.tokenRanges)
+            own.tokens = query.tokens.common(with: shard.store.spans)
             return own.tokens.isEmpty || !query.bounds.isEmpty && own.keyRanges.isEmpty ? nil : Part(shard, own.tokens, budget)
         }
     }

@@ -102,22 +102,21 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
             let keyspace = request.table.keyspace
             guard let source = ReplicaSource(of: keyspace, at: request.level, proxy.node, on: shard, preference: proxy.preference)
             else {
-                return readLocally(shard)
+                guard proxy.node.shardMap.interleaves(request.bounds), let own = ReplicaSource(interleavedOn: proxy.node) else {
+                    var run = ReplicaRead.Run(bounds: request.bounds, now: now)
+                    return readLocally(shard, upTo: ReplicaService.cut(&run, at: token, to: shard))
+                }
+                return read(from: own)
             }
             if let refusal = proxy.refusal(ofScanning: request.table, on: shard) { return completion(.failure(refusal)) }
             read(from: source)
         }
     }
 
-    /// Reads this node's own rows, whoever else has them.
-    func startLocally() {
-        let shard = proxy.node.shard(of: token)
-        shard.executor.yield { [self] in readLocally(shard) }
-    }
+    /// Reads the rows that one shard has itself, whoever else has them. Call it in its turn, with bounds within one of its `spans`.
+    func start(on shard: Shard) { readLocally(shard, upTo: nil) }
 
-    private func readLocally(_ shard: Shard) {
-        var run = ReplicaRead.Run(bounds: request.bounds, now: now)
-        let shardEnd = ReplicaService.cut(&run, at: token, to: shard)
+    private func readLocally(_ shard: Shard, upTo shardEnd: [UInt8]?) {
         let measured = shard.store.beginRead(of: shard.store.table(storageID: request.table.storageID))
         shard.store.read { [self] () throws(ProxyError) in
             guard let table = shard.store.table(storageID: request.table.storageID) else { throw .tableDropped }
@@ -145,7 +144,11 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
             now: now,
             timeout: proxy.limit(source.options.rangeTimeout) / 1000
         )
-        source.read(read, of: request.table) { [self] result in completion(result.flatMap { page(of: $0) }) }
+        source.read(read, of: request.table) { [self] result in
+            let page: Result<ScanPage, ProxyError> = result.flatMap { self.page(of: $0) }
+            guard source.isOwnStore, request.durable else { return completion(page) }
+            proxy.node.whenDurable { [completion] error in completion(error.map { .failure(.storage($0)) } ?? page) }
+        }
     }
 
     private func page(of answers: MergedAnswers) -> Result<ScanPage, ProxyError> {

@@ -3,6 +3,7 @@
 internal import Bytes
 internal import Cluster
 internal import Model
+internal import Storage
 
 /// Answers a `FoldListRequest`. The ranges of one shard are read one after the other, and the shards work at once.
 struct ReplicaFoldList: Sendable {
@@ -22,6 +23,25 @@ struct ReplicaFoldList: Sendable {
 
     func start(_ done: @escaping @Sendable (Result<FoldListAnswer, RequestFailure>) -> Void) {
         guard !request.ranges.isEmpty else { return done(.success(FoldListAnswer(parts: []))) }
+        // A probe must not use the commit log, as reads of the system's tables may.
+        guard node.shardMap.isInterleaved, let table = node.schema.table(storageID: request.storageID), table.keyspace != "system"
+        else {
+            return start(nil, done)
+        }
+        let all = KeyBounds(TokenRange.all)
+        let read = ReadRequest(
+            storageID: table.storageID,
+            bounds: all,
+            rowsMax: 1,
+            bytesMax: 1,
+            workMax: 1,
+            now: request.now,
+            timeout: 0
+        )
+        service.probe(request.ranges, for: read, terms) { start($0, done) }
+    }
+
+    private func start(_ occupancy: ShardOccupancy?, _ done: @escaping @Sendable (Result<FoldListAnswer, RequestFailure>) -> Void) {
         let batch: Batch = Batch(count: request.ranges.count) { results in
             done(
                 Result { () throws(RequestFailure) in
@@ -29,28 +49,43 @@ struct ReplicaFoldList: Sendable {
                 }
             )
         }
-        let laneCount: Int = min(request.program.isEmpty ? .max : max(request.bytesMax / Self.laneBytesMin, 1), node.shards.count)
+        let map: ShardMap = node.shardMap
+        // Each range of interleaved shards shares its output among all of them.
+        let bytesMin: Int = Self.laneBytesMin * (map.isInterleaved ? min(map.count, 8) : 1)
+        let laneCount: Int = min(request.program.isEmpty ? .max : max(request.bytesMax / bytesMin, 1), map.count)
         var lanes: [[Int]] = Array(repeating: [], count: laneCount)
         for (index, range) in request.ranges.enumerated() {
-            lanes[node.shardMap.shard(of: range.lower.withView { Key.token(of: $0) }) % laneCount].append(index)
+            lanes[(map.isInterleaved ? index : map.shard(of: range.tokens.first)) % laneCount].append(index)
         }
         lanes.removeAll(where: \.isEmpty)
-        for lane in lanes { read(lane[...], rowsLeft: Self.laneRowsMax, bytesLeft: max(request.bytesMax / lanes.count, 1), batch) }
+        let bytesLeft: Int = max(request.bytesMax / lanes.count, 1)
+        for lane in lanes { read(lane[...], rowsLeft: Self.laneRowsMax, bytesLeft: bytesLeft, occupancy, batch) }
     }
 
-    private func read(_ indices: ArraySlice<Int>, rowsLeft: Int, bytesLeft: Int, _ batch: Batch) {
+    private func read(_ indices: ArraySlice<Int>, rowsLeft: Int, bytesLeft: Int, _ occupancy: ShardOccupancy?, _ batch: Batch) {
         guard let index = indices.first else { return }
         guard request.program.isEmpty || (rowsLeft > 0 && bytesLeft > 0) else {
             return batch.finish(indices) { _ in .success(.notReached) }
         }
         let single: FoldRequest = request.single(at: index)
-        ReplicaFold(single, terms, service, on: node, digestsRows: request.digestsRows, outputMax: bytesLeft).start { result in
+        let shards: [Int]? = node.shardMap.interleaves(single.bounds) ? occupancy?.shards(in: single.bounds.tokens) : nil
+        let fold = ReplicaFold(
+            single,
+            terms,
+            service,
+            on: node,
+            digestsRows: request.digestsRows,
+            outputMax: bytesLeft,
+            shards: shards
+        )
+        fold.start { result in
             switch result {
             case .failure(let failure): batch.finish(indices) { _ in .failure(failure) }
             case .success(let answer):
                 batch.finish([index]) { _ in .success(answer.output.count > bytesLeft + Self.excessMax ? .tooLarge : .page(answer))
                 }
-                read(indices.dropFirst(), rowsLeft: rowsLeft - answer.rowCount, bytesLeft: bytesLeft - answer.output.count, batch)
+                let (rows, bytes) = (rowsLeft - answer.rowCount, bytesLeft - answer.output.count)
+                read(indices.dropFirst(), rowsLeft: rows, bytesLeft: bytes, occupancy, batch)
             }
         }
     }

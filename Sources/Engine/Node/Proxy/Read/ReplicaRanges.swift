@@ -58,7 +58,8 @@ package final class ReplicaRanges: Sendable {
 
     /// Whether `prefetch` may be called for the ranges from `number` on.
     package func canList(from number: Int) -> Bool {
-        !source.level.isSerial && source.coordinator.node.isEnabled(.readLists) && !prefetched.hasAny(from: number)
+        !source.level.isSerial && !source.isOwnStore && source.coordinator.node.isEnabled(.readLists)
+            && !prefetched.hasAny(from: number)
     }
 
     /// Applies `request` to the ranges from `first` on, with one message for each node and at most `bytesMax` of rows.

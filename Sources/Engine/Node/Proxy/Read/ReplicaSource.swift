@@ -13,6 +13,8 @@ package struct ReplicaSource: Sendable {
     package let map: ReplicaMap
     package let level: Consistency
     let preference: ReplicaPreference?
+    /// Whether only this node's store is read.
+    package let isOwnStore: Bool
 
     /// Nil if this node's store alone has the keyspace's rows.
     ///
@@ -29,6 +31,15 @@ package struct ReplicaSource: Sendable {
         self.level = level
         self.preference = preference
         map = placement.map
+        isOwnStore = false
+    }
+
+    /// For a scan of rows that this node's store alone has; nil unless its shards are interleaved, so that they must be merged.
+    package init?(interleavedOn node: Node) {
+        guard node.shardMap.isInterleaved, let coordinator = node.coordinator else { return nil }
+        self.coordinator = coordinator
+        (level, preference, isOwnStore) = (.one, nil, true)
+        map = ReplicaMap(.local, nodes: [], local: coordinator.local)
     }
 
     /// The timeouts.
@@ -52,9 +63,32 @@ package struct ReplicaSource: Sendable {
         let token: Token = request.bounds.lower.withView { Key.token(of: $0) }
         let shard: Shard = coordinator.node.shard(of: token)
         guard shard.executor.isCurrent else { return shard.executor.execute { read(request, of: table, completion: completion) } }
+        guard !isOwnStore else { return readOwnStore(request, completion: completion) }
         coordinator.read(request, of: table, token: token, in: table.keyspace, level, owner: shard, preference: preference) {
             result in
             completion(result.mapError { .replicaRead($0) })
+        }
+    }
+
+    private func readOwnStore(_ request: ReadRequest, completion: @escaping Completion) {
+        let local: NodeID = coordinator.local
+        coordinator.replica.read(request, RequestTerms(epoch: .max, isLocal: true)) { result in
+            switch result {
+            case .success(let answer):
+                var rows = MergedAnswers(entries: .answer(answer.data?.mutation ?? []), horizon: answer.data?.horizon)
+                rows.usages = ReplicaUsage(answer, of: local).map { [$0] } ?? []
+                rows.work = answer.data?.work ?? 0
+                completion(.success(rows))
+            case .failure(let failure) where failure.reason == .incompatibleSchema: completion(.failure(.tableDropped))
+            case .failure(let failure):
+                let outcome = ReplicaOutcome.failure(
+                    received: 0,
+                    required: 1,
+                    failures: [ReplicaFailure(local, failure)],
+                    hasData: false
+                )
+                completion(.failure(.replicaRead(.outcome(outcome))))
+            }
         }
     }
 

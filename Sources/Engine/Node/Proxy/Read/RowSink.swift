@@ -22,10 +22,19 @@ package protocol ScanProgram: RowSink {
 
     /// Prepares to take more rows of the same page in a later turn of the shard; false if the page must end now.
     func beginTurn() -> Bool
+
+    /// Prepares for rows of the same page that may precede those so far, since they are another shard's. It uses up no turn.
+    ///
+    /// - Returns: whether it has room for more.
+    func resume() -> Bool
+
+    /// How much of its own memory it has used, from 0 to 1.
+    var load: Double { get }
 }
 
 extension ScanProgram {
     package func beginTurn() -> Bool { false }
+    package var load: Double { 0 }
 }
 
 /// What a replica applies to a page of an index, as in `OrderedScan`. It may leave out only rows that the coordinator would.

@@ -83,7 +83,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     /// Makes a cursor.
     ///
     /// - Parameters:
-    ///   - tokens: the rows to read, ascending. They must be the shard's own, since its files may have others' too.
+    ///   - tokens: the rows to read, ascending. They must be within `ShardStore.spans`, since its files may have others' too.
     ///   - secondaryTokens: those of them whose rows count in `IndexPage.secondaryTally`.
     ///   - now: in seconds since 1970.
     package init(_ scan: OrderedScan, tokens: [TokenRange], secondaryTokens: [TokenRange] = [], now: Int64) {
@@ -503,10 +503,5 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
 extension [TokenRange] {
     /// Whether these ascending ranges contain the token of a row.
-    package func holds(_ key: ByteView) -> Bool {
-        guard key.count >= 8 else { return false }
-        let token = Key.token(of: key)
-        let place = prefixCount { $0.last < token }
-        return place < count && self[place].contains(token)
-    }
+    package func holds(_ key: ByteView) -> Bool { key.count >= 8 && holds(Key.token(of: key)) }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Model
 
 // Statistics on disk: fields in any order, each
 //
@@ -36,6 +37,7 @@ private enum Field: UInt64 {
     case replaced = 24
     case partitionExtremes = 25
     case paxos = 26
+    case stripe = 27
 }
 
 extension SSTableStatistics {
@@ -130,6 +132,12 @@ extension SSTableStatistics {
             paxos.append(to: &field)
             put(.paxos, &writer, &field)
         }
+        if let stripe {
+            field.appendVarint(stripe.ignoredBits)
+            field.appendLittleEndian(stripe.lowest)
+            field.appendLittleEndian(stripe.highest)
+            put(.stripe, &writer, &field)
+        }
     }
 
     /// Appends a field with what `field` holds, and empties that for the next one.
@@ -199,6 +207,7 @@ extension SSTableStatistics {
         case .minLiveness: minLiveness = try field.readSignedVarint()
         case .replaced: replacedPercentage = try field.readSize()
         case .paxos: paxos = try PaxosSummary(from: &field)
+        case .stripe: stripe = try field.readStripe()
         case .partitionExtremes:
             partitionRowHistogram.extremes = try field.readExtremes()
             partitionBytesHistogram.extremes = try field.readExtremes()
@@ -248,6 +257,13 @@ extension ByteReader {
         let (smallest, largest) = (try readSize(), try readSize())
         guard smallest <= largest else { throw MalformedBytes(offset: offset, expected: "a minimum that is not above the maximum") }
         return smallest...largest
+    }
+
+    fileprivate mutating func readStripe() throws(MalformedBytes) -> TokenStripe {
+        let bits = try readCount(max: 63)
+        let (lowest, highest): (UInt64, UInt64) = (try readLittleEndian(), try readLittleEndian())
+        guard lowest <= highest else { throw MalformedBytes(offset: offset, expected: "a stripe whose ends are in order") }
+        return TokenStripe(ignoredBits: bits, lowest: lowest, highest: highest)
     }
 
     fileprivate mutating func readPartitionSizes() throws(MalformedBytes) -> [PartitionSize] {

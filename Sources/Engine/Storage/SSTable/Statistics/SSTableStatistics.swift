@@ -73,6 +73,8 @@ package struct SSTableStatistics: Sendable, Equatable {
     /// The first and the last key; empty without entries.
     package var firstKey: [UInt8] = []
     package var lastKey: [UInt8] = []
+    /// Where its keys lie among interleaved shards; nil if no such shard has written it.
+    package var stripe: TokenStripe?
     /// The least and the greatest of the keys' parts after the kind byte, among rows and range-deletion
     /// markers (static rows and partition deletions concern all clusterings); empty without any.
     package var minClustering: [UInt8] = []

@@ -40,6 +40,9 @@ struct StatisticsBuilder {
     /// Also gathers the ranges of the columns of `table`.
     init(_ table: TableSchema) { ranges = ColumnRangeBuilder(table) }
 
+    /// Also gathers `SSTableStatistics.stripe`, unless `ignoredBits` is nil. Call it before the first entry.
+    mutating func gatherStripe(ignoredBits: Int?) { statistics.stripe = ignoredBits.map { TokenStripe(ignoredBits: $0) } }
+
     /// The length of the partition part of the current partition's keys; 0 before the first.
     var currentPartitionLength: Int { partitionLength }
 
@@ -57,6 +60,7 @@ struct StatisticsBuilder {
         partitionBytes = 0
         partitionHasClustering = false
         statistics.partitionCount += 1
+        statistics.stripe?.add(Token(biased: key.leadingWord()))
     }
 
     /// Ends the partition whose last key is `lastKey`.
@@ -308,6 +312,7 @@ struct StatisticsBuilder {
         var result = statistics
         result.firstKey = firstKey
         result.lastKey = lastKey
+        if result.stripe?.isEmpty == true { result.stripe = nil }
         result.columnRanges = ranges.isEmpty ? nil : ranges.total
         result.coarseRanges = ranges.coarse
         if deadEntries.runMax > 0 { result.deadEntries = deadEntries }

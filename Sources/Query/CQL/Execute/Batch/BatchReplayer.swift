@@ -180,7 +180,7 @@ package final class BatchReplayer: Sendable {
         var rows: [(key: [UInt8], value: [UInt8])] = []
         var next: [UInt8]?
         do throws(StorageError) {
-            for range in shard.store.tokenRanges where next == nil {
+            for range in shard.store.spans where next == nil {
                 let bounds = KeyBounds(range)
                 var lower = bounds.lower
                 if let last {

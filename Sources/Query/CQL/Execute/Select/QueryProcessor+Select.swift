@@ -43,10 +43,10 @@ extension QueryProcessor {
                 $0.start(origin, completion)
             }
         }
-        guard remote == nil, parameters.consistency.isSerial else {
-            return try read(plan, statement, parameters, origin, remote, completion)
-        }
-        try read(plan, statement, parameters, origin, nil, afterSync(completion))
+        let isScan: Bool = !plan.restrictions.namesPartitions && !SystemSchema.isVirtual(plan.table)
+        let source: ReplicaSource? = remote ?? (isScan ? ReplicaSource(interleavedOn: node) : nil)
+        let awaitsSync: Bool = remote == nil && parameters.consistency.isSerial
+        try read(plan, statement, parameters, origin, source, awaitsSync ? afterSync(completion) : completion)
     }
 
     private func read(
@@ -64,9 +64,10 @@ extension QueryProcessor {
         {
             return try readPoint(plan, statement, parameters, origin, remote, completion)
         }
+        let parts: [TokenRange]? = scanParts(for: plan, remote)
         @Sendable func makeRequest() throws(CQLError) -> SelectRequest {
             try bind(statement, parameters, time: origin.functionTime) { (bindings) throws(CQLError) in
-                try SelectRequest(plan, bindings, parameters, node.shardMap, remote?.map, memory(for: origin))
+                try SelectRequest(plan, bindings, parameters, node.shardMap, remote?.map, memory(for: origin), parts: parts)
             }
         }
         // `compute` would allocate both closures for each request.
@@ -78,6 +79,16 @@ extension QueryProcessor {
         } then: { [self] (request) throws(CQLError) in
             try read(request, statement, parameters, origin, remote, completion)
         }
+    }
+
+    /// Where a scan of interleaved shards is cut. Only the pieces of an aggregation are read in parallel.
+    private func scanParts(for plan: SelectPlan, _ source: ReplicaSource?) -> [TokenRange]? {
+        guard node.shardMap.isInterleaved, !plan.restrictions.namesPartitions, source != nil || SystemSchema.isVirtual(plan.table)
+        else {
+            return nil
+        }
+        return plan.isAggregate && plan.restrictions.filters.isEmpty && source != nil
+            ? node.proxy.scanRanges(of: plan.table) : [.all]
     }
 
     private func read(
@@ -124,7 +135,7 @@ extension QueryProcessor {
     /// A serial read sees nothing that a crash could take back: it is answered when what it saw is durable.
     private func afterSync(_ completion: @escaping Completion) -> Completion {
         { [node] outcome in
-            node.onEachShard({ shard, finish in shard.store.whenDurable(finish) }) { error in
+            node.whenDurable { error in
                 var answer = outcome
                 if let error { answer = StatementOutcome(.failure(CQLError(storage: error)), kind: outcome.kind) }
                 if answer.kind != nil { answer.kind = .serialRead }

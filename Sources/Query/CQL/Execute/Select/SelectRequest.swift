@@ -34,13 +34,15 @@ final class SelectRequest: Sendable {
     let now: Int64
     let functions: FunctionContext
 
+    /// - Parameter parts: where a scan is cut; nil for the ranges of the shards.
     init(
         _ plan: SelectPlan,
         _ bindings: borrowing Bindings,
         _ parameters: QueryParameters,
         _ shardMap: ShardMap,
         _ replicaMap: ReplicaMap?,
-        _ memory: StatementMemory
+        _ memory: StatementMemory,
+        parts: [TokenRange]? = nil
     ) throws(CQLError) {
         self.plan = plan
         selectors = plan.bindsSelectors ? try plan.selectors.bound(bindings) : plan.selectors
@@ -87,7 +89,7 @@ final class SelectRequest: Sendable {
                 ? try plan.restrictions.endings(plan.table, bindings, isRead: true) : nil
             let size: Int = scanEndings?.reduce(0) { $0 + Footprint.keyRange + $1.lower.count + $1.upper.count } ?? 0
             reservation = try memory.reserve(size, for: .plans)
-            pieces = try Self.scan(plan, bindings, shardMap, replicaMap)
+            pieces = try Self.scan(plan, bindings, shardMap, replicaMap, parts)
         }
     }
 
@@ -204,16 +206,15 @@ final class SelectRequest: Sendable {
         _ plan: SelectPlan,
         _ bindings: borrowing Bindings,
         _ shardMap: ShardMap,
-        _ replicaMap: ReplicaMap?
+        _ replicaMap: ReplicaMap?,
+        _ cuts: [TokenRange]?
     ) throws(CQLError) -> [SelectExecution.Piece] {
         guard let tokens = try plan.restrictions.tokenRange(bindings) else { return [] }
         var parts: [TokenRange] = []
         parts.reserveCapacity(2 * shardMap.count)
-        for shard in 0..<shardMap.count {
-            for owned in shardMap.ranges(of: shard) {
-                guard let range = owned.intersection(tokens) else { continue }
-                if let replicaMap { parts += replicaMap.readRanges(in: range) } else { parts.append(range) }
-            }
+        for owned in cuts ?? (0..<shardMap.count).flatMap({ shardMap.ranges(of: $0) }) {
+            guard let range = owned.intersection(tokens) else { continue }
+            if let replicaMap { parts += replicaMap.readRanges(in: range) } else { parts.append(range) }
         }
         parts.sort { $0.first < $1.first }
         func bound(_ biased: UInt64) -> [UInt8] { withUnsafeBytes(of: biased.bigEndian) { ByteView($0).array } }
@@ -226,6 +227,11 @@ final class SelectRequest: Sendable {
             return SelectExecution.Piece(shard: shardMap.shard(of: part.first), suffixes: bounds, partition: nil)
         }
     }
+}
+
+extension ShardMap {
+    /// The `parts` of a `SelectRequest` whose pieces no shard reads by itself.
+    var uncutParts: [TokenRange]? { isInterleaved ? [.all] : nil }
 }
 
 extension Filter {

@@ -70,8 +70,8 @@ final class TokenScan: DocumentStream {
         self.fold = fold
         self.window = window
         laneCount = 2 * node.shards.count
-        program = node.proxy.isAlone ? [] : ReplicaProgram.of(scan, fold, window: window)
-        let all: [KeyBounds] = ranges?.map { KeyBounds($0) } ?? node.proxy.shardRanges
+        program = node.proxy.scansInPlace ? [] : ReplicaProgram.of(scan, fold, window: window)
+        let all: [KeyBounds] = (ranges ?? node.proxy.scanRanges(of: scan.table)).map { KeyBounds($0) }
         waiting = (program.isEmpty ? all : all.flatMap { node.proxy.splitByReplicas($0, in: scan.table.keyspace) })[...]
     }
 
@@ -172,7 +172,7 @@ final class TokenScan: DocumentStream {
         let first: StorageProxy = scan.operation.gatedProxy
         var side: StorageProxy = first
         // Groups are made of the stored bytes, so a lone node copies no rows for them.
-        if fold == nil || !first.isAlone {
+        if fold == nil || !first.scansInPlace {
             side.gate = SideGate(scan.operation, laneCount: lanes.count)
         }
         let sizeMax: Int = max(min(scan.operation.pageSize, 2 << 20) / lanes.count, 32 << 10)

@@ -27,6 +27,14 @@ final class AggregateFold: ScanProgram, @unchecked Sendable {  // Owner: the sha
     private let slots: [Int]
     private let partials: [PartialAggregate]
     private var output: ByteWriter = ByteWriter(capacity: 256)
+    /// Where each group begins in `output`.
+    private var starts: [Int] = []
+    /// Whether the groups may be out of order.
+    private var isResumed: Bool = false
+    /// If all rows are one group: the one with the least key, which the coordinator aggregates itself.
+    private var first: (key: [UInt8], fragment: [UInt8])?
+    /// Whether the next row may be that one.
+    private var mayBeFirst: Bool = true
     private var partition: [UInt8] = []
     private var group: ByteWriter = ByteWriter(capacity: 64)
     private var nextGroup: ByteWriter = ByteWriter(capacity: 64)
@@ -116,24 +124,38 @@ final class AggregateFold: ScanProgram, @unchecked Sendable {  // Owner: the sha
             // It is left over from a dropped column.
             guard key[partition.count] != Key.staticRow else { return true }
             guard try decoder.decode(key: key, partitionLength: partition.count, fragment: fragment, now: now) else { return true }
-            if beginsGroup() {
+            if groupSlots == nil, mayBeFirst, isFirst(key) {
+                guard let former = exchange(&first, with: (key.array, fragment.array)) else { return note(lastKey: key) }
+                return former.key.withView { key in former.fragment.withView { take(key: key, fragment: $0) } }
+            } else if beginsGroup() {
                 endRun()
+                starts.append(output.count)
                 output.appendLengthPrefixed(key)
                 output.appendLengthPrefixed(fragment)
             } else {
                 rowCount += 1
                 for index in slots.indices where slots[index] >= 0 { try partials[index].add(decoder.values[slots[index]]) }
             }
-            lastKey.removeAll()
-            lastKey.append(key)
         } catch {
             hasFailed = true
         }
+        return note(lastKey: key)
+    }
+
+    /// Returns whether it takes more rows.
+    private func note(lastKey key: ByteView) -> Bool {
+        lastKey.removeAll()
+        lastKey.append(key)
         return !hasFailed
     }
 
+    private func isFirst(_ key: ByteView) -> Bool {
+        mayBeFirst = false
+        return first?.key.withView { key.compare($0) < 0 } ?? true
+    }
+
     private func beginsGroup() -> Bool {
-        guard let groupSlots else { return lastKey.count == 0 }
+        guard let groupSlots else { return false }
         nextGroup.removeAll()
         nextGroup.append(partition)
         for slot in groupSlots { decoder.appendValue(ofSlot: slot, to: &nextGroup) }
@@ -149,8 +171,27 @@ final class AggregateFold: ScanProgram, @unchecked Sendable {  // Owner: the sha
         for partial in partials { partial.drain(into: &output) }
     }
 
+    func resume() -> Bool {
+        (mayBeFirst, isResumed) = (true, !starts.isEmpty)
+        return !hasFailed
+    }
+
     func finish() -> [UInt8]? {
+        if let (key, fragment) = first.take() {
+            key.withView { output.appendLengthPrefixed($0) }
+            fragment.withView { output.appendLengthPrefixed($0) }
+        }
         endRun()
-        return hasFailed ? nil : output.array
+        guard !hasFailed else { return nil }
+        guard isResumed else { return output.array }
+        var groups: [(key: ByteView, bytes: ByteView)] = []
+        for (start, end) in zip(starts, starts.dropFirst() + [output.count]) {
+            var reader: ByteReader = ByteReader(output.view[start..<end])
+            guard let key = try? reader.readLengthPrefixed() else { return nil }
+            groups.append((key, output.view[start..<end]))
+        }
+        var sorted: ByteWriter = ByteWriter(capacity: output.count)
+        for group in groups.sorted(by: { $0.key.compare($1.key) < 0 }) { sorted.append(group.bytes) }
+        return sorted.array
     }
 }

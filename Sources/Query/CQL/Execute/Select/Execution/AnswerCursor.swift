@@ -6,9 +6,6 @@ internal import Storage
 
 /// Reads forward through a replica's answer that has only rows in key order. Any other answer must be merged in a memtable.
 final class AnswerCursor {
-    /// Each seek begins at the first row, so a longer answer is worth a memtable.
-    private static let sizeMax: Int = 16 << 10
-
     private var bytes: ByteWriter = ByteWriter(capacity: 0)
     /// Views of `bytes`.
     private var rows: [(key: ByteView, value: ByteView, partitionLength: Int)] = []
@@ -19,7 +16,6 @@ final class AnswerCursor {
     /// Replaces the rows; false if the answer needs a memtable.
     func load(_ mutation: [UInt8]) -> Bool {
         rows.removeAll(keepingCapacity: true)
-        guard mutation.count <= Self.sizeMax else { return false }
         bytes.removeAll()
         bytes.reserve(1024)
         bytes.append(mutation)
@@ -49,7 +45,7 @@ final class AnswerCursor {
 
     /// Selects the keys in [lower, upper). An empty upper bound is above all keys.
     func seek(lower: [UInt8], upper: [UInt8]) {
-        func count(below bound: ByteView) -> Int { rows.firstIndex { $0.key.compare(bound) >= 0 } ?? rows.count }
+        func count(below bound: ByteView) -> Int { rows.prefixCount { $0.key.compare(bound) < 0 } }
         let start = lower.withView(count)
         remaining = start..<max(start, upper.isEmpty ? rows.count : upper.withView(count))
         cost = ReadCost()

@@ -64,8 +64,7 @@ extension SelectExecution {
         if areRows { return min(lacking + 1, remaining) }
         if plan.restrictions.namesPartitions { return min(lacking / 8, Self.piecesMax) }
         // Few index reads fill a large page, so they need all shards.
-        return plan.indexed.isEmpty || lacking < 1000
-            ? 1 : max(node.shards.count * node.shardMap.ranges(of: 0).count, Self.piecesMax)
+        return plan.indexed.isEmpty || lacking < 1000 ? 1 : max(2 * node.shards.count, Self.piecesMax)
     }
 
     /// Whether a look-up of one key gives all that is needed of a piece.

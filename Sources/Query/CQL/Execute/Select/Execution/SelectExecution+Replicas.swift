@@ -226,11 +226,11 @@ extension SelectExecution {
         }
     }
 
-    /// Puts the rows that replicas have found by conditions into `candidates`; false if they need a memtable.
+    /// Puts the rows that replicas have found by conditions or by a scan into `candidates`; false if they need a memtable.
     private func loadCandidates(_ merged: MergedAnswers) -> Bool {
-        guard !rowConditions.isEmpty, !plan.isReversed, plan.table.statics.isEmpty, case .answer(let mutation) = merged.entries else {
-            return false
-        }
+        guard !rowConditions.isEmpty || !plan.restrictions.namesPartitions, !plan.isReversed, plan.table.statics.isEmpty,
+            case .answer(let mutation) = merged.entries
+        else { return false }
         if candidates == nil { candidates = AnswerCursor() }
         return candidates?.load(mutation) == true
     }

@@ -97,7 +97,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     /// The mutation that takes the place of `virtual` if the current piece is one row, and that row's key.
     var stretchRow: [UInt8]?
     var stretchKey: ByteWriter = ByteWriter(capacity: 0)
-    /// Takes the place of `virtual`, if that is nil, for the rows that replicas have found by conditions.
+    /// Takes the place of `virtual`, if that is nil, for an answer that has only rows.
     var candidates: AnswerCursor?
     var lookups: Lookups = Lookups()
     /// Whether `takeRow` has given the decoder a partition.
