@@ -33,16 +33,20 @@ package struct SavedSSTable: Codable, Sendable, Equatable {
     package let ranges: [ClosedRange<Int64>]
     /// About how many of its bytes those tokens have; nil for all.
     let live: Int?
+    /// The interleaved shard that owned all its keys. Files of different shards have no key in common.
+    let shard: Int?
 
-    package init(name: String, bytes: Int, ranges: [ClosedRange<Int64>], live: Int? = nil) {
+    package init(name: String, bytes: Int, ranges: [ClosedRange<Int64>], live: Int? = nil, shard: Int? = nil) {
         self.name = name
         self.bytes = bytes
         self.ranges = ranges
         self.live = live
+        self.shard = shard
     }
 
     package init(name: String, _ file: BackupFiles.File) {
-        self.init(name: name, bytes: file.size, ranges: file.ranges, live: file.liveSize < file.size ? file.liveSize : nil)
+        let live = file.liveSize < file.size ? file.liveSize : nil
+        self.init(name: name, bytes: file.size, ranges: file.ranges, live: live, shard: file.shard)
     }
 
     /// The limit keeps the sums of a wrong manifest from overflowing.

@@ -12,6 +12,13 @@ extension SavedUnit {
 
     /// The units that are worth loading with whole files, and what the files have of the other tokens.
     package static func dividing(_ files: [SavedSSTable]) -> (units: [SavedUnit], rest: [SavedSSTable]) {
+        guard files.allSatisfy({ $0.shard != nil }) else { return dividingByTokens(files) }
+        // The files of interleaved shards lie side by side, so that no range of tokens is mostly one file's.
+        let plans = Dictionary(grouping: files) { $0.shard ?? 0 }.sorted { $0.key < $1.key }.map { dividingByTokens($0.value) }
+        return (plans.flatMap(\.units), plans.flatMap(\.rest))
+    }
+
+    private static func dividingByTokens(_ files: [SavedSSTable]) -> (units: [SavedUnit], rest: [SavedSSTable]) {
         var units: [SavedUnit] = []
         var taken: [TokenRange] = []
         for planned in UnitPlan.units(of: shares(of: files), sizeMin: min(max(typicalSize(of: files), 1 << 20), 1 << 30)) {

@@ -16,8 +16,11 @@ package struct BackupFiles: Codable, Sendable {
         package let rows: Int
         /// The tokens for which the file counts, in order.
         package let ranges: [ClosedRange<Int64>]
+        /// The interleaved shard that owns all its keys, if there is one.
+        package let shard: Int?
 
-        package init(identity: String, size: Int, liveSize: Int, rows: Int, ranges: [TokenRange]) {
+        package init(identity: String, size: Int, liveSize: Int, rows: Int, ranges: [TokenRange], shard: Int?) {
+            self.shard = shard
             self.identity = identity
             self.size = size
             self.liveSize = liveSize

@@ -70,6 +70,16 @@ import Testing
         #expect(units.flatMap(\.whole) == slices && units.count >= 8 && rest.isEmpty)
     }
 
+    @Test func theSlicesOfInterleavedShardsStayWhole() {
+        let files = (0..<8 * 16).map { number in
+            let slice = ShardMap(count: 16).ranges(of: number % 16)[0]
+            return SavedSSTable(name: name(number), bytes: 1 << 30, ranges: [slice.values], shard: number / 16)
+        }
+        let (units, rest) = SavedUnit.dividing(files)
+        #expect(units.flatMap(\.whole) == files && rest.isEmpty)
+        #expect(units.allSatisfy { $0.merged.isEmpty })
+    }
+
     @Test func aUnitWithAnotherNameOrUnorderedTokensIsRefused() {
         let names = ["../" + name(1), "x.sst", String(repeating: "/", count: 32) + "-1.sst", name(1) + "/"]
         let files = names.map { SavedSSTable(name: $0, bytes: 1, ranges: [1...2]) }

@@ -96,12 +96,14 @@ struct ReplicaFiles: Codable, Sendable {
             // A data folder that has gone back in time uses its file numbers again, but at other times.
             let text = "\(host) \(table.storageID) \(file.shared.number) \(file.shared.size) \(file.statistics.createdAt)"
             let identity = RestoreUnit.digest(of: Array(text.utf8)).digits
+            let owners = node.shardMap.isInterleaved ? file.statistics.stripe.flatMap(node.shardMap.shards) : nil
             return BackupFiles.File(
                 identity: identity,
                 size: file.shared.size,
                 liveSize: liveSize,
                 rows: file.statistics.rowCount,
-                ranges: file.shared.ranges
+                ranges: file.shared.ranges,
+                shard: owners?.count == 1 ? owners?.first : nil
             )
         }
         return answer

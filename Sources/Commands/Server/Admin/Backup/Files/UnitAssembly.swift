@@ -54,8 +54,9 @@ final class UnitAssembly: Sendable {
     /// Adds to a whole file. Bytes that it has already are passed over, since a request of an earlier run may arrive late.
     func append(_ bytes: [UInt8], toFile index: Int, at offset: Int) throws {
         if let reason = node.loader.obstacle(into: table) { throw BulkLoader.Obstacle(reason: reason) }
-        guard (try? node.environment.fileSystem.freeSpace(node.files.root)) ?? .max >= node.options.store.diskReserve + bytes.count
-        else { throw BulkLoader.Obstacle(reason: "the node's disk is nearly full") }
+        guard (try? node.environment.fileSystem.freeSpace(node.files.root)) ?? .max >= node.diskReserve + bytes.count else {
+            throw BulkLoader.Obstacle(reason: "the node's disk is nearly full")
+        }
         try state.withLock { (state) throws in
             guard unit.whole.indices.contains(index), offset <= state.sizes[index], offset + bytes.count <= unit.whole[index].bytes
             else { throw AdminFailure(.badRequest, "\(bytes.count) bytes at offset \(offset) do not continue file \(index)") }
