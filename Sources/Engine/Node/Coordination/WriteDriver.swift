@@ -152,7 +152,7 @@ final class WriteDriver: @unchecked Sendable {  // Owner: the shard's executor.
         if operation.isOver {
             requests.remove(number)
         } else if operation.isComplete {
-            requests.linger(number)
+            requests.linger(number, size: message.count)
         }
     }
 

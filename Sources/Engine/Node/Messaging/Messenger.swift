@@ -59,7 +59,8 @@ package final class Messenger: Sendable {
                 executor: $0.executor,
                 clock: node.environment.clock,
                 seed: node.environment.random.next(),
-                lingeringMax: options.inFlightMax
+                lingeringMax: options.inFlightMax,
+                lingeringSizeMax: node.options.memory.map { max($0 / 8 / node.shards.count, 16 << 20) } ?? .max
             )
         }
         replica.fence(view.placementEpoch)

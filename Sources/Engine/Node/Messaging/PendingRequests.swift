@@ -33,6 +33,8 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
         let handler: Handler
         /// Whether the client has its answer.
         var isLingering = false
+        /// The bytes that it holds while it lingers.
+        var size: Int = 0
     }
 
     /// Timers for deadlines are at least so far apart.
@@ -50,6 +52,7 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
     private let clock: any Clock
     /// The most requests that may linger.
     private let lingeringMax: Int
+    private let lingeringSizeMax: Int
     /// Each request stands at the place that its number gives; numbers whose places are taken aren't given to new ones. The
     /// count of places is a power of two, and at most half of them are taken.
     @ShardOwned private var entries = [Entry?](repeating: nil, count: 64)
@@ -67,6 +70,7 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
     /// Those that are to hear once more that they are slow. There is a timer if there are any.
     @ShardOwned private var reminded: [UInt64] = []
     @ShardOwned private var lingeringCount = 0
+    @ShardOwned private var lingeringSize: Int = 0
     /// Those that linger, the oldest first, from `lingeringFirst` on; some are over by now.
     @ShardOwned private var lingering: [UInt64] = []
     @ShardOwned private var lingeringFirst = 0
@@ -74,17 +78,20 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
     /// - Parameters:
     ///   - seed: where the numbers begin: random, so that answers to requests of before a restart are not taken for others.
     ///   - lingeringMax: the most requests that may linger.
+    ///   - lingeringSizeMax: about the most bytes that they may hold.
     init(
         shard: Int,
         executor: any Executor,
         clock: any Clock,
         seed: UInt64,
-        lingeringMax: Int = CoordinatorOptions().inFlightMax
+        lingeringMax: Int = CoordinatorOptions().inFlightMax,
+        lingeringSizeMax: Int = .max
     ) {
         self.shard = shard
         self.executor = executor
         self.clock = clock
         self.lingeringMax = lingeringMax
+        self.lingeringSizeMax = lingeringSizeMax
         lastNumber = seed >> 20
     }
 
@@ -162,7 +169,7 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
         guard let entry = entries[place], entry.number == number else { return nil }
         entries[place] = nil
         entryCount -= 1
-        if entry.isLingering { lingeringCount -= 1 }
+        if entry.isLingering { (lingeringCount, lingeringSize) = (lingeringCount - 1, lingeringSize - entry.size) }
         if Self.isBulk(number) { bulk[number] = nil }
         return entry.handler
     }
@@ -189,18 +196,22 @@ package final class PendingRequests: @unchecked Sendable {  // Owner: the shard'
     // MARK: Lingering
 
     /// Notes that a request's client has its answer, and only replicas that the level doesn't need are still waited for. If too
-    /// many are like that, the deadline of the oldest has come.
-    func linger(_ number: UInt64) {
+    /// many are like that, or they hold too many bytes, the deadline of the oldest has come.
+    func linger(_ number: UInt64, size: Int = 0) {
         // Nearly all are over at once, and needn't be noted as long as there is room for all.
         let place = place(of: number)
-        guard entryCount > lingeringMax / 2, let entry = entries[place], entry.number == number, !entry.isLingering
-        else { return }
+        guard entryCount > lingeringMax / 2 || size * lingeringMax > lingeringSizeMax else { return }
+        guard let entry = entries[place], entry.number == number, !entry.isLingering else { return }
         entries[place]?.isLingering = true
-        lingeringCount += 1
+        entries[place]?.size = size
+        (lingeringCount, lingeringSize) = (lingeringCount + 1, lingeringSize + size)
         lingering.append(number)
         forgetEnded()
-        guard lingeringCount > lingeringMax, lingeringFirst < lingering.count else { return }
-        take(lingering[lingeringFirst])?(.timeout)
+        // A single one may have any size.
+        while lingeringCount > lingeringMax || lingeringSize > lingeringSizeMax && lingeringCount > 1 {
+            take(lingering[lingeringFirst])?(.timeout)
+            forgetEnded()
+        }
     }
 
     /// Passes over those at the front that are over.

@@ -45,6 +45,19 @@ import Testing
         #expect(timedOut.value == [2, 3, 4, 5, 6, 7, 8])
     }
 
+    @Test func whenThoseThatLingerHoldTooMuchTheOldestEnd() {
+        let requests = PendingRequests(shard: 0, executor: executor, clock: executor.clock, seed: 1, lingeringSizeMax: 1000)
+        let numbers = (1...6).map { add($0, timeout: 1_000_000_000, to: requests) }
+        for number in numbers.prefix(3) { requests.linger(number, size: 300) }
+        requests.remove(numbers[1])
+        requests.linger(numbers[3], size: 400)
+        #expect(timedOut.value.isEmpty)
+        requests.linger(numbers[4], size: 300)
+        #expect(timedOut.value == [1])
+        requests.linger(numbers[5], size: 5000)
+        #expect(timedOut.value == [1, 3, 4, 5])
+    }
+
     /// Some wait long, as for a node that has stopped, while the numbers go around.
     @Test func manyRequestsHaveNumbersOfTheirOwn() {
         let requests = PendingRequests(shard: 3, executor: executor, clock: executor.clock, seed: 1)
