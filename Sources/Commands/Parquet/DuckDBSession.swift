@@ -18,15 +18,17 @@ package final class DuckDBSession {
     }
 
     package static let memoryVariable: String = "THOLOS_SQL_MEMORY"
-    /// Ends each answer. All other lines are JSON.
+    /// Ends each answer. All other lines are JSON, or names of functions.
     private static let endMark: [UInt8] = Array("done\n".utf8)
 
     private let process: DuckDB
     private let folder: SpillFolder
-    private var isRestricted: Bool = false
+    private let isInterrupted: () -> Bool
+    package private(set) var isRestricted: Bool = false
 
     /// - Throws: `ParquetError.unavailable` if DuckDB is not installed.
     package init(isInterrupted: @escaping () -> Bool) throws {
+        self.isInterrupted = isInterrupted
         folder = try SpillFolder()
         process = try DuckDB(for: "This SQL", group: folder.group, isInterrupted: isInterrupted)
         // The log would put warnings between the rows.
@@ -48,6 +50,14 @@ package final class DuckDBSession {
     /// The syntax tree of a statement, or the parser's error, as JSON. Nothing of the statement runs.
     package func syntax(of statement: String) throws -> [UInt8] {
         try ask("SELECT json_serialize_sql(\(DuckDB.constant(statement)), skip_null := true, skip_empty := true);")
+    }
+
+    /// The functions that give one value for each row, whatever the other rows are. A macro may hide any function.
+    package func scalarFunctions() throws -> Set<String> {
+        let names = try ask(
+            "SELECT lower(function_name) FROM duckdb_functions() GROUP BY 1 HAVING bool_and(function_type = 'scalar');"
+        )
+        return Set(names.split(separator: 0x0A).map { String(decoding: $0, as: UTF8.self) })
     }
 
     /// From now on it reaches no other file, no network and no extension, and no setting can change.
@@ -107,6 +117,8 @@ package final class DuckDBSession {
             while !pending.suffix(Self.endMark.count).elementsEqual(Self.endMark) {
                 // The mark may come in two parts.
                 try output(Array(pending.dropLast(Self.endMark.count)))
+                // The process asks only while it waits, which an endless answer never lets it do.
+                guard !isInterrupted() else { throw ParquetError.interrupted }
                 let more = try process.read()
                 guard !more.isEmpty else { throw ParquetError.failure("DuckDB ended without an answer") }
                 pending = pending.suffix(Self.endMark.count) + more

@@ -13,8 +13,9 @@ package enum JSONLines {
     {
         let values = columns.map { "\(value("line.\($0.key)", $0.field.type, depth: 0)) AS \(CQLIdentifier.quoted($0.field.name))" }
         let types = columns.map { "\($0.key): '\(jsonType($0.field.type))'" }
+        // Without `records`, DuckDB takes whole lines for the values of a single column if the first ones are empty.
         return """
-            SELECT \(values.joined(separator: ", ")) FROM read_json('\(path)', format = 'newline_delimited',
+            SELECT \(values.joined(separator: ", ")) FROM read_json('\(path)', format = 'newline_delimited', records = true,
             maximum_object_size = \(lineSizeMax), columns = {\(types.joined(separator: ", "))}) AS line
             """
     }
@@ -41,6 +42,8 @@ package enum JSONLines {
         switch type {
         case .scalar(.timestamp): return "make_timestamptz(\(json) * 1000)"
         case .scalar(.date): return "DATE '1970-01-01' + \(json)"
+        // Without a type, it fits any use.
+        case .scalar(.null): return "NULL"
         case .scalar(.blob): return "from_hex(\(json))"
         case .scalar, .decimal: return "\(json)::\(type.stored)"
         case .list(let type): return "list_transform(\(json), lambda \(element): \(value(element, type, depth: depth + 1)))"

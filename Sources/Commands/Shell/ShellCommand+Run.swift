@@ -51,6 +51,7 @@ extension ShellCommand {
         settings.keepsGoing = keepsGoing
         settings.answersSQL = sql || !isScript
         settings.isForSpreadsheet = spreadsheet
+        settings.duckDBTimeout = embedded == nil ? requestTimeout : nil
         let session = ShellSession(
             backend: backend,
             console: console,
@@ -92,7 +93,7 @@ extension ShellCommand {
     /// Opens the database that the arguments name.
     private func connect() async throws(ShellError) -> any ShellBackend {
         if let embedded {
-            if requestTimeout != Self.defaultTimeout {
+            if requestTimeout != nil {
                 ShellCommand.say("Warning: --request-timeout has no effect with --embedded; use USING TIMEOUT or maxTimeMS.")
             }
             let isNew = !EmbeddedDatabase.exists(in: embedded)
@@ -114,7 +115,7 @@ extension ShellCommand {
                 host: (listed ?? node).host,
                 port: try ShellCommand.port(port ?? portArgument ?? node.port, or: "THOLOS_PORT") ?? 9042,
                 documentPort: try Self.port(listed?.port ?? documentPort, or: "THOLOS_DOCUMENT_PORT") ?? DocumentClient.defaultPort,
-                timeout: requestTimeout,
+                timeout: requestTimeout ?? Self.defaultTimeout,
                 security: security,
                 handshake: address?.options.handshake ?? DocumentClient.Handshake(),
                 defersCQL: address != nil && port == nil && portArgument == nil

@@ -96,8 +96,8 @@ package struct ShellCommand: AsyncParsableCommand {
     var addressText: String?
     var address: DocumentAddress? { addressText.flatMap { try? DocumentAddress($0) } }
 
-    @Option(help: ArgumentHelp("How long to wait for each statement.", valueName: "seconds"))
-    var requestTimeout: Int = ShellCommand.defaultTimeout
+    @Option(help: ArgumentHelp("How long to wait for each statement. (default: 30, and no limit for DuckDB)", valueName: "seconds"))
+    var requestTimeout: Int?
     static let defaultTimeout: Int = 30
 
     @OptionGroup(title: SecurityArguments.title) var security: SecurityArguments
@@ -117,7 +117,7 @@ package struct ShellCommand: AsyncParsableCommand {
         if let text = host ?? hostArgument, text.contains("://") { try take(address: text) }
         let node = embedded == nil ? host ?? hostArgument ?? ShellCommand.variable("THOLOS_HOST") : nil
         try security.check(host: node, isEmbedded: embedded != nil)
-        guard (1...86_400).contains(requestTimeout) else {
+        if let requestTimeout, !(1...86_400).contains(requestTimeout) {
             throw ValidationError("--request-timeout \(requestTimeout) is not between 1 and 86400 seconds.")
         }
         let ports = [port, portArgument, (host ?? hostArgument).flatMap(HostAddress.init)?.port].compactMap { $0 }

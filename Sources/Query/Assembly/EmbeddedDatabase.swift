@@ -156,6 +156,7 @@ package final class EmbeddedDatabase: Sendable {
     /// Flushes the memtables, so that the next start has nothing to replay, and stops the threads.
     package func close() async throws(Failure) {
         database.documents.endSessions()
+        await database.documents.finishReleases()
         let failure = await database.close()
         for shard in shards { shard.stop() }
         for pool in pools { pool.stop() }

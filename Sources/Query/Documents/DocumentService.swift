@@ -94,6 +94,9 @@ package final class DocumentService: Sendable {
         cursors.close { _ in true }
     }
 
+    /// Deletes the unique values that documents have lost in the last second. Call it once no more commands come.
+    package func finishReleases() async { await releasedClaims.finish(on: node) }
+
     /// Runs a command and returns its reply, which has `ok: 0` for an error.
     ///
     /// Call it in a task that prefers a shard's executor: work for that shard then needs no thread hop.

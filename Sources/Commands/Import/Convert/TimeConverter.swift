@@ -71,7 +71,7 @@ struct TimeConverter {
         case .dateTime(let value, _):
             nanoseconds = Int128(value.days ?? 0) * Self.day + Int128(value.time ?? 0)
             if let offset = value.offset { nanoseconds -= Int128(offset * TimeParser.second) }
-            let result = value.offset == nil ? leaveZone(&nanoseconds) : .exact
+            let result = value.offset == nil ? leaveZone(&nanoseconds, isDate: value.time == nil) : .exact
             return result == .exact && value.hasTwoDigitYear ? .caution(.twoDigitYear) : result
         case .number:
             guard let unit = format.options.timeUnit else {
@@ -93,12 +93,12 @@ struct TimeConverter {
         }
     }
 
-    /// Turns a local time of `--time-zone` into UTC.
-    private func leaveZone(_ nanoseconds: inout Int128) -> Conversion {
+    /// Turns a local time of `--time-zone` into UTC. A date whose midnight the clocks skipped begins after that gap.
+    private func leaveZone(_ nanoseconds: inout Int128, isDate: Bool = false) -> Conversion {
         guard let zone = format.zone else { return .exact }
         let second = Int(max(-1 << 45, min(Self.divide(nanoseconds, by: TimeParser.second).quotient, 1 << 45)))
         let offset = zone.offset(atLocalSecond: second, prefersEarlier: true)
-        guard zone.offset(atSecond: second - offset) == offset else { return .invalid(.skippedLocalTime) }
+        guard isDate || zone.offset(atSecond: second - offset) == offset else { return .invalid(.skippedLocalTime) }
         nanoseconds -= Int128(offset * TimeParser.second)
         let later = zone.offset(atSecond: second + 86_400)
         return later != offset && zone.offset(atSecond: second - later) == later ? .caution(.repeatedLocalTime) : .exact

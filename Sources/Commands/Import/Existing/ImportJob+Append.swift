@@ -101,6 +101,9 @@ extension ImportJob {
         copy.options.rejectsPath = "/dev/null"
         copy.options.fresh = true
         copy.options.detects = false
+        // A stored date that becomes a timestamp must be the instant that the same date in a later file is.
+        let recipe = stored.extensions[.recipe].flatMap { Recipe(json: $0) }
+        copy.options.values.timeZone = recipe?.steps.first { $0.option == .timeZone }?.value ?? options.values.timeZone
         copy.options.writes.timeToLive = 0
         copy.options.writes.consistency = options.writes.consistency
         if stored.origin.numberColumn == nil, let name = revision.origin.numberColumn {

@@ -61,6 +61,12 @@ struct WhyKeptCommand: ParsableCommand {
                     + "document_history_retention; 'tholos admin historystats' shows how far back it reaches"
             )
         }
+        if table.schema.holdsClaims, table.title.contains("(unique index ") {
+            run.errors.note(
+                "note: \(table.title) keeps a deleted document's value as a live row if its node crashed or was drained "
+                    + "within a second of the delete; dropping and creating the index removes such rows"
+            )
+        }
         if isLogged {
             run.errors.note(
                 "note: the commit log has writes to \(table.title), which may include deleted rows; "

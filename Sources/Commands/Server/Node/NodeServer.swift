@@ -315,6 +315,7 @@ package final class NodeServer: Sendable {
         // Commands that wait for a compaction are answered when the node breaks it off.
         await admin?.refuse()
         _ = await clients.end().value
+        await database.documents.finishReleases()
         await reports.stop()
         database.stop()
         await cluster?.stop()

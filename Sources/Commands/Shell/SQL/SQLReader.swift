@@ -40,6 +40,12 @@ final class SQLReader {
         while try await runner.refill(&first) { first.take(.max).forEach(visit) }
     }
 
+    /// The collection's entry in `listCollections`, with its options.
+    func listing() async throws(ShellError) -> Document? {
+        let list: Document = ["listCollections": 1, "filter": ["name": .string(source.table)], "authorizedCollections": true]
+        return DocumentCursor(try await shell.documents.send(list, to: source.keyspace)).batch.first
+    }
+
     /// Looks in the whole collection for a field that has no value in the sample.
     func search(for name: String) async throws(ShellError) {
         // `$ne` alone would miss an array in which one element is null or lacks the field.

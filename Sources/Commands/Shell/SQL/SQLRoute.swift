@@ -3,12 +3,14 @@
 internal import Parquet
 import ShellLanguage
 
-/// Chooses who answers a query that CQL has refused. It is the first of these that gives the statement its meaning in SQL:
+/// Chooses who answers a query that CQL has refused. It is the first of these that understands the statement:
 ///
 /// 1. CQL with ALLOW FILTERING, for a plain filter.
 /// 2. The translation into a pipeline. DuckDB does its large sorts and distinct counts, if it is installed.
-/// 3. CQL with ALLOW FILTERING, for aggregates that the translation lacks and on which CQL agrees with SQL.
+/// 3. CQL with ALLOW FILTERING, for the rest of what CQL then takes. It warns where its values are not those of SQL.
 /// 4. DuckDB.
+///
+/// The values of an answer never choose the route, since scripts rely on its header and its exit code.
 struct SQLRoute {
     let text: String
     let refusal: ShellError
@@ -18,7 +20,7 @@ struct SQLRoute {
         guard let statement = await SQLStatement(text, shell) else { return try await answerByDuckDB(otherwise: refusal) }
         let misreading = await shell.statementWarnings.yearWarning(in: text)
         let canFilter = refusal.asksForFiltering && statement.filtersAsCQL && misreading == nil
-        if canFilter, statement.isPlainFilter, let page = try await statement.filter() { return try await statement.show(page) }
+        if canFilter, statement.prefersCQL, let page = try await statement.filter() { return try await statement.show(page) }
         let obstacle: any Error
         do {
             return try await statement.answer(by: statement.translate(searches: true))
@@ -27,15 +29,8 @@ struct SQLRoute {
         } catch {
             obstacle = error
         }
-        let page = canFilter && !statement.isPlainFilter ? try await statement.filter() : nil
-        if let page, !page.differsFromSQL { return try await statement.show(page) }
-        do {
-            try await answerByDuckDB(otherwise: misreading.map(ShellError.usage) ?? statement.explain(obstacle, after: refusal))
-        } catch {
-            // Without DuckDB, an answer with CQL's warning is better than none.
-            guard let page, shell.installAdvice.take() != nil else { throw error }
-            try await statement.show(page)
-        }
+        if canFilter, !statement.prefersCQL, let page = try await statement.filter() { return try await statement.show(page) }
+        try await answerByDuckDB(otherwise: misreading.map(ShellError.usage) ?? statement.explain(obstacle, after: refusal))
     }
 
     /// Throws `failure` if DuckDB is not installed.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
-internal import CQL
 internal import CQLProtocol
 internal import Model
 import ShellLanguage
@@ -51,9 +50,20 @@ final class SQLStatement {
     /// Whether CQL gives its filter the meaning of SQL. CQL needs no document port, and applies masks.
     var filtersAsCQL: Bool { select.filtersAsCQL && !source.isCollection }
 
+    /// Whether CQL with ALLOW FILTERING comes before the translation.
+    var prefersCQL: Bool { isPlainFilter || comparesTimes }
+
     /// Whether it computes nothing, where CQL has other aggregates and another `round`.
-    var isPlainFilter: Bool {
+    private var isPlainFilter: Bool {
         select.selectors.allSatisfy(\.term.isName) && !select.isGrouped && !select.isDistinct && select.orderBy.isEmpty
+    }
+
+    /// Scripts for 0.6.0, whose translation could not compare a `time`, expect CQL's headers for these.
+    private var comparesTimes: Bool {
+        var terms = select.orderBy.map(\.term)
+        for case .test(let term, _) in select.filter?.conjuncts ?? [] { terms.append(term) }
+        for case .aggregate(let function, let term) in select.selectors.map(\.term) where function != .count { terms.append(term) }
+        return terms.contains { if case .name(let name) = $0 { source.column(name)?.type == .time } else { false } }
     }
 
     /// It may end with a comment.
@@ -189,9 +199,4 @@ final class SQLStatement {
         let key = source.isCollection ? ["_id"] : await shell.keyColumns(of: source).partition.map(\.name)
         return !key.isEmpty && key.allSatisfy(select.fixedColumns.contains)
     }
-}
-
-extension ShellResult {
-    /// Whether CQL has warned that its arithmetic gives another value than that of SQL.
-    var differsFromSQL: Bool { warnings.contains { AggregateWarning.isOnlyForPeople($0) || $0.contains("wrapped around") } }
 }

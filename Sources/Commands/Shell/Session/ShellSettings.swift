@@ -27,6 +27,8 @@ package struct ShellSettings: Sendable {
     package var keepsGoing = false
     /// Whether the shell answers a SELECT that is SQL but not CQL.
     package var answersSQL = false
+    /// How many seconds DuckDB may compute, once it has the rows of a statement.
+    var duckDBTimeout: Int?
     /// Whether CSV marks the text that a spreadsheet would evaluate or convert.
     var isForSpreadsheet = false
 

@@ -18,6 +18,7 @@ from command_line import Tools
 from nodes import BINARY, wait_for
 
 DUCKDB = pathlib.Path(duckdb_cli.__file__).with_name("duckdb")
+BRAZIL = "America/Sao_Paulo"
 MONDAY = "store,day,sold\nA,2024-03-04,1\nB,2024-03-04,2\nC,2024-03-04,3\n"
 TUESDAY = "store,day,sold\nA,2024-03-05,4\nB,2024-03-05,5\nC,2024-03-04,3\n"
 
@@ -327,6 +328,19 @@ def test_append_follows_the_recipe(load, db, kind):
         said = load(f"--append {option} t.csv", f"id;v\n{key};{text}\n")
         assert db.t.find_one({"id": key})["v"] == expected
         assert ("--decimal ',', which this import does not use" in said) == (text == "1.5")
+
+
+@pytest.mark.parametrize(("first", "later"), [(BRAZIL, None), (BRAZIL, "UTC"), (None, BRAZIL)])
+def test_a_date_that_becomes_a_timestamp_keeps_its_time_zone(load, db, first, later):
+    def zone(name):
+        return f"--time-zone {name}" if name else ""
+
+    # The clocks skipped the second midnight.
+    load(f"{zone(first)} t.csv", "id,d\n1,2018-07-01\n2,2018-11-04\n")
+    load(f"--append {zone(later)} t.csv", "id,d\n3,2018-07-03 10:00:00\n")
+    load(f"--append {'' if first else zone(later)} t.csv", "id,d\n4,2018-07-01\n5,2018-11-04\n")
+    times = [str(db.t.find_one({"id": key})["d"]) for key in (1, 2, 4, 5)]
+    assert times == ["2018-07-01 03:00:00", "2018-11-04 03:00:00"] * 2
 
 
 @pytest.mark.parametrize("kind", ["", "--documents"], ids=["table", "collection"])

@@ -181,9 +181,11 @@ def test_tools_and_documents_show_no_clear_values(node, root, clerk, monkeypatch
     monkeypatch.setenv("THOLOS_DUCKDB", f"{duckdb_cli.__path__[0]}/duckdb")
     shown = run_tool(node, "shell", *login, "--sql", *grouped)
     assert MASKED in shown and PHONE not in shown
-    assert "(0 rows)" in run_tool(
-        node, "shell", *login, "--sql", "-e", "SELECT id FROM m.members WHERE phone LIKE '555%' OR pay > 9"
-    )
+    filtered = ["--sql", "-e", "SELECT id FROM m.members WHERE phone LIKE '555%' OR pay + 0 > 9"]
+    shown = run_tool(node, "shell", *login, *filtered)
+    assert "(0 rows)" in shown and "phone is masked" in shown and "pay is masked" in shown and "tags" not in shown
+    shown = run_tool(node, "shell", "--user", "cassandra", *login[2:], *filtered)
+    assert "(1 rows)" in shown and "masked" not in shown
     assert MASKED in run_tool(node, "shell", *login, "--sql", "-e", "SELECT phone FROM m.members WHERE name = 'Ann'")
     assert "no UNMASK permission" in run_tool(node, "admin", *login, "backup", "saved", "m", code=1)
     for table in ["system.paxos", "system.batches", "system_traces.sessions"]:

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """DuckDB answers the SQL that the shell's translation lacks. DuckDB on the original files is the reference."""
 
+import ipaddress
 import json
 import os
 import pty
@@ -9,6 +10,7 @@ import re
 import select
 import signal
 import subprocess
+import uuid
 from pathlib import Path
 
 import duckdb_cli
@@ -18,6 +20,7 @@ from nodes import BINARY, wait_for
 
 DUCKDB = os.environ.get("THOLOS_DUCKDB") or duckdb_cli.__path__[0] + "/duckdb"
 KEYSPACE = "CREATE KEYSPACE {} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {}}};"
+# The file and CQL give these one order.
 UUIDS = ["00000000-0000-1000-8000-000000000001", "f47ac10b-58cc-1372-a567-0e02b2c3d479"]
 # The CQL type, the SQL type and the values of each column.
 SCALARS = {
@@ -34,7 +37,7 @@ SCALARS = {
     "plain": ("ascii", "VARCHAR", ["a", "b c"]),
     "u": ("uuid", "UUID", UUIDS),
     "tu": ("timeuuid", "UUID", UUIDS),
-    "ip": ("inet", "VARCHAR", ["10.0.0.1", "::1"]),
+    "ip": ("inet", "VARCHAR", ["10.0.0.1", "fe80::1"]),
     "d": ("date", "DATE", ["1969-12-31", "2024-02-29"]),
     "tm": ("time", "TIME", ["00:00:00", "09:30:00.000123"]),
     "ts": ("timestamp", "TIMESTAMPTZ", ["1969-12-31 23:59:59.999Z", "2024-02-29 12:00:01+02:00"]),
@@ -165,7 +168,7 @@ def test_answers_are_those_of_duckdb_on_the_original_file(request, tmp_path, see
         for table, names in [("t", SCALARS | OTHERS), ("c", FIELDS)]
     ]
     (_, *answers), said = values(tools, "CONSISTENCY QUORUM", *statements)
-    assert "Warning" not in said
+    assert all("as CQL does" in line for line in said.splitlines() if "Warning" in line)
     # The shell widens an integer whose product overflows.
     script = "SET TimeZone = 'UTC';" + "".join(
         f"CREATE VIEW {name} AS SELECT * REPLACE (n::BIGINT AS n) FROM '{file}.parquet';"
@@ -229,8 +232,8 @@ def test_no_route_gives_a_statement_another_meaning(shop):
         shop,
         "SELECT id FROM sales WHERE day >= '2021'",
         "SELECT count(*) FROM sales WHERE day >= '2021'",
-        "SELECT shop, max(units) FROM sales WHERE units > 0",
-        "SELECT sum(price), avg(units) FROM sales WHERE units < 8",
+        "SELECT shop, max(units) FROM sales WHERE units > 0 OR id = 1",
+        "SELECT sum(price), avg(units) FROM sales WHERE units < 8 OR id = 1",
         "SELECT count(*) FROM sales WHERE day > 0",
         "SELECT avg(units) FROM sales",
         code=1,
@@ -247,6 +250,11 @@ def test_errors_name_their_cause_and_a_mistake_reads_no_table(shop):
         "SELECT * FROM sales JOIN nothing USING (id)": "no table or collection test.nothing",
         "SELECT * FROM sales a JOIN docs b ON a.id = WHERE": "line 1:44 syntax error",
         "SELECT * FROM system.local, sales": "USE system",
+        "SELECT * FROM (PIVOT sales ON shop USING sum(units))": "PIVOT needs the list of its values",
+        "SELECT upper(units) FROM sales": "\n  Candidate functions",
+        "SELECT day + 5min FROM sales ORDER BY units": "5min is neither a number",
+        "SELECT day + 1ns FROM sales ORDER BY units": "only microseconds",
+        "SELECT 0xFF, 2w /* é */, 'é' // é\nFROM sales a JOIN docs b ON a.id = WHERE": "line 2:35 syntax error",
     }
     for statement, cause in causes.items():
         said = ask(shop, statement, code=1)[1]
@@ -331,8 +339,9 @@ def test_duckdb_runs_only_queries_and_reaches_nothing_else(shop, monkeypatch):
         "SELECT * FROM 'sales.csv'": "no table or collection",
         "SELECT * FROM query('SELECT 1')": "cannot call query",
         "SELECT getenv('HOME') || ''": "disabled",
-        "WITH gone AS (DELETE FROM sales RETURNING *) SELECT 1": "SELECT|only reads",
-        "WITH a AS (SELECT 1) INSERT INTO sales FROM a": "Only SELECT",
+        "WITH gone AS (DELETE FROM sales RETURNING *) SELECT 1": "only reads",
+        "WITH a AS (SELECT 1) INSERT INTO sales FROM a": "only reads",
+        "WITH a AS (SELECT 1) DELETE FROM sales": "only reads",
     }
     for statement, reason in refused.items():
         answers, said = ask(shop, statement, code=1)
@@ -413,6 +422,8 @@ def test_large_sorts_and_distinct_counts_have_the_output_of_the_pipeline(tmp_pat
         "SELECT * FROM c ORDER BY x DESC LIMIT 3": 3,
         "SELECT id, x FROM c WHERE s = 'é' ORDER BY x, 1 DESC LIMIT 1500": 1500,
         "SELECT count(DISTINCT mail) FROM c": 1,
+        **{f"SELECT id FROM t ORDER BY {keys} LIMIT 2 OFFSET 3": 2 for keys in ["s DESC, x", "day, s", "x NULLS FIRST", "id"]},
+        **{f"SELECT id FROM c ORDER BY {keys} LIMIT 2 OFFSET 3": 2 for keys in ["s", "mail", "n DESC NULLS FIRST", "id"]},
     }
     answers = ask(tools, *faster, output="table")
     assert sum(line.startswith("[") for line in spy()[1]) == sum(faster.values())
@@ -421,3 +432,163 @@ def test_large_sorts_and_distinct_counts_have_the_output_of_the_pipeline(tmp_pat
     monkeypatch.setenv("THOLOS_DUCKDB", DUCKDB)
     tools.query("db.c.insertOne({x: 'NA'})")
     assert "mixes types" in ask(tools, "SELECT id FROM c ORDER BY x LIMIT 1")[1]
+
+
+def test_a_limit_without_an_order_reads_only_the_first_rows(shop):
+    shop.query(f"db.c.insertMany({json.dumps([{'_id': n, 'n': n} for n in range(210)] + [{'_id': 210, 'late': 1}])})")
+    first = [f"SELECT upper(shop), units + 1 FROM {name} LIMIT 1 OFFSET 1" for name in ["sales", "docs"]]
+    answers, said = values(shop, *first, "SELECT n + 1 FROM c LIMIT 2 OFFSET 204")
+    assert [len(rows) for rows in answers] == [1, 1, 2] and answers[2] == [[205], [206]] and said == ""
+    whole = {
+        "SELECT sum(units) ** 1 FROM sales LIMIT 1": [[13]],
+        "SELECT round(geomean(units + 0) ** 3) FROM sales LIMIT 1": [[32]],
+        "SELECT count(*) OVER () FROM sales LIMIT 1": [[3]],
+        "SELECT unnest(range(id - 2)) FROM sales LIMIT 1": [[0]],
+        "SELECT id FROM sales WHERE id + 0 = 3 LIMIT 1": [[3]],
+        "SELECT late + 1 FROM c LIMIT 1": [[None]],
+    }
+    assert values(shop, *whole)[0] == list(whole.values())
+
+
+@pytest.mark.parametrize("seed", range(6 if os.environ.get("THOLOS_THOROUGH") else 1))
+def test_uuids_and_addresses_have_the_order_of_cql(tmp_path, seed):
+    draw = random.Random(seed)
+    tools = Tools(tmp_path, "k")
+    drawn = {
+        "timeuuid": lambda: uuid.UUID(int=draw.getrandbits(128), version=1),
+        "uuid": lambda: uuid.UUID(int=draw.getrandbits(128), version=draw.choice([1, 1, 4])),
+        "inet": lambda: ipaddress.ip_address(draw.randbytes(draw.choice([4, 4, 16]))),
+    }
+    tools.shell("-e", KEYSPACE.format("k", 1))
+    for kind, make in drawn.items():
+        texts = [f"'{make()}'" if kind == "inet" else str(make()) for _ in range(12)]
+        inserts = "".join(f"INSERT INTO k.t{kind} (p, c, n) VALUES (1, {text}, {n});" for n, text in enumerate(texts))
+        tools.shell("-e", f"CREATE TABLE k.t{kind} (p int, c {kind}, n int, PRIMARY KEY (p, c)); {inserts}")
+        (rows,), _ = values(tools, f"SELECT c, n FROM t{kind} WHERE p = 1")
+        numbers, middle = [[n] for _, n in rows], texts[rows[5][1]]
+        asked = {
+            "SELECT c, n FROM {} ORDER BY c DESC LIMIT 2": rows[:-3:-1],
+            "SELECT * EXCLUDE (p) FROM {} ORDER BY 1": rows,
+            "SELECT min(c), max(c), arg_max(n, c) FROM {}": [[rows[0][0], rows[-1][0], rows[-1][1]]],
+            f"SELECT n FROM {{}} WHERE c > {middle} OR p = 7 ORDER BY c": numbers[6:],
+            f"SELECT count(*) FROM {{}} WHERE c BETWEEN '{rows[2][0]}' AND '{rows[4][0]}' OR c IN ({middle})": [[4]],
+            "SELECT n FROM (SELECT n, rank() OVER (ORDER BY c) AS r FROM {}) WHERE r = 3": [numbers[2]],
+            "WITH w AS (SELECT c AS x, n FROM {}) SELECT w.x::text, n FROM w ORDER BY x": rows,
+            "SELECT a.n FROM {0} a JOIN {0} b ON a.c >= b.c GROUP BY a.n ORDER BY count(*)": numbers,
+            "SELECT count(*) FROM {0} ASOF JOIN (SELECT c FROM {0} ORDER BY c LIMIT 1 OFFSET 4) USING (c)": [[8]],
+            "SELECT n, length(max(c)::text) > 0 FROM {0} WHERE c = (SELECT max(c) FROM {0}) GROUP BY n": [[rows[-1][1], True]],
+        }
+        answers, said = values(tools, *(statement.format(f"t{kind}") for statement in asked))
+        assert answers == list(asked.values()) and "Warning" not in said, said
+    assert ask(tools, "SELECT max(c) FROM tinet WHERE 1 = 1", output="csv")[0] == [["max(c)", rows[-1][0]]]
+
+
+def test_an_order_or_equality_that_duckdb_lacks_gets_a_warning(tmp_path):
+    tools = Tools(tmp_path, "test")
+    tools.query(
+        "db.createCollection('c', {collation: {locale: 'en', strength: 2}});"
+        "db.c.insertMany([{_id: 1, v: 'Ann', op: Timestamp(9, 1)}, {_id: 2, v: 'ann', op: Timestamp(10, 1)}]);"
+        "CREATE TABLE t (id int PRIMARY KEY, t timeuuid, l list<timeuuid>, u uuid, ip inet, span duration);"
+        + "".join(
+            f"INSERT INTO t (id, t, l, u, ip, span) VALUES ({n}, {UUIDS[n]}, [now()], uuid(), '::{n + 1}', {span});"
+            for n, span in enumerate(["1mo", "30d"])
+        )
+    )
+    warned = {
+        "SELECT id FROM t ORDER BY l[1]": "test.t.l by bytes",
+        "SELECT list_sort(list(t)) FROM t": "test.t.t by bytes",
+        "SELECT id FROM t a WHERE EXISTS (SELECT 1 FROM c WHERE a.ip > c._id::text)": "test.t.ip as text",
+        "SELECT count(DISTINCT span) + 0 FROM t": "a month for 30 days",
+        "SELECT count(*) FROM c WHERE v = 'ann' AND length(v) = 3": "collation",
+        "SELECT _id + 0 FROM c ORDER BY op": "op has a type that DuckDB lacks",
+    }
+    warnings = [line for line in ask(tools, *warned)[1].splitlines() if "Warning" in line]
+    assert all(text in line for text, line in zip(warned.values(), warnings, strict=True)), warnings
+    answers, said = values(
+        tools,
+        "SELECT id FROM t WHERE ip = '0:0::2' OR id = 7",
+        "SELECT count(DISTINCT t), max(len(l)), len(list_sort(list(u))) FROM t",
+        f"SELECT id FROM t WHERE t > '{UUIDS[0]}'::uuid AND ip LIKE '::%' ORDER BY ip",
+        f"SELECT id FROM t WHERE t > CAST('{UUIDS[0]}' AS uuid) AND t <= UUID '{UUIDS[1]}'",
+        "SELECT sum(_id + 0), count(op) FROM c",
+    )
+    assert answers == [[[1]], [[2, 1, 2]], [[1]], [[1]], [[3, 2]]] and "Warning" not in said, said
+
+
+def test_comments_and_literals_mean_what_they_do_in_cql(shop):
+    asked = {
+        "SELECT upper(shop) FROM sales WHERE units > 4 // 2024\n": [["NORTH"]],
+        "SELECT units // price, the shop's\nFROM sales WHERE id + 0 = 1 ALLOW FILTERING -- end\n": [[4]],
+        "SELECT 1 /* /* */ + 1 -- */\n": [[2]],
+        "SELECT 'a//b', $$ 2w /*$$, $q$0xFF$q$, E'\\t--', 1 AS \"//\"": [["a//b", " 2w /*", "0xFF", "\t--", 1]],
+        "SELECT (day + 2w)::date, (day - 1y2mo)::date, hour(day + 1h90m) FROM sales ORDER BY id LIMIT 1": [
+            ["2023-05-15", "2022-03-01", 2]
+        ],
+        "SELECT 0xCAFE, 11111111-0000-1111-8000-000000000001, 1e3, 2.5E-1, 1_000 WHERE 1=1AND true": [
+            ["0xcafe", "11111111-0000-1111-8000-000000000001", 1000, 0.25, 1000]
+        ],
+    }
+    assert values(shop, *asked)[0] == list(asked.values())
+
+
+def test_what_cql_answers_by_filtering_keeps_its_header_whatever_the_rows_are(tmp_path):
+    tools = Tools(tmp_path, "test")
+    tools.query(
+        "db.c.insertOne({}); CREATE TABLE o (id int PRIMARY KEY, ts timestamp, tm time, qty int);"
+        + "".join(f"INSERT INTO o (id, ts, tm, qty) VALUES ({n}, '202{n}-05-01', '0{n}:00:00', {n});" for n in (1, 2))
+    )
+    statements = [
+        f"SELECT {what} FROM o WHERE {where}"
+        for what in ["sum(qty), count(*)", "avg(qty)"]
+        for where in ["ts >= 1600000000000", "ts >= 1900000000000", "ts >= '2030-01-01 00:00:00+0000'", "tm > '00:30:00'"]
+    ] + ["SELECT id, max(qty) FROM o WHERE qty > 0", "SELECT max(tm) FROM o WHERE qty > 0"]
+    answers, said = ask(tools, *statements, output="csv")
+    assert answers == ask(tools, *(f"{statement} ALLOW FILTERING" for statement in statements), output="csv")[0]
+    assert "dropped a fraction" in said and "neither grouped" in said
+
+
+def test_narrow_integers_nulls_and_empty_collections_refuse_no_query(tmp_path):
+    tools = Tools(tmp_path, "test")
+    tools.query(
+        "db.c.insertOne({_id: 1, items: [{n: 50000}], line: {n: 50000, off: null}, n: 7, off: null, tags: []});"
+        'db.createCollection("none"); CREATE TABLE e (id int PRIMARY KEY, at timestamp, end int, n int, d date);'
+        "INSERT INTO e (id, at, end, n, d) VALUES (1, '2020-01-01', 1, 2000000000, '2020-01-01')"
+    )
+    asked = {
+        'SELECT line.n * line.n, "line.n" * 50000 FROM c': [[2_500_000_000] * 2],
+        "SELECT sum(i.n * i.n) FROM c, unnest(items) t(i)": [[2_500_000_000]],
+        "SELECT n * 2, d + id FROM e ORDER BY 1": [[4_000_000_000, "2020-01-02"]],
+        "SELECT n - coalesce(off, 0), coalesce(line.off, 'x'), coalesce(tags[1], 2) FROM c": [[7, "x", 2]],
+        "SELECT e.id, x.v, w FROM e LEFT JOIN none x ON x.eid = e.id": [[1, None, None]],
+        "SELECT count(*), sum(a.b * 2) FROM e JOIN none USING (id)": [[0, None]],
+        "SELECT id, json_extract_string(doc, '$.line.n') FROM c WHERE n + 1 > 0": [["1", "50000"]],
+        'SELECT year("at"), "end" + 1 FROM e': [[2020, 2]],
+    }
+    answers, said = values(tools, *asked)
+    assert answers == list(asked.values()) and said.count("test.none is empty") == 2
+    assert values(tools, "SELECT doc FROM c WHERE n + 1 > 0")[0] == values(tools, "SELECT doc FROM c")[0]
+    refused = {
+        "SELECT year(at) FROM e": 'double quotes: "at"',
+        "SELECT CASE WHEN end > 0 THEN at END FROM e": 'double quotes: "at", "end"',
+        "SELECT id FROM e JOIN": "line 1:",
+        "SELECT e.v FROM e LEFT JOIN none ON true": "test.e has id",
+        "SELECT n * 2, d + (n - n) FROM e ORDER BY 1": "such as BIGINT",
+    }
+    errors = re.split("(?m)^standard input:", ask(tools, *refused, code=1)[1])[1:]
+    for (statement, cause), error in zip(refused.items(), errors, strict=True):
+        assert cause in error and ("quotes" in error) == ("quotes" in cause), statement
+
+
+def test_a_late_field_is_read_and_a_late_spelling_gets_a_warning(tmp_path):
+    tools = Tools(tmp_path, "test")
+    documents = [{"_id": n, "price": 1} for n in range(200)] + [{"_id": 200, "Price": 9, "note": "x"}]
+    tools.query(f"db.c.insertMany({json.dumps(documents)})")
+    answers, said = values(tools, "SELECT sum(price * 1) FROM c", "SELECT count(note) + 0, max(note) FROM c")
+    assert answers == [[[200]], [[1, "x"]]] and "passes over Price" in said
+
+
+@pytest.mark.parametrize("selector", ["sum(n)", "n"])
+def test_a_request_timeout_bounds_duckdb(tmp_path, node, selector):
+    statement = f"SELECT {selector} FROM range(100000000000000) t(n)"
+    said = Tools(tmp_path, "test", node).shell("--sql", "--request-timeout", "2", "-e", statement, code=1).stderr
+    assert "Timeout" in said and "--request-timeout" in said

@@ -5,6 +5,7 @@ import datetime
 import json
 import subprocess
 
+import pytest
 from bson import Binary, Int64, ObjectId, json_util
 from command_line import Tools
 from nodes import BINARY
@@ -109,6 +110,20 @@ def test_damaged_indexes_snapshots_and_wrapped_sums_are_reported(new_node, tmp_p
         file.write(b"damage")
     assert path in sstable("verify", node.data, "users", code=1).stdout
     sstable("verify", node.data, "t")
+
+
+@pytest.mark.parametrize("is_embedded", [True, False])
+def test_a_deleted_unique_value_is_gone_after_a_stop(new_node, tmp_path, is_embedded):
+    node = None if is_embedded else new_node().start()
+    tools = Tools(tmp_path, "shop", node)
+    tools.query("db.u.createIndex({m: 1}, {unique: true}); db.u.insertMany([{_id: 1, m: 'ann@x'}, {_id: 2, m: 'bob@x'}])")
+    tools.query("db.u.deleteOne({_id: 2})")
+    assert is_embedded or node.terminate() == 0
+    data = tmp_path / "data" if is_embedded else node.data
+    (claims,) = data.glob("data/shop/_claims*")
+    live = tholos("sstable", "dump", "--merged", claims)
+    assert "ann@x" in live and "bob@x" not in live
+    assert "if its node crashed" in tools.run([BINARY, "sstable", "why-kept", data, "u"]).stderr
 
 
 def test_a_collection_is_shown_with_its_hidden_tables_options_and_copies(new_node, tmp_path):

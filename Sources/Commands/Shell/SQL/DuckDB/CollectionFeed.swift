@@ -19,45 +19,85 @@ final class CollectionFeed: RowFeed {
     var needsOrder: Bool = true
     /// Ends the read as soon as a field is not `FieldShape.isPlain`.
     var needsPlainValues: Bool = false
+    var rowLimit: Int?
+    var cutoff: SortCutoff?
+    /// Those of CQL's columns `id` and `doc` that DuckDB gets, unless a field has the same name.
+    var cqlColumns: [String] = []
+    /// The columns that an empty collection is taken to have.
+    var nullColumns: [String] = []
+    /// Whether the collection has a collation, which DuckDB lacks.
+    private var hasCollation: Bool = false
     private let reader: SQLReader
     private let root: FieldShape
-    /// The top-level fields to fetch; nil for all.
-    private let fetched: [String]?
+    /// Nil for whole documents.
+    private let projection: Document?
     private let namesID: Bool
     /// The values of `_id` to read; nil for the whole collection.
     private var ids: [Value]?
     private let shell: ShellSession
 
     /// - Parameters:
-    ///   - paths: the fields that the query names, in any case.
+    ///   - paths: the fields that the query names.
+    ///   - ignoresCase: whether the query means every spelling of them.
     ///   - sendsAll: whether DuckDB gets the other fields too.
     ///   - stored: the top-level fields for the stored rows, which are documents; empty for all, and nil for no such rows.
-    init(_ reader: SQLReader, paths: [[String]], sendsAll: Bool, storing stored: [String]? = nil, _ shell: ShellSession) throws {
+    init(
+        _ reader: SQLReader,
+        paths: [[String]],
+        ignoresCase: Bool = false,
+        sendsAll: Bool,
+        storing stored: [String]? = nil,
+        _ shell: ShellSession
+    ) throws {
         self.reader = reader
         self.shell = shell
         root = FieldShape(paths: sendsAll ? nil : paths)
         rows = try RowFile(storesRows: stored != nil)
         let names = paths.map { $0[0] }
         namesID = names.contains { $0.foldingCase == "_id" }
-        // A projection heeds case, so it also gets the spellings of the sample.
-        let spellings = reader.source.columns.map { $0.path[0] }.filter { names.map(\.foldingCase).contains($0.foldingCase) }
-        let all = Set(names + spellings + (stored ?? [])).sorted()
-        fetched = sendsAll || stored?.isEmpty == true || !all.allSatisfy(SQLTranslation.isPlain) ? nil : all
+        if sendsAll || stored?.isEmpty == true {
+            projection = nil
+        } else if ignoresCase, !names.isEmpty {
+            // A projection heeds case, and any document may have a new spelling. So it can only leave out known fields.
+            let wanted = Set(names.map(\.foldingCase))
+            let others = Set(reader.source.columns.map { $0.path[0] }.filter { !wanted.contains($0.foldingCase) })
+            projection = Document(others.filter(SQLTranslation.isPlain).sorted().map { ($0, Value.int32(0)) })
+        } else {
+            let wanted = Set(names + (stored ?? [])).sorted()
+            let fields = (["_id": wanted.isEmpty ? 1 : 0] as Document).merging(Document(wanted.map { ($0, Value.int32(1)) }))
+            projection = wanted.allSatisfy(SQLTranslation.isPlain) ? fields : nil
+        }
     }
 
     var source: SQLSource { reader.source }
-    var readsAll: Bool { ids == nil }
-    var losses: [String] { root.fields.flatMap(\.losses) }
+    var readsAll: Bool { ids == nil && rowLimit == nil }
+
+    var losses: [String] {
+        let texts = hasCollation ? root.fields.filter(\.hasText).map(\.name) : []
+        let loss = "compares by bytes, since DuckDB lacks the collection's collation; COLLATE NOCASE ignores case"
+        return root.fields.flatMap(\.losses) + (texts.isEmpty ? [] : ["the text of \(texts.joined(separator: ", ")) \(loss)"])
+    }
+
+    /// The fields with values that DuckDB orders otherwise than MongoDB does.
+    var misordered: [String] { root.fields.filter(\.isMisordered).map(\.name) }
 
     /// In the order of the shell's own `*`, and likewise without a generated `_id`.
     var columns: [RowFile.Column] {
         let order = source.starColumns.map { $0.path[0] }
         func rank(_ place: Int) -> Int { order.firstIndex(of: root.fields[place].name) ?? order.count + place }
-        return root.fields.indices.sorted { rank($0) < rank($1) }.compactMap { place in
+        let fields = root.fields.indices.sorted { rank($0) < rank($1) }.compactMap { place -> RowFile.Column? in
             let field = root.fields[place]
             if field.name == "_id", field.isObjectID, !namesID, root.fields.count > 1 { return nil }
             return ("f\(place)", .init(field.name.isEmpty ? "(no name)" : field.name, field.duckType))
         }
+        let own = cqlColumns.filter { name in !root.fields.contains { $0.name.foldingCase == name } }
+        return fields + own.map { ($0, .init($0, .scalar(.text))) }
+            + nullColumns.enumerated().map { ("null\($0)", .init($1, .scalar(.null))) }
+    }
+
+    func findCollation() async throws(ShellError) {
+        let collation = try await reader.listing()?["options"]?.asDocument?["collation"]?.asDocument
+        hasCollation = collation.map { $0["locale"] != "simple" } ?? false
     }
 
     /// Reads only the documents that the query names, if it names them wherever it uses the collection.
@@ -114,11 +154,9 @@ final class CollectionFeed: RowFeed {
 
     private func open() async throws(ShellError) -> DocumentCursor {
         var find: Document = ["find": .string(source.table), "batchSize": Self.batchSize]
-        if let fetched {
-            let wanted = Document(fetched.map { ($0, Value.int32(1)) })
-            find = find.merging(["projection": .document((["_id": fetched.isEmpty ? 1 : 0] as Document).merging(wanted))])
-        }
+        if let projection, cqlColumns.isEmpty { find = find.merging(["projection": .document(projection)]) }
         if let ids { return try await reader.open(find.merging(["filter": ["_id": ["$in": .array(ids)]]])) }
+        if let rowLimit { find = find.merging(["limit": .integer(rowLimit)]) }
         guard !needsOrder else { return try await reader.open(find) }
         do {
             return try await reader.open(find.merging(["tokenRange": [.int64(.min), .int64(.max)]]))
@@ -130,10 +168,15 @@ final class CollectionFeed: RowFeed {
     }
 
     private func append(_ documents: ArraySlice<Document>) throws {
-        let (rows, root) = (self.rows, self.root)
-        for document in documents {
+        let (rows, root, cutoff) = (self.rows, self.root, self.cutoff)
+        for document in documents where cutoff?.admits(document) != false {
             rows.beginRow()
             root.append(fieldsOf: document, to: &rows.out)
+            for name in cqlColumns {
+                rows.beginField(name)
+                let text = name == "id" ? IDText.text(document["_id"] ?? .null) : ExtendedJSON.text(.document(document))
+                JSONString.plain.append(text, to: &rows.out)
+            }
             if rows.storesRows { rows.stored.append(document.bytes) }
             try rows.endRow()
         }

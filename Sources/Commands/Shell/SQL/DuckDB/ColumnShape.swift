@@ -12,6 +12,10 @@ final class ColumnShape {
     private let parts: [ColumnShape]
     private var scalars: ScalarWriter = ScalarWriter()
     private var hasNanoseconds: Bool = false
+    /// A bit for each version among its UUIDs.
+    private var versions: UInt16 = 0
+    /// The most months, days and nanoseconds among its durations.
+    private var longest: (months: UInt32, days: UInt32, nanoseconds: UInt64) = (0, 0, 0)
 
     init(_ type: CQLType) {
         self.type = type
@@ -39,7 +43,26 @@ final class ColumnShape {
         if scalars.decimalType == nil { found.append(ScalarWriter.roundingLoss) }
         if scalars.hasInvalidText { found.append(ScalarWriter.invalidTextLoss) }
         if hasNanoseconds, type == .duration { found.append("has durations with nanoseconds, of which DuckDB keeps microseconds") }
+        if (longest.months > 0 && longest.days >= 30) || (longest.days > 0 && longest.nanoseconds >= 86_400_000_000_000) {
+            found.append("has durations that DuckDB may find equal, since it takes a month for 30 days and a day for 24 hours")
+        }
         return found
+    }
+
+    /// Whether DuckDB orders the values so far otherwise than CQL, which orders UUIDs by their version, and version 1 by time.
+    var isMisordered: Bool {
+        type == .inet || versions.nonzeroBitCount > 1 || versions & 0b10 != 0 || parts.contains(where: \.isMisordered)
+    }
+
+    /// Appends a value as the record of `OrderKey`.
+    func append(keyed value: ByteView, through scratch: inout ByteWriter, to out: inout ByteWriter) throws(MalformedBytes) {
+        scratch.removeAll()
+        OrderedEncoding.append(value, type: type, descending: false, to: &scratch)
+        out.append(utf8: "{\"f0\":")
+        ScalarWriter.append(hex: scratch.view, to: &out)
+        out.append(utf8: ",\"f1\":")
+        try append(value, to: &out)
+        out.append(UInt8(ascii: "}"))
     }
 
     func append(_ value: ByteView?, to out: inout ByteWriter) throws(MalformedBytes) {
@@ -54,7 +77,9 @@ final class ColumnShape {
         case .boolean: out.append(utf8: value[0] == 0 ? "false" : "true")
         case .double: ScalarWriter.append(floating: try whole(Double(cql: value)), to: &out)
         case .float: ScalarWriter.append(floating: try whole(Float(cql: value)), to: &out)
-        case .uuid, .timeuuid: ScalarWriter.append(hex: value, to: &out)
+        case .uuid, .timeuuid:
+            if value.count == 16 { versions |= 1 << UInt16(value[6] >> 4) }
+            ScalarWriter.append(hex: value, to: &out)
         case .varint: appendExact(value, unscaled: value, scale: 0, to: &out)
         case .decimal:
             let scale = try whole(value.count > 4 ? Int32(cql: value.prefix(4)) : nil)
@@ -63,6 +88,9 @@ final class ColumnShape {
         case .duration:
             let span = try whole(CQLDuration(value))
             if span.nanoseconds % 1000 != 0 { hasNanoseconds = true }
+            longest.months = max(longest.months, span.months.magnitude)
+            longest.days = max(longest.days, span.days.magnitude)
+            longest.nanoseconds = max(longest.nanoseconds, span.nanoseconds.magnitude)
             out.append(utf8: "\"\(span.months) months \(span.days) days \(span.nanoseconds / 1000) microseconds\"")
         case .inet: JSONString.plain.append(type.display(value), to: &out)
         case .list, .set, .vector, .map, .tuple, .userDefined: try appendComposed(value, to: &out)
@@ -115,7 +143,7 @@ final class ColumnShape {
     }
 
     /// A big-endian number of one to eight bytes.
-    private static func integer(_ bytes: ByteView) -> Int64? {
+    static func integer(_ bytes: ByteView) -> Int64? {
         guard bytes.count > 0, bytes.count <= 8 else { return nil }
         var number = Int64(Int8(bitPattern: bytes[0]))
         for index in 1..<bytes.count { number = number << 8 | Int64(bytes[index]) }

@@ -32,7 +32,7 @@ final class DuckDBShortcut {
     private var source: SQLSource { translation.source }
     private var isSort: Bool { !select.orderBy.isEmpty }
 
-    /// Nil where the pipeline is as fast, or its output would differ.
+    /// Nil where the pipeline is as fast for any number of rows, or its output would differ.
     init?(_ translation: SQLTranslation, _ reader: SQLReader, _ shell: ShellSession) async {
         select = translation.select
         self.translation = translation
@@ -40,8 +40,6 @@ final class DuckDBShortcut {
         self.shell = shell
         do {
             var query = isSort ? try sort() : try distinctCount()
-            let count = try await reader.send(["count": .string(source.table), "limit": .integer(Self.rowCountMin)])["n"]
-            guard count?.asExactInt64 == Int64(Self.rowCountMin) else { return nil }
             if source.isCollection { try await checkCollection() }
             if isSort { query += try await tieBreak() }
             self.query = query + (select.limit.map { " LIMIT \($0)" } ?? "") + (select.offset.map { " OFFSET \($0)" } ?? "")
@@ -50,7 +48,7 @@ final class DuckDBShortcut {
         }
     }
 
-    /// Returns false, with nothing shown, if DuckDB is missing or the values are not what the sample has promised.
+    /// Returns false, with nothing shown, if DuckDB is missing, the rows are few, or the values are not what the sample has promised.
     func answer() async throws(ShellError) -> Bool {
         var lines: ResultLines
         do {
@@ -112,8 +110,7 @@ final class DuckDBShortcut {
 
     /// An index could serve the filter and would order the ties, and a collation changes what is equal.
     private func checkCollection() async throws {
-        let list: Document = ["listCollections": 1, "filter": ["name": .string(source.table)]]
-        guard let entry = DocumentCursor(try await shell.documents.send(list, to: source.keyspace)).batch.first,
+        guard let entry = try await reader.listing(),
             entry["type"] == "collection", entry["options"]?.asDocument?["collation"] == nil
         else { throw SQLSelect.Unsupported() }
         let keepsInsertionOrder =
@@ -163,15 +160,40 @@ final class DuckDBShortcut {
     // MARK: Rows
 
     private func run() async throws -> OpenFile {
+        guard try await hasManyRows() else { throw SQLSelect.Unsupported() }
         let session = try DuckDBSession(isInterrupted: shell.takeInterrupt)
         let feed = try makeFeed()
         self.feed = feed
+        feed.cutoff = cutoff()
         try await feed.read()
         let columns = try feed.columns(spelledAs: sent.map { $0.path[0] }).kept
         guard feed.losses.isEmpty else { throw SQLSelect.Unsupported() }
         try session.restrict(to: [feed.rows.file])
         try session.define(["main", "t"], as: feed.rows.query(for: columns))
         return try session.rows(of: query, values: (0..<(isSort ? 1 : select.selectors.count)).map { "c\($0)" })
+    }
+
+    /// The command `count` would convert whole rows, and make the node count all of a collection in the background.
+    private func hasManyRows() async throws -> Bool {
+        let probe: any RowFeed
+        if source.isCollection {
+            let documents = try CollectionFeed(reader, paths: [], sendsAll: false, shell)
+            documents.needsOrder = false
+            probe = documents
+        } else {
+            probe = try TableFeed(source, sending: [], shell)
+        }
+        probe.rowLimit = Self.rowCountMin
+        try await probe.read()
+        return probe.rows.count == Self.rowCountMin
+    }
+
+    /// With a filter, only DuckDB knows which rows compete.
+    private func cutoff() -> SortCutoff? {
+        guard select.filter == nil, let limit = select.limit, let first = select.orderBy.first,
+            let column = translation.column(translation.preferringAlias(first.term))
+        else { return nil }
+        return SortCutoff(column, first, limit: limit, offset: select.offset ?? 0)
     }
 
     private func makeFeed() throws -> any RowFeed {

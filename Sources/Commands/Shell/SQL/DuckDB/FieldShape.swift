@@ -72,13 +72,20 @@ final class FieldShape {
         case .uuid: .scalar(.uuid)
         case .blob: .scalar(.blob)
         case .timestamp: .scalar(.timestamp)
-        case .array: .list(element?.duckType ?? .scalar(.text))
+        case .array: .list(element?.duckType ?? .scalar(.null))
         case .document where !fields.isEmpty: .record(fields.map { .init($0.name, $0.duckType) })
-        case .none, .text, .objectID, .document, .other: .scalar(.text)
+        case .text, .objectID, .document, .other: .scalar(.text)
+        case .none: .scalar(.null)
         }
     }
 
     var isObjectID: Bool { kind == .objectID && reasonForText == nil }
+
+    /// Whether it has strings, which a collation would compare.
+    var hasText: Bool { kind == .text || reasonForText != nil || children.contains(where: \.hasText) }
+
+    /// Whether it has values that DuckDB gets as Extended JSON, whose order is not theirs.
+    var isMisordered: Bool { kind == .other || children.contains(where: \.isMisordered) }
 
     /// Whether DuckDB orders and compares all values as MongoDB does, apart from null and NaN.
     var isPlain: Bool { kind != .array && kind != .other && ownLoss == nil && children.allSatisfy(\.isPlain) }

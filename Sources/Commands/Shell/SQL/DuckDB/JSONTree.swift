@@ -66,6 +66,10 @@ enum JSONTree: Sendable {
     var members: [Member] { if case .object(let members) = self { members } else { [] } }
     var texts: [String] { elements.compactMap(\.text) }
 
+    /// The values of its members, or its elements.
+    var children: [JSONTree] { elements + members.map(\.value) }
+    var descendants: [JSONTree] { children.flatMap { [$0] + $0.descendants } }
+
     /// With a string for each scalar.
     var json: String {
         switch self {

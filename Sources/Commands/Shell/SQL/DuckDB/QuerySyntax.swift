@@ -60,18 +60,47 @@ struct QuerySyntax {
     /// These make rows from their arguments. Others read files or settings, or hide a query in a string.
     private static let tableFunctions: [String] = ["range", "generate_series", "unnest", "json_each", "json_tree"]
 
+    static let onlyReads: ShellError = .usage("the shell's SQL only reads; write with CQL")
+
+    let statement: JSONTree
     private(set) var tables: [TableUse] = []
+    /// The names that it gives to values and tables, in folded case.
+    private(set) var aliases: Set<String> = []
     private var allPaths: [[String]] = []
 
     /// - Throws: an error if the statement does more than query tables.
     init(_ statements: [JSONTree]) throws(ShellError) {
         guard statements.count == 1 else { throw .usage("expected one SELECT, but DuckDB finds \(statements.count) statements") }
-        try visit(statements[0], in: Scope())
+        statement = statements[0]
+        try visit(statement, in: Scope())
         // Through `*`, a column reaches other parts of the query, whose spelling of it counts too.
         for index in tables.indices where tables[index].needsAllColumns { tables[index].paths += allPaths }
     }
 
+    /// If LIMIT takes the first rows of one table: how many it needs, provided that these functions are scalar.
+    var firstRows: (count: Int, functions: Set<String>)? {
+        let node = statement["node"]
+        let parts = ["type", "modifiers", "cte_map", "select_list", "from_table", "aggregate_handling"]
+        guard tables.count == 1, node.members.allSatisfy({ parts.contains($0.name) }), node["cte_map"]["map"].elements.isEmpty,
+            node["aggregate_handling"].text == "STANDARD_HANDLING", node["from_table"]["type"].text == "BASE_TABLE",
+            node["from_table"]["sample"].isNull, node["modifiers"].elements.count == 1,
+            let limit = node["modifiers"].elements.first,
+            limit["type"].text == "LIMIT_MODIFIER", limit["limit_type"].text ?? "ROW_COUNT" == "ROW_COUNT",
+            let count = Self.count(limit["limit"]), let offset = limit["offset"].isNull ? 0 : Self.count(limit["offset"])
+        else { return nil }
+        let inner = node["select_list"].descendants
+        guard !inner.contains(where: { ["WINDOW", "SUBQUERY"].contains($0["class"].text) }) else { return nil }
+        return (max(count + offset, 1), Set(inner.compactMap { $0["function_name"].text?.foldingCase }))
+    }
+
+    /// Nil unless it is a constant number of rows, of which two fit CQL's LIMIT.
+    static func count(_ node: JSONTree) -> Int? {
+        guard case .number(let text) = literal(node), let count = Int(text), (0..<1 << 30).contains(count) else { return nil }
+        return count
+    }
+
     private mutating func visit(_ node: JSONTree, in outer: Scope) throws(ShellError) {
+        aliases.formUnion((node["column_name_alias"].texts + node["aliases"].texts + [node["alias"].text ?? ""]).map(\.foldingCase))
         // The star of ORDER BY ALL stands for the selected columns.
         if !node["null_order"].isNull, node["expression"]["class"].text == "STAR", node["expression"]["expr"].isNull { return }
         var scope = outer
@@ -85,7 +114,7 @@ struct QuerySyntax {
             let filter = node["sample"].isNull ? node["where_clause"] : .null
             scope.own = try addTables(of: node["from_table"], filter: filter, defined: scope.defined)
             scope.all += scope.own
-        case let type where type.hasSuffix("_QUERY_NODE"): throw .usage("the shell's SQL only reads; write with CQL")
+        case let type where type.hasSuffix("_QUERY_NODE"): throw Self.onlyReads
         default: noteColumns(of: node, in: scope)
         }
         for element in node.elements { try visit(element, in: scope) }
@@ -168,7 +197,7 @@ struct QuerySyntax {
     }
 
     /// Nil unless it is an integer or a string. DuckDB 2 has a `literal`, and DuckDB 1 a `value`.
-    private static func literal(_ node: JSONTree) -> SQLSelect.Literal? {
+    static func literal(_ node: JSONTree) -> SQLSelect.Literal? {
         guard node["class"].text == "CONSTANT", let text = node["literal"]["text"].text ?? node["value"]["value"].text else {
             return nil
         }

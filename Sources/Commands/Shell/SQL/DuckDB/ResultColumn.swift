@@ -13,15 +13,16 @@ struct ResultColumn {
     /// The SQL for its value, in which each scalar is a string. JSON's numbers would lose digits.
     let value: String
 
-    init(name: String, typeName: String, place: Int) {
+    /// - Parameter expression: the SQL for its value in DuckDB's type.
+    init(name: String, typeName: String, expression: String) {
         self.name = name
         let known = ParquetType(typeName)
         if let known, let type = Self.type(for: known) {
             self.type = type
-            value = "CAST(c\(place) AS \(Self.withTextScalars(known)))"
+            value = "CAST(\(expression) AS \(Self.withTextScalars(known)))"
         } else {
             type = Self.wideIntegers.contains(typeName) ? .varint : typeName.hasPrefix("TIMESTAMP_") ? .timestamp : .text
-            value = "CAST(c\(place) AS VARCHAR)"
+            value = "CAST(\(expression) AS VARCHAR)"
         }
     }
 

@@ -19,6 +19,7 @@ final class RowFile {
     var out: ByteWriter = ByteWriter()
     /// Takes the current row in a form that DuckDB does not see, and that `storedRow` returns. It needs `storesRows`.
     var stored: ByteWriter = ByteWriter()
+    private(set) var count: Int = 0
     private let storedFile: OpenFile?
     private var storedFileSize: Int = 0
     private var lineStart: Int = 0
@@ -39,10 +40,18 @@ final class RowFile {
         if storesRows { stored.appendBigEndian(UInt32(0)) }
     }
 
+    /// Begins a field of the current line whose key is no place.
+    func beginField(_ key: String) {
+        out.append(utf8: out.count == lineStart + 1 ? "\"" : ",\"")
+        out.append(utf8: key)
+        out.append(utf8: "\":")
+    }
+
     func endRow() throws {
+        count += 1
         if storesRows {
             stored.putBigEndian(UInt32(stored.count - storedStart - 4), at: storedStart)
-            out.append(utf8: out.count == lineStart + 1 ? "\"fp\":" : ",\"fp\":")
+            beginField("fp")
             ValueWriter.append(Int64(storedFileSize + storedStart), to: &out)
         }
         out.append(UInt8(ascii: "}"))
@@ -63,7 +72,7 @@ final class RowFile {
         try flush()
         try file.removeAll()
         try storedFile?.removeAll()
-        storedFileSize = 0
+        (storedFileSize, count) = (0, 0)
     }
 
     func storedRow(at position: Int) throws -> [UInt8] {
@@ -94,6 +103,10 @@ protocol RowFeed: AnyObject {
     /// How DuckDB's values differ from the stored ones, each in a clause that begins with a column.
     var losses: [String] { get }
     var readsAll: Bool { get }
+    /// How many rows to read at most.
+    var rowLimit: Int? { get set }
+    /// Decides which of the rows that are read go into the file.
+    var cutoff: SortCutoff? { get set }
 
     func read() async throws
 }

@@ -13,9 +13,13 @@ final class TableFeed: RowFeed {
 
     let source: SQLSource
     let rows: RowFile
+    var rowLimit: Int?
+    var cutoff: SortCutoff?
+    /// The columns of these types are written a second time, as the records of `OrderKey`.
+    var keyedTypes: [CQLType] = []
     /// The WHERE clause of each partition to read; nil for the whole table.
     private var partitions: [String]?
-    private let sent: [SQLSource.Column]
+    let sent: [SQLSource.Column]
     /// The columns whose cells go to the stored rows, as the fields of a tuple.
     private let stored: [SQLSource.Column]
     private let shapes: [ColumnShape]
@@ -37,9 +41,18 @@ final class TableFeed: RowFeed {
         rows = try RowFile(storesRows: !stored.isEmpty)
     }
 
-    var readsAll: Bool { partitions == nil }
+    var readsAll: Bool { partitions == nil && rowLimit == nil }
     var columns: [RowFile.Column] { sent.indices.map { ("f\($0)", .init(sent[$0].name, shapes[$0].duckType)) } }
     var losses: [String] { zip(sent, shapes).flatMap { column, shape in shape.losses.map { "\(column.name) \($0)" } } }
+
+    /// The columns with values that DuckDB orders otherwise than CQL does.
+    var misordered: [SQLSource.Column] { zip(sent, shapes).filter { $1.isMisordered }.map { $0.0 } }
+
+    /// The record that stands for a column, if that has this type of `keyedTypes`.
+    func keyed(_ column: RowFile.Column, of type: CQLType) -> RowFile.Column? {
+        guard let place = sent.firstIndex(where: { $0.name == column.field.name }), sent[place].type == type else { return nil }
+        return ("f\(sent.count + place)", .init(column.field.name, OrderKey.recordType(for: type)))
+    }
 
     /// Reads only the partitions that the query names, if it names them wherever it uses the table.
     func narrow(to uses: [QuerySyntax.TableUse]) async {
@@ -81,7 +94,7 @@ final class TableFeed: RowFeed {
         if selected.isEmpty { selected = Array(source.columns.prefix(1)) }
         let storedPlaces = stored.compactMap { column in selected.firstIndex { $0.path == column.path } }
         let select = "SELECT \(selected.map { CQLIdentifier.quoted($0.name) }.joined(separator: ", ")) FROM \(source.quotedName)"
-        for clause in partitions ?? [""] {
+        for clause in partitions ?? [rowLimit.map { " LIMIT \($0)" } ?? ""] {
             var options = StatementOptions()
             (options.consistency, options.pageSize) = (shell.settings.consistency, ShellSettings.pageSizeStreaming)
             repeat {
@@ -99,14 +112,23 @@ final class TableFeed: RowFeed {
 
     private func append(_ page: RowsResult, width: Int, storing storedPlaces: [Int]) throws {
         var row: [ByteView?] = Array(repeating: nil, count: width)
-        let (rows, shapes) = (self.rows, self.shapes)
+        let (rows, shapes, cutoff) = (self.rows, self.shapes, self.cutoff)
+        let sortPlace = sent.firstIndex { $0.path == cutoff?.column.path }
+        let keyedPlaces = sent.indices.filter { keyedTypes.contains(sent[$0].type) }
+        var scratch = ByteWriter()
         try page.withCells { cells in
             while cells.left > 0 {
                 for place in 0..<width { row[place] = cells.next() }
+                if let sortPlace, cutoff?.admits(cell: row[sortPlace]) == false { continue }
                 rows.beginRow()
                 for place in shapes.indices {
                     ScalarWriter.append(key: place, isFirst: place == 0, to: &rows.out)
                     try shapes[place].append(row[place], to: &rows.out)
+                }
+                for place in keyedPlaces {
+                    guard let value = row[place], !value.isEmpty else { continue }
+                    ScalarWriter.append(key: shapes.count + place, isFirst: false, to: &rows.out)
+                    try shapes[place].append(keyed: value, through: &scratch, to: &rows.out)
                 }
                 for place in storedPlaces {
                     rows.stored.appendBigEndian(Int32(row[place]?.count ?? -1))
