@@ -38,16 +38,21 @@ struct CollectionExport: Sendable {
     /// - Parameter parquetColumns: those of an earlier run, which spare it a pass over the documents.
     func findLayout(parquetColumns: [ParquetType.Field]? = nil, _ write: RowExport.Write) async throws(ExportError) -> Layout {
         var layout = Layout(csv: DocumentCSV(style, columns: fields))
+        let total = filter.isEmpty ? try await command(["count": .string(collection)])["n"]?.asExactInt64 : nil
+        layout.total = total
         if style.format == .csv, fields.isEmpty {
-            try await survey(write) { document in
+            try await survey(of: total, write) { document in
                 layout.csv.addColumns(of: document) { ExportRun.say("Warning: " + $0) }
                 return layout.csv.columns.count
             }
         }
         if style.format == .parquet {
-            if let parquetColumns { layout.parquet = parquetColumns } else { layout.parquet = try await findParquetColumns(write) }
+            if let parquetColumns {
+                layout.parquet = parquetColumns
+            } else {
+                layout.parquet = try await findParquetColumns(of: total, write)
+            }
         }
-        if filter.isEmpty { layout.total = try await command(["count": .string(collection)])["n"]?.asExactInt64 }
         return layout
     }
 
@@ -116,7 +121,7 @@ struct CollectionExport: Sendable {
             ("batchSize", size),
         ]
         if let tokens { find.append(("tokenRange", .array([.int64(tokens.lowerBound), .int64(tokens.upperBound)]))) }
-        var cursor = DocumentCursor(try await command(Document(find)))
+        var cursor = try await open(find)
         do throws(ExportError) {
             while cursor.id != 0 {
                 let more: Document = ["getMore": .int64(cursor.id), "collection": .string(collection), "batchSize": size]
@@ -132,6 +137,17 @@ struct CollectionExport: Sendable {
             throw error
         }
         try body(selection.narrowed(cursor.batch))
+    }
+
+    /// The node sorts a large collection as it reads its files. A write would make it give that up, and read each document by key.
+    private func open(_ find: [(String, Value)]) async throws(ExportError) -> DocumentCursor {
+        do throws(ExportError) {
+            return DocumentCursor(try await command(Document(find + [("allowStaleSort", true)])))
+        } catch {
+            // Nodes before 0.7.0 do not know the field.
+            guard error.description.contains("allowStaleSort") else { throw error }
+            return DocumentCursor(try await command(Document(find)))
+        }
     }
 
     // MARK: JSON
@@ -155,9 +171,9 @@ struct CollectionExport: Sendable {
 
     // MARK: Columns
 
-    private func findParquetColumns(_ write: RowExport.Write) async throws(ExportError) -> [ParquetType.Field] {
+    private func findParquetColumns(of total: Int64?, _ write: RowExport.Write) async throws(ExportError) -> [ParquetType.Field] {
         let shape = DocumentShape()
-        try await survey(write) { document in
+        try await survey(of: total, write) { document in
             shape.add(.document(document))
             return shape.fieldCount
         }
@@ -169,13 +185,15 @@ struct CollectionExport: Sendable {
     /// Reads all documents once, since the columns must include the fields of the last one too.
     ///
     /// - Parameter visit: returns how many columns there are so far.
-    private func survey(_ write: RowExport.Write, visit: (Document) -> Int) async throws(ExportError) {
+    private func survey(of total: Int64?, _ write: RowExport.Write, visit: (Document) -> Int) async throws(ExportError) {
+        var count = 0
         try await forEachBatch { batch throws(ExportError) in
             for document in batch where visit(document) > Self.fieldCountMax {
                 throw .usage("the documents have more than \(Self.fieldCountMax) different fields; pass --columns or write JSON")
             }
-            // Lets the writer notice Ctrl-C.
-            try write(ExportChunk(bytes: []))
+            count += batch.count
+            // This also lets the writer notice Ctrl-C.
+            try write(ExportChunk(bytes: [], share: total.map { Double(count) / Double(max($0, 1)) }, isSurvey: true))
         }
     }
 }

@@ -62,7 +62,7 @@ final class ExportOutput {
         if Interruption.bySignal.isRequested { throw .interrupted }
         try file?.write(chunk)
         var chunk = chunk
-        chunk.share = chunk.share.map { (Double(part) + $0) / Double(command.parts ?? 1) }
+        if !chunk.isSurvey { chunk.share = chunk.share.map { (Double(part) + $0) / Double(command.parts ?? 1) } }
         let count = byteCount
         if let line = progress?.add(chunk, byteCount: count), showsProgress { ExportRun.show(line) }
     }

@@ -11,6 +11,8 @@ struct ExportProgress {
     private let start: UInt64
     var status: StatusLine
     private var count: Int = 0
+    /// How long the pass that finds the columns has taken.
+    private var surveySeconds: Double = 0
 
     /// - Parameter unit: in the singular.
     init(unit: String, isTerminal: Bool, clock: any Clock) {
@@ -25,13 +27,14 @@ struct ExportProgress {
 
     /// Returns the progress line if one is due.
     mutating func add(_ chunk: ExportChunk, byteCount: Int) -> String? {
-        count += chunk.rowCount
         let now = clock.monotonicNanoseconds()
+        if chunk.isSurvey { surveySeconds = seconds } else { count += chunk.rowCount }
         guard status.isDue(at: now) else { return nil }
-        var line = "\(counted) · \(rate) · \(Self.size(byteCount))"
+        var line = chunk.isSurvey ? "finding the columns" : "\(counted) · \(rate) · \(Self.size(byteCount))"
         if let share = chunk.share.map({ min($0, 1) }) {
             line += " · \(Int(share * 100)) %"
-            let left = share > 0.01 && seconds > 1 ? Int(seconds * (1 - share) / share) : 0
+            let spent = chunk.isSurvey ? seconds : seconds - surveySeconds
+            let left = share > 0.01 && spent > 1 ? Int(spent * (1 - share) / share) : 0
             if left > 0 { line += left < 120 ? " · \(left) s left" : " · \(left / 60) min left" }
         }
         return status.show(line, at: now)

@@ -12,6 +12,8 @@ package struct ExportChunk: Sendable {
     package var rowCount: Int = 0
     /// How much of the export is done with this chunk, from 0 to 1; nil if unknown.
     package var share: Double?
+    /// Whether it is of the pass that finds the columns, which exports nothing. Its share is then that of the pass.
+    var isSurvey: Bool = false
     /// The columns of a Parquet file, in the chunk that begins it.
     var parquetColumns: [ParquetType.Field]?
 }

@@ -78,6 +78,13 @@ struct Progress {
         return "\(tenths / 10).\(tenths % 10)"
     }
 
+    /// The end of a progress line for work that has come from the share `start` to `share` in some seconds; empty if that is unknown.
+    static func estimate(share: Double?, from start: Double = 0, seconds: Double) -> String {
+        guard let share = share.map({ min($0, 1) }) else { return "" }
+        guard share - start > 0.0001, seconds > 1 else { return " · \(Int(share * 100)) %" }
+        return " · \(Int(share * 100)) % · \(duration(Int(seconds * (1 - share) / (share - start)))) left"
+    }
+
     /// Seconds as a person says them: `7 s`, `3 min 20 s`, `2 h 5 min`.
     static func duration(_ seconds: Int) -> String {
         if seconds < 60 { return "\(seconds) s" }

@@ -24,6 +24,7 @@ package final class Database: Sendable {
         /// What CQL's system tables say about the node.
         package var system: (Node) throws -> SystemContext = { SystemContext(hostID: $0.hostID) }
         package var fileLoader: (Node) -> (any FileLoader)? = { _ in nil }
+        package var unitLoader: (Node) -> (any UnitLoading)? = { _ in nil }
         /// Called for each schema change that CQL makes through this node.
         package var onSchemaChange: @Sendable (SchemaNotice) -> Void = { _ in }
         /// Writes a line to the node's log.
@@ -70,7 +71,12 @@ package final class Database: Sendable {
             fileLoader: settings.fileLoader(node),
             onSchemaChange: settings.onSchemaChange
         )
-        documents = DocumentService(node: node, settings: settings.documents, admission: admission)
+        documents = DocumentService(
+            node: node,
+            settings: settings.documents,
+            admission: admission,
+            unitLoader: settings.unitLoader(node)
+        )
         batches = BatchReplayer(node, notice: settings.notice)
         notice = settings.notice
     }

@@ -8,7 +8,7 @@ extension Command {
 
         ReadCommands.all,
 
-        WriteCommands.all, TransactionCommands.all,
+        WriteCommands.all, LoadCommands.all, TransactionCommands.all,
         IndexCommands.all, SearchIndexCommands.all,
     ]
 

@@ -50,9 +50,17 @@ package final class DocumentService: Sendable {
     let recordIDs: RecordIDSource
     let upsertLocks: UpsertLocks = UpsertLocks()
     let linkedDatabases: LinkedDatabases = LinkedDatabases()
+    /// Nil unless the node is a server.
+    let unitLoader: (any UnitLoading)?
 
-    package init(node: Node, settings: DocumentSettings = DocumentSettings(), admission: AdmissionControl? = nil) {
+    package init(
+        node: Node,
+        settings: DocumentSettings = DocumentSettings(),
+        admission: AdmissionControl? = nil,
+        unitLoader: (any UnitLoading)? = nil
+    ) {
         self.node = node
+        self.unitLoader = unitLoader
         self.settings = settings
         failPoints = settings.hasTestCommands ? FailPoints() : nil
         replicaSetStatus = Mutex(settings.replicaSet)

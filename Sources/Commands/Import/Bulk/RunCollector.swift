@@ -33,13 +33,17 @@ final class RunCollector {
         self.columns = columns
         environment = job.environment
         self.ledger = ledger
-        if job.options.writes.rate != nil {
-            lastingObstacle = "--rate asks for an even load"
-        } else {
-            // A pipe may pause for hours, and cannot give the collected rows again after a kill.
-            lastingObstacle = files.contains(where: \.isPipe) ? "the input is a pipe" : nil
-        }
+        lastingObstacle = Self.lastingObstacle(of: job, files: files)
     }
+
+    /// Why an import may not collect its records for files; nil if it may.
+    static func lastingObstacle(of job: ImportJob, files: [InputFile]) -> String? {
+        if job.options.writes.rate != nil { return "--rate asks for an even load" }
+        // A pipe may pause for hours, and cannot give the collected rows again after a kill.
+        return files.contains(where: \.isPipe) ? "the input is a pipe" : nil
+    }
+
+    static func remark(on obstacle: String) -> String { "writing rows instead of files, which is slower: \(obstacle)" }
 
     /// Whether the run should be taken now.
     var isDue: Bool { run?.isFull == true || size <= rowsEnd }
@@ -64,7 +68,7 @@ final class RunCollector {
     /// Leaves the next batches to be written as rows.
     func pause(because obstacle: String) {
         rowsEnd = size + Self.retrySize
-        if shownObstacles.insert(obstacle).inserted { ledger.remark("writing rows instead of files, which is slower: \(obstacle)") }
+        if shownObstacles.insert(obstacle).inserted { ledger.remark(Self.remark(on: obstacle)) }
     }
 
     private func openRun() async -> SortedRun? {

@@ -6,43 +6,24 @@ internal import Client
 internal import Environment
 internal import TextFormat
 
-/// The loop of `tholos import --documents`: one batch is written while the next is read.
+/// The loop of `tholos import --documents`, which reads batches for a `DocumentQueue`.
 ///
-/// With one batch in flight, the first of two documents with one `_id` always wins, and the reject file is in file order.
 /// A missing `_id` is computed from the record's number and the start time, which is saved before the first write. A resumed
 /// run therefore makes the same documents again, and recognizes those that are stored.
 final class DocumentImport {
-    private struct Batch: Sendable {
-        var records: [DocumentRecord]
-        /// Where the next record begins.
-        ///
-        /// The counts are filled in once the batch is written.
-        let end: ImportPosition
-        /// The bytes read of the file's size on disk.
-        let consumed: Int
-        /// Whether no earlier run has come beyond it.
-        var isNew = false
-        var matchedCount: Int = 0
-    }
-
     private let job: ImportJob
     private let files: [InputFile]
     private let writer: CollectionWriter?
     private let ledger: ImportLedger
-    /// Everything before this position is written or rejected.
-    private var done: ImportPosition
     /// The id of record 0.
     private let firstID: ObjectID
-    private var mayBeStored: Bool
     private let rules: FieldRules
     private var hasMadeIDs: Bool = false
-    private var matchedCount: Int = 0
     private var hasMissedKey: Bool = false
     private var shownWarnings: Set<String> = []
     private var missedKeyParts: Set<String> = []
     /// Whether a remark has named an option, which invites a second import.
     private var hasAdvised: Bool
-    private var inFlight: Task<Result<Batch, ImportError>, Never>?
 
     private static let batchSizeMax = 4 << 20
 
@@ -74,32 +55,43 @@ final class DocumentImport {
         }
         if isNew { identity = try await writer?.identity() }
         if !isResumed { start.lastTimestamp = job.environment.clock.microsecondsSinceEpoch() }
-        let run = try DocumentImport(job, files: files, writer: writer, identity: identity, from: start, isResumed: isResumed)
+        let run = try DocumentImport(job, files: files, writer: writer, identity: identity, from: start)
+        let queue = DocumentQueue(
+            job,
+            files: files,
+            writer: writer,
+            ledger: run.ledger,
+            from: start,
+            isResumed: isResumed,
+            isNew: isNew,
+            warnOnce: run.warnOnce
+        )
         do throws(ImportError) {
             try run.ledger.save(start)
-            try await run.readFiles(pipes: pipes, types: types, isNew: isNew)
+            try await run.readFiles(into: queue, pipes: pipes, types: types, isNew: isNew)
+            await queue.close(writesRest: false)
             // Before the state is removed: a run that is killed while the database closes must not start over.
             try await writer?.close()
         } catch {
-            try? await run.settle()
-            throw run.ledger.stopped(error, at: run.done)
+            await queue.close(writesRest: !job.interruption.isRequested)
+            throw run.ledger.stopped(error, at: queue.done)
         }
-        if !isResumed, files.allSatisfy({ $0.header == nil && !$0.isRejectFile }), run.done.written > 0 {
+        if !isResumed, files.allSatisfy({ $0.header == nil && !$0.isRejectFile }), queue.done.written > 0 {
             for (path, option) in run.rules.unused.sorted(by: <) {
                 run.say("warning: \(option): no document has the field \(ExtendedJSON.quoted(path))")
             }
         }
-        if writer != nil, run.hasMadeIDs, run.hasAdvised, run.done.written > 0, !job.options.drop, !job.options.replaces,
+        if writer != nil, run.hasMadeIDs, run.hasAdvised, queue.done.written > 0, !job.options.drop, !job.options.replaces,
             !job.options.isAutomatic
         {
             let remedy = isNew ? "add --drop" : "first delete its documents"
             run.say("to repeat this import with other options, \(remedy); otherwise those without _id are stored twice")
         }
         if writer != nil, job.options.mode != .insert {
-            let added = run.done.written - start.written - run.matchedCount
-            run.say("matched \(Text.count(run.matchedCount, "document")) and added \(added.grouped)")
+            let added = queue.done.written - start.written - queue.matchedCount
+            run.say("matched \(Text.count(queue.matchedCount, "document")) and added \(added.grouped)")
         }
-        return try run.ledger.finish(at: run.done, from: start)
+        return try run.ledger.finish(at: queue.done, from: start)
     }
 
     /// Drops the collection and creates a default one, as `mongoimport` does. It warns if that changes the collection's kind.
@@ -123,8 +115,7 @@ final class DocumentImport {
         files: [InputFile],
         writer: CollectionWriter?,
         identity: String?,
-        from start: ImportPosition,
-        isResumed: Bool
+        from start: ImportPosition
     ) throws(ImportError) {
         self.job = job
         self.files = files
@@ -132,8 +123,6 @@ final class DocumentImport {
         ledger = try ImportLedger(job, files: files, identity: identity, from: start)
         // An insert rejects a repeated key.
         if job.options.dryRun || job.options.mode != .insert { ledger.repeatedKeys = RepeatedKeys() }
-        done = start
-        mayBeStored = isResumed
         rules = try FieldRules(job)
         hasAdvised = files.contains { $0.undecodedLine == nil && $0.notes.contains { $0.contains("--") } }
         // 20 bits of microseconds order the ids of successive imports; the rest sets those of simultaneous ones apart.
@@ -227,11 +216,13 @@ final class DocumentImport {
     ///
     /// - Parameter isNew: whether this run has created the collection.
     private func readFiles(
+        into queue: DocumentQueue,
         pipes: [Int: any DocumentReader],
         types: CSVDocumentReader.SharedTypes,
         isNew: Bool
     ) async throws(ImportError) {
-        var position = done
+        var position = queue.done
+        let totalSize = Double(files.reduce(0) { $0 + ($1.identity?.size ?? 0) })
         var shownTypes = ""
         var limiter = RateLimiter(rowsPerSecond: job.options.writes.rate, environment: job.environment)
         for index in position.file..<files.count {
@@ -247,7 +238,6 @@ final class DocumentImport {
             if let csv, isNew, index == 0, job.options.isAutomatic {
                 csv.typeWarnings(try TableChoice.sample([files[0]], job: job)).forEach(warnOnce)
             }
-            if let csv { ledger.setDocumentTypes(csv.types, file: index) }
             if let types = csv?.typeSummary, types != shownTypes {
                 say("fields of \(files[index].path):\n\(types)")
                 shownTypes = types
@@ -257,8 +247,8 @@ final class DocumentImport {
             for warning in csv?.fractionWarnings ?? [] where shownWarnings.insert(warning).inserted { job.output.warn(warning) }
             defer { for warning in csv?.warnings ?? [] { say(warning) } }
             let paths = csv?.paths ?? Array(job.options.values.fieldColumns.values)
-            let merged = job.options.mode == .merge ? MergedFields(paths: paths, keys: job.options.upsertFields) : nil
-            var isAtEnd = false
+            queue.merged = job.options.mode == .merge ? MergedFields(paths: paths, keys: job.options.upsertFields) : nil
+            var (isAtEnd, columnTypes, consumed) = (false, csv?.types, position.offset > 0 ? reader.consumed : 0)
             while !isAtEnd {
                 if job.interruption.isRequested { throw .interrupted("stopped") }
                 var records: [DocumentRecord] = []
@@ -266,11 +256,19 @@ final class DocumentImport {
                 let path = files[index].path
                 (reader.takeRemarks(path: path, isAtEnd: isAtEnd) + rules.takeWarnings(path: path)).forEach(say)
                 if writer != nil { await limiter.wait(for: records.count) }
-                try await settle()
-                write(Batch(records: records, end: position, consumed: reader.consumed), merged: merged)
+                let batch = DocumentBatch(
+                    records: records,
+                    end: position,
+                    consumed: reader.consumed,
+                    share: totalSize > 0 ? Double(reader.consumed - exchange(&consumed, with: reader.consumed)) / totalSize : 0,
+                    size: records.reduce(0) { $0 + ((try? $1.content.get().size) ?? 0) },
+                    types: columnTypes.take(),
+                    endsFile: isAtEnd
+                )
+                try await queue.add(batch)
             }
-            try await settle()
-            ledger.finishFile(files[index])
+            // The next file's types depend on what is stored, unless the collection is new.
+            if !isNew || job.options.mode != .insert || index == files.count - 1 { try await queue.drain() }
         }
     }
 
@@ -353,53 +351,5 @@ final class DocumentImport {
             return record.reject("the document is nested \(document.depth) levels deep; the limit is \(Document.depthMax)")
         }
         record.content = .success(document)
-    }
-
-    private func write(_ batch: Batch, merged: MergedFields?) {
-        inFlight = Task { [writer, mayBeStored, mode = job.options.mode, fields = job.options.upsertFields] in
-            var batch = batch
-            do throws(ImportError) {
-                try await writer?.adoptStoredKeys(&batch.records, fields: mode == .insert ? ["_id"] : fields)
-                if mode == .insert {
-                    batch.isNew = try await writer?.insert(&batch.records, mayBeStored: mayBeStored) ?? true
-                } else {
-                    batch.matchedCount = try await writer?.upsert(&batch.records, fields: fields, merged: merged) ?? 0
-                }
-                return .success(batch)
-            } catch {
-                return .failure(error)
-            }
-        }
-    }
-
-    /// Waits for the batch in flight and accounts for its records.
-    private func settle() async throws(ImportError) {
-        guard let task = inFlight else { return }
-        inFlight = nil
-        let batch = try await task.value.get()
-        if batch.isNew { mayBeStored = false }
-        matchedCount += batch.matchedCount
-        var end = batch.end
-        (end.written, end.rejected) = (done.written, done.rejected)
-        end.read -= batch.records.count
-        for record in batch.records {
-            end.read += 1
-            guard case .failure(let error) = record.content else {
-                end.written += 1
-                continue
-            }
-            end.rejected += 1
-            if job.options.appends, error.message.contains("E11000"), error.message.contains("_id_") {
-                warnOnce("documents whose _id is taken are rejected; to keep them, import the reject file with --map _id=source_id")
-            }
-            try (record.text ?? []).withView { (text) throws(ImportError) in
-                try ledger.reject(text, isCut: record.isCut, at: end, line: record.line, reason: error.message)
-            }
-        }
-        end.rejectBytes = ledger.rejects?.size ?? done.rejectBytes
-        done = end
-        ledger.showProgress(written: done.written, rejected: done.rejected, consumed: batch.consumed)
-        if done.rejected > job.options.maxRejects { throw ledger.tooManyRejects(done.rejected) }
-        try ledger.saveIfDue(done)
     }
 }

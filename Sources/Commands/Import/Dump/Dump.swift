@@ -9,8 +9,11 @@ internal import ToolSupport
 protocol Dump {
     var contents: DumpContents { get }
 
+    /// Gets a batch, and the share of the dump that is read with it; nil for a pipe.
+    typealias Visit = (CollectionName, [Document], _ share: Double?) async throws -> Void
+
     /// Passes on the documents of these collections in batches, each collection's in order.
-    func read(_ names: Set<CollectionName>, _ body: (CollectionName, [Document]) async throws -> Void) async throws
+    func read(_ names: Set<CollectionName>, _ body: Visit) async throws
 }
 
 /// All of a dump but its documents.

@@ -37,10 +37,12 @@ struct DumpArchive: Dump {
         try blocks.requireFinished(accountSources)
     }
 
-    func read(_ names: Set<CollectionName>, _ body: (CollectionName, [Document]) async throws -> Void) async throws {
-        var blocks: ArchiveBlocks = try ArchiveBlocks(try bytes.open(environment, false))
+    func read(_ names: Set<CollectionName>, _ body: Visit) async throws {
+        let source = try bytes.open(environment, false)
+        var blocks: ArchiveBlocks = try ArchiveBlocks(source)
         while let (name, documents) = try blocks.next() {
-            if names.contains(name) { try await body(name, documents) }
+            guard names.contains(name) else { continue }
+            try await body(name, documents, bytes.identity.map { Double(source.consumed) / Double(max($0.size, 1)) })
         }
         try blocks.requireFinished(names)
     }

@@ -41,11 +41,19 @@ struct DumpFolder: Dump {
         }
     }
 
-    func read(_ names: Set<CollectionName>, _ body: (CollectionName, [Document]) async throws -> Void) async throws {
+    func read(_ names: Set<CollectionName>, _ body: Visit) async throws {
+        let sizes = names.compactMap { paths[$0] }.map { path -> Int in
+            if case .file(let size)? = try? environment.fileSystem.kind(path) { size } else { 0 }
+        }
+        let total = Double(max(sizes.reduce(0, +), 1))
+        var finished = 0
         for name in names.sorted() {
             guard let reader = try paths[name].map(open) else { continue }
-            while let documents = try reader.next() { try await body(name, documents) }
+            while let documents = try reader.next() {
+                try await body(name, documents, Double(finished + reader.window.source.consumed) / total)
+            }
             try reader.finish(isTerminated: false)
+            finished += reader.window.source.consumed
         }
     }
 

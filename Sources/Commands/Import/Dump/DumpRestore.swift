@@ -11,6 +11,9 @@ final class DumpRestore {
     private var counts: [CollectionName: Int] = [:]
     private var total: Int = 0
     private var refusedCount: Int = 0
+    /// The share of the dump that the present reading has passed, and the second at which it began.
+    private var share: Double?
+    private var start: Double = 0
 
     static func open(_ path: String, _ environment: Environment) throws -> any Dump {
         let advice: String = "name the files to import, a dump of mongodump, or --from; a pipe or - needs KEYSPACE.TABLE before it"
@@ -39,7 +42,7 @@ final class DumpRestore {
             if migration.command.drop, !source.contents.isPipe, try await !migration.existing(plan.definitions.map(\.name)).isEmpty
             {
                 // Damage has to show before anything is dropped.
-                try await read(plan) { definition, _ in migration.show("checking the dump of \(definition.name)") }
+                try await read(plan) { definition, _ in migration.show("checking the dump of \(definition.name)" + estimate) }
             }
             let accounts: Accounts = try await plan.accounts.missing(in: migration)
             do {
@@ -105,7 +108,9 @@ final class DumpRestore {
             grouping: plan.definitions.filter { !$0.isView },
             by: \.name
         )
-        try await source.read(Set(byName.keys)) { name, documents in
+        start = migration.seconds
+        try await source.read(Set(byName.keys)) { name, documents, share in
+            self.share = share
             if Interruption.bySignal.isRequested { throw ImportError.interrupted("stopped") }
             if let definition = byName[name]?.first { try await body(definition, documents) }
         }
@@ -146,8 +151,10 @@ final class DumpRestore {
     private func count(_ number: Int, in name: CollectionName) {
         counts[name, default: 0] += number
         total += number
-        migration.show("\(Migration.count(total, "document")), now \(name)")
+        migration.show("\(Migration.count(total, "document")), now \(name)" + estimate)
     }
+
+    private var estimate: String { Progress.estimate(share: share, seconds: migration.seconds - start) }
 
     private func refuse(_ text: String) throws(ImportError) {
         migration.say(text)

@@ -168,6 +168,12 @@ final class CatalogMirror {
         return CollectionDefinition(name, options: definition.options, indexes: [])
     }
 
+    /// Nil if the source does not tell, or has no documents.
+    private func estimatedCount(of name: CollectionName) async -> Int? {
+        let count = try? await source.client.require(name.command("count"), in: name.database)["n"]?.asExactInt64
+        return count.flatMap { $0 > 0 ? Int($0) : nil }
+    }
+
     /// Reads in the order of `_id`, so that it can resume.
     ///
     /// It starts over instead if the natural order matters, if the source has no index on `_id`, or if that has a collation.
@@ -182,7 +188,9 @@ final class CatalogMirror {
         // Unlike $gt, min also covers ids of other types.
         if let start { find = find.adding(["min": ["_id": start]]) }
         var previous: Value?
-        try await InsertPipeline.run(migration) { pipeline in
+        let (began, earlierCount) = (migration.seconds, state.entries[name]?.count ?? 0)
+        let total = definition.isTimeSeries ? nil : await estimatedCount(of: name)
+        try await InsertPipeline.run(migration, expecting: total, isResumed: start != nil) { pipeline in
             try await source.client.scan(find.adding(source.readOptions), in: name.database) { batch in
                 let documents = try state.readable(batch, of: name)
                 if isInterruptible, Interruption.bySignal.isRequested {
@@ -213,7 +221,10 @@ final class CatalogMirror {
             state.entries[name]?.count += outcome.count - refusals.count
             if isResumable { state.entries[name]?.lastID = outcome.lastID }
             try state.saveIfDue()
-            migration.show("copying \(name): \(Migration.count(state.entries[name]?.count ?? 0, "document"))")
+            let count = state.entries[name]?.count ?? 0
+            let (share, earlier) = (total.map { Double(count) / Double($0) }, Double(earlierCount) / Double(total ?? 1))
+            let estimate = Progress.estimate(share: share, from: earlier, seconds: migration.seconds - began)
+            migration.show("copying \(name): \(Migration.count(count, "document"))" + estimate)
         }
         state.entries[name]?.isCopied = true
         try state.save()

@@ -23,6 +23,31 @@ struct BatchWriter: Sendable {
         try await write(documents, as: "documents", of: name.command("insert", Self.verbatim), isOrdered: isOrdered)
     }
 
+    /// Inserts documents as a unit of a bulk load, and in the ordinary way what that leaves.
+    ///
+    /// - Parameter isResumed: whether an earlier run may have sent them.
+    func load(
+        _ documents: [Document],
+        by sender: CollectionLoad.Sender,
+        isResumed: Bool,
+        isOrdered: Bool
+    ) async throws -> (refusals: [Refusal], answer: CollectionLoad.Answer) {
+        var (rest, refusals, answer) = (documents, [Refusal](), CollectionLoad.Answer())
+        repeat {
+            answer = await sender.send(rest, to: endpoint, repeatedCount: isResumed ? rest.count : 0, refusalsMax: rest.count)
+            refusals += answer.refusals.map { (rest[$0.index], $0.failure) }
+            rest.removeFirst(answer.count)
+        } while !rest.isEmpty && answer.count > 0 && answer.obstacle == nil
+        let later = try await insert(rest, isOrdered: isOrdered)
+        var stored: Set<[UInt8]> = []
+        if answer.isInDoubt {
+            let taken = later.filter { $0.failure.code == .duplicateKey }.map(\.document.id)
+            _ = try await endpoint.lookUp(taken, in: name) { stored.formUnion($0.map(\.array)) }
+        }
+        // The unit that failed has stored those documents itself.
+        return (refusals + later.filter { stored.remove($0.document.array) == nil }, answer)
+    }
+
     /// An insert sorts the metadata of a measurement, and an update does not. So unsorted ones are inserted, and then replaced.
     ///
     /// - Parameter newID: gives an `_id` to such a measurement if it has none.

@@ -142,6 +142,13 @@ final class Migration {
     /// Says a text only once.
     func remark(_ text: String) { if remarks.insert(text).inserted { say(text) } }
 
+    /// Writes a line once to where the progress goes, so that it is not part of the result.
+    func note(_ text: String) {
+        guard remarks.insert(text).inserted else { return }
+        status.erase().map(output.progress)
+        output.progress(TerminalText.escaped(text) + "\n")
+    }
+
     func show(_ text: @autoclosure () -> String) {
         let now: UInt64 = environment.clock.monotonicNanoseconds()
         if status.isDue(at: now) { output.progress(status.show(TerminalText.escaped(text()), at: now)) }

@@ -18,6 +18,10 @@ struct ImportPosition: Equatable, Sendable {
     var rejectBytes = 0
     /// No row has been given a later write timestamp.
     var lastTimestamp: Int64 = 0
+    /// For a large import into a new collection: no record from this number on has been sent.
+    ///
+    /// Releases before 0.7.0 skip its word in the state, because it is no number.
+    var sentEnd: Int?
 }
 
 /// What is kept on the disk so that an interrupted import goes on where it stopped.
@@ -42,7 +46,8 @@ struct ImportState: Equatable, Sendable {
             lines.append("file \(file.size) \(file.checksum) \(file.path)")
         }
         let p = position
-        lines.append("at \(p.file) \(p.offset) \(p.line)" + (digest.map { " digest=\($0)" } ?? ""))
+        let words: [String?] = [digest.map { " digest=\($0)" }, p.sentEnd.map { " sent=\($0)" }]
+        lines.append("at \(p.file) \(p.offset) \(p.line)" + words.compactMap { $0 }.joined())
         lines.append("counts \(p.read) \(p.written) \(p.rejected) \(p.rejectBytes)")
         lines.append("timestamp \(p.lastTimestamp)")
         let body = lines.joined(separator: "\n") + "\n"
@@ -90,7 +95,8 @@ struct ImportState: Equatable, Sendable {
             written: numbers[4],
             rejected: numbers[5],
             rejectBytes: numbers[6],
-            lastTimestamp: lastTimestamp
+            lastTimestamp: lastTimestamp,
+            sentEnd: at.first { $0.hasPrefix("sent=") }.flatMap { Int($0.trimmingPrefix("sent=")) }
         )
         var files: [FileIdentity] = []
         for line in lines[3..<(lines.count - 3)] {

@@ -109,6 +109,7 @@ package final class NodeServer: Sendable {
         languages.onSchemaChange = { clients.tell($0) }
         languages.notice = notice
         languages.fileLoader = { ImportLoader(node: $0, frameSizeMax: configuration.nativeTransportFrameSizeMax) }
+        languages.unitLoader = { DocumentLoader(node: $0) }
         let security = SecurityThreads(shardCount: shardCount)
         var options = NodeOptions(configuration, shardCount: shardCount, compactors: compactors(configuration, processorCount))
         options.servesDrivers = true

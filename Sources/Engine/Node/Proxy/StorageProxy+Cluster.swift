@@ -38,10 +38,14 @@ extension StorageProxy {
         node.placement(of: keyspace)?.map.cut(KeyBounds(TokenRange.all), at: .min) != nil
     }
 
-    /// Tests whether this node is the first live replica of a token; nil if it is for all tokens of the keyspace.
-    package func primaryTokens(of keyspace: String) -> (@Sendable (Token) -> Bool)? {
-        guard let coordinator = node.coordinator, let map = coordinator.view.placement(of: keyspace)?.map else { return nil }
-        return { map.replicas(of: $0).natural.first(where: coordinator.peers.isOnDuty) == coordinator.local }
+    /// The tokens whose first live replica this node is, in order.
+    package func primaryTokens(of keyspace: String) -> [TokenRange] {
+        guard let coordinator = node.coordinator, let map = coordinator.view.placement(of: keyspace)?.map else { return [.all] }
+        var tokens: [TokenRange] = []
+        for part in map.ranges(in: .all) where part.replicas.natural.first(where: coordinator.peers.isOnDuty) == coordinator.local {
+            tokens.appendMerging(part.range)
+        }
+        return tokens
     }
 
     /// A preference for the nodes at these locations, the best first; nil if no member of the cluster is at any.

@@ -68,6 +68,22 @@ extension StorageProxy {
         return try result.get()
     }
 
+    /// Reads the next page of this node's own copy of some tokens, which must be in order. It may lack acknowledged writes.
+    package func scanOwnIndex(
+        _ scan: OrderedScan,
+        of table: TableSchema,
+        tokens: [TokenRange]
+    ) async throws(ProxyError) -> OrderedScanResult {
+        let result: Result<OrderedScanResult, ProxyError> = await withUnsafeContinuation { continuation in
+            node.shards[0].executor.execute {
+                let now = node.environment.clock.secondsSinceEpoch()
+                LocalIndexScan(scan: scan, storageID: table.storageID, tokens: tokens, now: now)
+                    .start(on: node) { continuation.resume(returning: $0) }
+            }
+        }
+        return try result.get()
+    }
+
     /// Whether a scan of an index asks more shards than two reads by key do.
     package var scansManyShards: Bool { !isAlone || node.shards.count > 2 }
 

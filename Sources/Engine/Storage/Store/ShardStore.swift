@@ -217,8 +217,10 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
     ) {
         if let table = tables[schema.storageID] {
             let isIndexed = table.schema.indexes != schema.indexes
+            let isLoaded = LoadedFiles.areExpected(in: table.schema) && !LoadedFiles.areExpected(in: schema)
             table.schema = schema
             if isIndexed { indexesChanged(table) }
+            if isLoaded { startCompaction(table) }
             return
         }
         let table = TableStore(

@@ -42,3 +42,18 @@ extension DocumentError {
         }
     }
 }
+
+extension ProxyError {
+    /// Whether a compare-and-set that failed so for the `failures`th time is worth repeating, if that is safe.
+    ///
+    /// Contention leaves outcomes open at once, so those get many tries; a timeout has taken seconds.
+    func isWorthRepeating(failures: Int) -> Bool {
+        if case .paxos(.unknown) = self { return failures < 16 }
+        return (kind == .timeout || mayHaveWritten) && failures < 3
+    }
+
+    /// The same for a step of a protocol, which has no plan. Replicas may know before this node that the database is tracked.
+    func isWorthRepeatingStep(failures: Int) -> Bool {
+        kind == .staleSchema && failures < 16 || isWorthRepeating(failures: failures)
+    }
+}

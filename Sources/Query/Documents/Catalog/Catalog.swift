@@ -255,9 +255,10 @@ final class Catalog: Sendable {
     }
 
     /// Ends what keeps a write from going on, and returns the collection as it is then.
-    func makeWritable(_ collection: Collection) async throws(DocumentError) -> Collection {
+    func makeWritable(_ collection: Collection, for operation: Operation) async throws(DocumentError) -> Collection {
         var collection: Collection = collection
         while !collection.isWritable {
+            try await endLoad(of: collection.table, for: operation)
             if collection.movingTo != nil { collection = try await cancelMove(of: collection) }
             if collection.capped != nil { collection = try await tracked(collection) }
             try await CatalogEvents.finish(in: collection.namespace.database, self)
@@ -344,8 +345,9 @@ final class Catalog: Sendable {
     /// Unless the collection is new, they are pending until `IndexBuild` has checked its documents.
     func adding(_ definitions: [IndexDefinition], to table: TableSchema, isNew: Bool = false) -> [SchemaEdit] {
         let numbered = zip(definitions, table.nextIndexID...)
-        let claims = numbered.filter { $0.0.hasClaims }.map {
-            CollectionTables.claims(of: table, index: $1, id: newID(), isComplete: isNew && $0.isUnique)
+        let claims = numbered.filter { $0.0.hasClaims }.map { definition, id -> TableSchema in
+            let claims = CollectionTables.claims(of: table, index: id, id: newID(), isComplete: isNew && definition.isUnique)
+            return isNew ? claims : claims.changing(collection: CollectionTables.claimsDefinition(builder: node.hostID))
         }
         let changed = table.changing(
             indexes: table.indexes + numbered.map { CollectionTables.index($0.adapted(to: table), id: $1) },

@@ -27,6 +27,7 @@ extension History {
         }
         // Writes that were planned without history rows are refused by now. Those that were accepted before get to a majority.
         let tables: [TableSchema] = tracked.tables(in: database).filter { $0.needsHistory }
+        for table in tables { try await catalog.endLoad(of: table, for: nil) }
         try await DocumentError.translating { () throws(ProxyError) in try await proxy.settleWrites(to: tables) }
         let present: Int64 = try await DocumentError.translating { () throws(ProxyError) in
             try await proxy.currentTime(in: database)

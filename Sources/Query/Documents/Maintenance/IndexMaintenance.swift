@@ -2,10 +2,13 @@
 
 internal import BSON
 internal import Cluster
+internal import Model
 internal import Node
 internal import Synchronization
 
 /// The periodic work on indexes: deletes expired documents, and finishes unique indexes whose build was interrupted.
+///
+/// The TTL indexes take turns, a page each, and those that are done join in again after each interval. Builds run beside them.
 package final class IndexMaintenance: Sendable {
     private struct Host: Sendable {
         let service: DocumentService
@@ -18,11 +21,21 @@ package final class IndexMaintenance: Sendable {
         var intervalSeconds = 60
         /// Counts the timers; only the latest starts a pass.
         var timer = 0
+        /// Whether an interval has ended since the collections were last listed.
+        var isDue: Bool = false
         var pass: Task<Void, Never>?
+        /// The ids of the collections whose interrupted builds wait for a builder.
+        var unfinished: [UUID] = []
+        /// The tasks that finish those, by their numbers.
+        var builders: [Int: Task<Void, Never>] = [:]
     }
+
+    /// How many interrupted builds go on at once.
+    private static let buildersMax: Int = 4
 
     private let state = Mutex(State())
     let catalog: CatalogMaintenance = CatalogMaintenance()
+    let builds: RunningBuilds = RunningBuilds()
     private let history: HistoryTrim = HistoryTrim()
 
     /// Starts the passes; `notice` writes to the node's log.
@@ -37,11 +50,11 @@ package final class IndexMaintenance: Sendable {
     package func startTrimming(_ service: DocumentService) { history.start(service) }
 
     package func stop() {
-        let pass = state.withLock { state in
-            state.host = nil
-            return state.pass
+        let tasks: [Task<Void, Never>?] = state.withLock { state in
+            (state.host, state.unfinished) = (nil, [])
+            return [state.pass] + state.builders.values.map { $0 }
         }
-        pass?.cancel()
+        for task in tasks { task?.cancel() }
         catalog.stop()
         history.stop()
     }
@@ -72,34 +85,116 @@ package final class IndexMaintenance: Sendable {
 
     private func startPass(_ timer: Int) {
         state.withLock { state in
-            guard state.timer == timer, state.pass == nil, let host = state.host else { return }
-            state.pass = Task(executorPreference: host.service.node.shards[0].executor) { [self] in
-                await Self.runPass(host)
-                self.state.withLock { $0.pass = nil }
-                schedule()
+            guard state.timer == timer, let host = state.host else { return }
+            state.isDue = true
+            guard state.pass == nil else { return }
+            state.pass = Task(executorPreference: host.service.node.shards[0].executor) { [self] in await runPass(host) }
+        }
+    }
+
+    private func runPass(_ host: Host) async {
+        var expiries: [ExpiryPass] = []
+        while let isDue = nextRound(hasWork: !expiries.isEmpty) {
+            if isDue { expiries += await listWork(host, besides: expiries) }
+            var open: [ExpiryPass] = []
+            for expiry in expiries where !Task.isCancelled {
+                do throws(DocumentError) {
+                    if try await expiry.takeTurn() { open.append(expiry) }
+                } catch {
+                    Self.report(error, in: expiry.table, host)
+                }
+            }
+            expiries = open
+            if isDue { schedule() }
+        }
+    }
+
+    /// Whether the next round should look for new work; nil, and the pass is over, if it has nothing to do.
+    private func nextRound(hasWork: Bool) -> Bool? {
+        state.withLock { state in
+            if state.host != nil, hasWork || state.isDue { return exchange(&state.isDue, with: false) }
+            state.pass = nil
+            return nil
+        }
+    }
+
+    /// Resumes interrupted builds, and returns a pass for each TTL index that has none.
+    private func listWork(_ host: Host, besides running: [ExpiryPass]) async -> [ExpiryPass] {
+        let (service, operation) = (host.service, Operation(host.service))
+        catalog.wake(service)
+        if service.node.proxy.isFirstLiveNode { await service.removeDroppedDatabases(isLeaving: false) }
+        var (expiries, unfinished): ([ExpiryPass], [UUID]) = ([], [])
+        for table in service.catalog.maintainedCollections.tables(in: service.node.schema) where table.indexes.count > 1 {
+            do throws(DocumentError) {
+                guard let collection = try service.catalog.collection(Namespace(database: table.keyspace, collection: table.name))
+                else { continue }
+                if isInterrupted(collection, on: service.node) { unfinished.append(table.id) }
+                for index in collection.indexes
+                where !running.contains(where: { $0.table.id == table.id && $0.index.schema.id == index.schema.id }) {
+                    if let expiry = try ExpiryPass(index, of: collection, operation) { expiries.append(expiry) }
+                }
+            } catch {
+                Self.report(error, in: table, host)
+            }
+            // Thousands of collections take longer than a time slice.
+            await operation.pause(0)
+        }
+        startBuilders(for: unfinished, host)
+        return expiries
+    }
+
+    // MARK: Interrupted builds
+
+    /// Whether this node should finish a unique index. Only the node that began a build knows whether it still runs.
+    private func isInterrupted(_ collection: Collection, on node: Node) -> Bool {
+        guard !builds.contains(collection.namespace) else { return false }
+        return collection.indexes.contains { index in
+            guard index.definition.isUnique, !index.definition.isID, !index.awaitsRebuild,
+                index.claims == nil || !index.isUniquenessChecked
+            else { return false }
+            if index.builder == node.hostID { return true }
+            // A node of an earlier release would not look for its own builds.
+            let builder = node.proxy.isEnabled(.unitLoads) ? node.proxy.members.first { $0.id.uuid == index.builder } : nil
+            return node.proxy.isFirstLiveNode && builder.map { $0.state.ownsTokens && node.proxy.isAlive($0.id) } != true
+        }
+    }
+
+    private func startBuilders(for collections: [UUID], _ host: Host) {
+        state.withLock { state in
+            guard state.host != nil else { return }
+            state.unfinished = collections
+            for number in (0..<Self.buildersMax).filter({ state.builders[$0] == nil }).prefix(collections.count) {
+                state.builders[number] = Task(executorPreference: host.service.node.shards[0].executor) { [self] in
+                    while let id = nextBuild(for: number) { await finishBuilds(of: id, host) }
+                }
             }
         }
     }
 
-    private static func runPass(_ host: Host) async {
-        let (service, operation) = (host.service, Operation(host.service))
-        service.indexMaintenance.catalog.wake(service)
-        if service.node.proxy.isFirstLiveNode { await service.removeDroppedDatabases(isLeaving: false) }
-        for table in service.catalog.maintainedCollections.tables(in: service.node.schema) {
-            guard table.indexes.count > 1, !Task.isCancelled else { continue }
-            do throws(DocumentError) {
-                let namespace = try Namespace(database: table.keyspace, collection: table.name)
-                guard let collection = try service.catalog.collection(namespace) else { continue }
-                for index in collection.indexes { try await ExpiryPass(collection: collection, operation: operation).run(index) }
-                let isUnfinished = collection.indexes.contains {
-                    $0.definition.isUnique && !$0.awaitsRebuild && ($0.claims == nil || !$0.isUniquenessChecked)
-                }
-                if isUnfinished, service.node.proxy.isFirstLiveNode { try await service.rebuildClaims(of: table.id, all: false) }
-            } catch {
-                // The next pass tries again; these are no faults of the collection.
-                guard !error.isTransient, error.code != .interrupted, error.code != .queryPlanKilled else { continue }
-                host.notice("Index maintenance of \(ExtendedJSON.quoted("\(table.keyspace).\(table.name)")): \(error.shortMessage)")
-            }
+    /// Nil, and the builder is over, if no collection waits.
+    private func nextBuild(for builder: Int) -> UUID? {
+        state.withLock { state in
+            if let id = state.unfinished.popLast() { return id }
+            state.builders[builder] = nil
+            return nil
         }
+    }
+
+    private func finishBuilds(of id: UUID, _ host: Host) async {
+        let schema = host.service.node.schema
+        guard let table = schema.liveTable(id: id) else { return }
+        do throws(DocumentError) {
+            // A client may have taken it over while it waited.
+            guard isInterrupted(try Collection(table, in: schema), on: host.service.node) else { return }
+            try await host.service.rebuildClaims(of: id, all: false)
+        } catch {
+            Self.report(error, in: table, host)
+        }
+    }
+
+    private static func report(_ error: DocumentError, in table: TableSchema, _ host: Host) {
+        // The next pass tries again; these are no faults of the collection.
+        guard !error.isTransient, error.code != .interrupted, error.code != .queryPlanKilled else { return }
+        host.notice("Index maintenance of \(ExtendedJSON.quoted("\(table.keyspace).\(table.name)")): \(error.shortMessage)")
     }
 }

@@ -23,6 +23,8 @@ struct Query: Sendable {
     var showsIndexKey: Bool = false
     /// Whether the caller keeps no document beyond its batch, so that they may share buffers.
     var isOnlySent: Bool = false
+    /// Whether a later batch may have documents as they were when the query sorted them.
+    var allowsStaleSort: Bool = false
     /// Set if only the first document for each value of a path matters.
     var grouped: GroupedPath?
     /// False if the query must give the other documents of those groups too.

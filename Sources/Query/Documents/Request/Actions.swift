@@ -19,6 +19,7 @@ extension CollectionAction {
         case (_, "dropIndexes"): ["dropIndex"]
         case (_, "profile"): ["dbStats"]
         case (.inspect, _), (.index, _): [command]
+        case (.write, "startBulkLoad"), (.write, "bulkLoad"), (.write, "endBulkLoad"): ["insert"]
         case (.write, _): ["insert", "update", "remove"]
         case (.create, _): [command == "create" ? "createCollection" : "insert"]
         case (.drop, _): ["dropCollection"]

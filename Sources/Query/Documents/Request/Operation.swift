@@ -248,8 +248,9 @@ final class Operation: MeteredRequest {
     ///
     /// It needs a majority of each range, or every node at a feature level without `paxosSurveys`.
     ///
-    /// A write that Paxos accepted just before the fence may not be committed yet.
+    /// A write that Paxos accepted just before the fence may not be committed yet, nor may the unit of a bulk load be live.
     func settleWrites(to table: TableSchema) async throws(DocumentError) {
+        try await service.catalog.endLoad(of: table, for: self)
         try await DocumentError.translating { () throws(ProxyError) in try await proxy.settleWrites(to: table) }
     }
 

@@ -26,10 +26,10 @@ struct Claim: Hashable, Sendable {
 
     func hash(into hasher: inout Hasher) { term.withUnsafeBytes { hasher.combine(bytes: $0) } }
 
-    /// A long term is replaced by its hash, behind a byte that no term starts with.
-    var row: RowKey? {
-        index.claims.map { RowKey($0, DocumentRow.key(term.count <= 256 ? term : [0] + SecureHash.sha256.hash(term))) }
-    }
+    /// The key of its row. A long term is replaced by its hash, behind a byte that no term starts with.
+    var key: [UInt8] { DocumentRow.key(term.count <= 256 ? term : [0] + SecureHash.sha256.hash(term)) }
+
+    var row: RowKey? { index.claims.map { RowKey($0, key) } }
 }
 
 extension Claim {

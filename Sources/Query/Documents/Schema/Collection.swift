@@ -19,6 +19,8 @@ final class Collection: Sendable {
         let isOutdated: Bool
         /// The node that is filling its claims after a change of ICU.
         let rebuilder: UUID?
+        /// The node whose command has begun to fill its claims, if that is known.
+        let builder: UUID?
         /// Whether no build of it has been acknowledged yet, so that the one that added it may still remove it.
         let isPending: Bool
         /// False while existing documents are still being checked against a new unique index.
@@ -38,6 +40,7 @@ final class Collection: Sendable {
             plainKey = PlainKey(definition)
             isOutdated = definition.isOutdated
             rebuilder = claims.flatMap(CollectionTables.rebuilder)
+            builder = claims.flatMap { CollectionTables.definition(of: $0)["builder"]?.asString }.flatMap { UUID($0) }
             isUniquenessChecked = claims.map { CollectionTables.definition(of: $0)["complete"] == true } ?? true
         }
 
@@ -105,7 +108,8 @@ final class Collection: Sendable {
         keepsInsertionOrder = table.keepsInsertionOrder
         hasRecordIDs = table.hasRecordIDs
         recordIDOffset = table.recordIDOffset
-        isWritable = movingTo == nil && (history == nil ? capped == nil : !CatalogEvents.precede(table, in: schema))
+        isWritable =
+            movingTo == nil && table.load == nil && (history == nil ? capped == nil : !CatalogEvents.precede(table, in: schema))
         searchIndexes = try SearchIndex.all(of: table).map { ($0, $0.parts(in: table)) }
         indexes = try table.listedIndexes.map { (index) throws(DocumentError) in
             guard let definition = index.definition.flatMap(IndexDefinition.init(stored:)) else { throw unreadable }

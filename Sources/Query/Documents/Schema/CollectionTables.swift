@@ -159,6 +159,11 @@ package enum CollectionTables {
 
     static func claimsDefinition(isComplete: Bool) -> [UInt8] { (["v": version, "complete": .bool(isComplete)] as Document).array }
 
+    /// For incomplete claims that a node has begun to fill.
+    static func claimsDefinition(builder: UUID) -> [UInt8] {
+        (["v": version, "complete": false, "builder": .string(builder.description)] as Document).array
+    }
+
     /// The node that is filling a table of claims after a change of ICU.
     static func rebuilder(of claims: TableSchema) -> UUID? { definition(of: claims)["rebuilder"]?.asString.flatMap { UUID($0) } }
 

@@ -91,7 +91,7 @@ final class TransactionWriter {
             let kind = collection.capped == nil ? "time series" : "capped"
             throw DocumentError(.notSupportedInTransaction, "a transaction cannot write to the \(kind) collection \(namespace)")
         }
-        if !collection.isWritable { collection = try await catalog.makeWritable(collection) }
+        if !collection.isWritable { collection = try await catalog.makeWritable(collection, for: operation) }
         return try await transaction.buffer(for: collection, operation)
     }
 

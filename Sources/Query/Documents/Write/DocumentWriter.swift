@@ -34,6 +34,7 @@ final class DocumentWriter {
 
     private(set) var collection: Collection
     private let operation: Operation
+    private let load: UUID?
     /// The `_id`s that unordered inserts have found taken. Further inserts of those fail in any order, so they can share a batch.
     private var takenIDs: Set<[UInt8]> = []
     /// A batch with more bytes of documents and claims takes its claims first, since a second sync costs it little.
@@ -44,7 +45,9 @@ final class DocumentWriter {
     /// What the receipts of `skip` say, with MongoDB's code CallbackCanceled.
     static let skipped: DocumentError = DocumentError(90, "an earlier statement of the ordered batch failed")
 
-    init(_ collection: Collection, _ operation: Operation) {
+    /// - Parameter load: the bulk load whose lock the caller has.
+    init(_ collection: Collection, _ operation: Operation, holding load: UUID? = nil) {
+        self.load = load
         self.collection = collection
         self.operation = operation
     }
@@ -160,7 +163,7 @@ final class DocumentWriter {
 
     /// Applies at least the first change, and returns the outcomes of those that it took.
     private func applyBatch(_ changes: ArraySlice<DocumentChange>, isOrdered: Bool) async throws(DocumentError) -> [Outcome] {
-        if !collection.isWritable { collection = try await operation.service.catalog.makeWritable(collection) }
+        if !collection.isWritable { try await makeWritable() }
         if collection.capped != nil { return try await applyCapped(changes, isOrdered: isOrdered) }
         var options: UpdateOptions = operation.updateOptions
         options.isOrdered = isOrdered && collection.history != nil
@@ -515,7 +518,14 @@ final class DocumentWriter {
         guard let current = try operation.service.catalog.collection(collection.namespace) else {
             throw DocumentError(.queryPlanKilled, "\(collection.namespace) was dropped or renamed during the write")
         }
-        collection = try await operation.service.catalog.makeWritable(current)
+        collection = current
+        try await makeWritable()
+    }
+
+    private func makeWritable() async throws(DocumentError) {
+        // Whoever has changed the collection during a bulk load waits for this writer.
+        guard load == nil || collection.table.load != load else { return }
+        collection = try await operation.service.catalog.makeWritable(collection, for: operation)
     }
 }
 

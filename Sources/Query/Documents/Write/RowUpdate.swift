@@ -56,14 +56,6 @@ struct RowUpdate<Value: Sendable>: Sendable {
 }
 
 extension ProxyError {
-    /// Whether a compare-and-set that failed so for the `failures`th time is worth repeating, if that is safe.
-    ///
-    /// Contention leaves outcomes open at once, so those get many tries; a timeout has taken seconds.
-    func isWorthRepeating(failures: Int) -> Bool {
-        if case .paxos(.unknown) = self { return failures < 16 }
-        return (kind == .timeout || mayHaveWritten) && failures < 3
-    }
-
     /// Whether the collection has gained an index or lost a table since the write was planned.
     var isOfOldSchema: Bool { kind == .staleSchema || kind == .tableDropped }
 
@@ -118,9 +110,7 @@ extension Operation {
                     let decided: [Value] = try unsafeDowncast(update.value as AnyObject, to: RowUpdate<Value>.Box.self).result.get()
                     for (index, value) in zip(indices, decided) { values[index] = .some(value) }
                 case .failure(let error):
-                    // Replicas may know before this node that the database is tracked.
-                    let isBehind: Bool = error.kind == .staleSchema && failures < 16
-                    guard isBehind || error.isWorthRepeating(failures: failures) else { throw DocumentError(error) }
+                    guard error.isWorthRepeatingStep(failures: failures) else { throw DocumentError(error) }
                 }
             }
             open.removeAll { values[$0[0]] != nil }

@@ -37,6 +37,9 @@ enum IndexCommands {
         let namespace: Namespace = try invocation.namespace()
         let request = try IndexRequest(invocation)
         let level: Consistency = commitLevel(invocation)
+        let builds = invocation.service.indexMaintenance.builds
+        builds.begin(in: namespace)
+        defer { builds.end(in: namespace) }
         while true {
             let addition: Addition = try await add(request, to: namespace, invocation)
             let collection: Collection = addition.collection

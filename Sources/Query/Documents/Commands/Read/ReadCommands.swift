@@ -18,7 +18,7 @@ enum ReadCommands {
 
     private static let findFields: Set<String> = [
         "filter", "sort", "projection", "hint", "skip", "limit", "batchSize", "singleBatch", "min", "max", "returnKey",
-        "showRecordId", "tokenRange",
+        "showRecordId", "tokenRange", "allowStaleSort",
         "tailable", "awaitData", "oplogReplay", "noCursorTimeout", "allowPartialResults", "allowDiskUse", "collation", "let",
     ]
 
@@ -46,9 +46,10 @@ enum ReadCommands {
                     query.showsIndexKey = true
                 }
             case "singleBatch", "returnKey", "showRecordId", "tailable", "awaitData", "oplogReplay", "noCursorTimeout",
-                "allowPartialResults", "allowDiskUse":
+                "allowPartialResults", "allowDiskUse", "allowStaleSort":
                 guard let isSet = field.value.asBool else { throw arguments.wrongType(field.name, field.value, expected: "bool") }
                 if name == "allowDiskUse" { query.context.allowsDiskUse = isSet }
+                if name == "allowStaleSort" { query.allowsStaleSort = isSet }
                 if isSet, name == "returnKey" { query.showsIndexKey = true }
                 if isSet, name == "allowPartialResults" { invocation.warn(ofIgnored: [field.name]) }
                 if isSet { try refuseUnsupported(name, arguments) }

@@ -14,6 +14,11 @@ extension DocumentService {
     ///   - id: the collection's table id.
     ///   - all: also checks the indexes that were checked before, and puts new documents last, as is needed after a restore.
     package func rebuildClaims(of id: UUID, all: Bool) async throws(DocumentError) {
+        guard let known = node.schema.liveTable(id: id) else { return }
+        let namespace = try Namespace(database: known.keyspace, collection: known.name)
+        indexMaintenance.builds.begin(in: namespace)
+        defer { indexMaintenance.builds.end(in: namespace) }
+        let unfinished = CollectionTables.claimsDefinition(builder: node.hostID)
         let schema = try await catalog.change { [catalog] schema in
             var tables = CollectionTables.missingTables(in: schema, newID: catalog.newID)
             var drops: [SchemaEdit] = []
@@ -28,7 +33,7 @@ extension DocumentService {
                 tables +=
                     claims
                     .filter { CollectionTables.rebuilder(of: $0) == nil }
-                    .map { $0.changing(collection: CollectionTables.claimsDefinition(isComplete: false)) }
+                    .map { $0.changing(collection: unfinished) }
             }
             return drops + tables.map(SchemaEdit.putTable)
         }

@@ -27,6 +27,8 @@ struct IndexBuild {
         // A node of release 0.2.0 acknowledges a build without clearing the mark, but it completes the claims.
         let trustsMarks: Bool = operation.proxy.isEnabled(.pendingIndexes)
         do throws(DocumentError) {
+            // Its unit may have been checked without the indexes.
+            if !pending.isEmpty { try await operation.service.catalog.endLoad(of: collection.table, for: operation) }
             try await checkDocuments(pending.map(\.definition), onlyLarge: false)
             for index in usable { try await UniqueIndexBuild(index: index, collection: collection, operation: operation).run() }
             // Naming an index that exists must not fail because one node is down.

@@ -11,6 +11,9 @@ internal import Node
 ///
 /// It can be run again, also after a crash and on several nodes at once.
 struct UniqueIndexBuild {
+    /// So many documents claim by compare-and-set first. That is all of a small collection, and shows a common term before a long sort.
+    private static let sortedCountMin: Int = 512
+
     let index: Collection.Index
     let collection: Collection
     let operation: Operation
@@ -29,35 +32,54 @@ struct UniqueIndexBuild {
     func claimAll(onDuplicate: (DocumentError) throws(DocumentError) -> Void) async throws(DocumentError) {
         guard !index.isOutdated else { throw .awaitingRebuild(index, collection) }
         try await operation.settleWrites(to: collection.table)
-        var request = ScanRequest(collection.table, at: .quorum)
-        request.rowsMax = 512
-        while true {
-            try operation.checkDeadline()
-            let page = try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.scan(request) }
-            try await claim(page.rows.map { (row) throws(DocumentError) in try DocumentRow(row.fragment) }, onDuplicate)
-            guard let remaining = page.remaining else { break }
-            request.bounds = remaining
+        let catalog = operation.service.catalog
+        let isBroken = catalog.node.schema.liveTable(id: collection.table.id)?.hasBrokenLoad == true
+        // A document that only one replica has would spread later, without its claims.
+        var scan = TermScan(index, of: collection.table, at: isBroken ? .all : .quorum, operation)
+        do throws(DocumentError) {
+            try await claim(along: &scan, onDuplicate)
+        } catch {
+            guard isBroken, error.code == .hostUnreachable else { throw error }
+            let cause = "an import into \(collection.namespace) has crashed, so its next unique index needs all replicas"
+            throw DocumentError(error.code, "\(error.message); \(cause)")
+        }
+        guard isBroken else { return }
+        // The scan has repaired the replicas.
+        try await catalog.change { [id = collection.table.id, indexID = index.schema.id] schema in
+            // Without the index, another load may have begun.
+            guard let table = schema.liveTable(id: id), table.indexes.contains(where: { $0.id == indexID }) else { return [] }
+            return [.putTable(table.marking(load: table.load, hasBrokenLoad: false))]
         }
     }
 
     private func claim(
-        _ rows: [DocumentRow],
+        along scan: inout TermScan,
         _ onDuplicate: (DocumentError) throws(DocumentError) -> Void
     ) async throws(DocumentError) {
-        var open: [Claims.Request] = []
-        for row in rows {
-            guard let document = row.document else { continue }
-            let owner = DocumentRow.id(of: document)
-            for claim in try await operation.run({ () throws(DocumentError) in try Claim.all(of: document, in: index) }) {
-                open.append(Claims.Request(claim: claim, owner: owner, version: row.version))
-                if open.count == Claims.batchMax { try await self.claim(exchange(&open, with: []), onDuplicate) }
+        var load = ClaimLoad(index, operation)
+        while !scan.isAtEnd {
+            guard let files = load, scan.documentCount >= Self.sortedCountMin else {
+                try await claim(scan.next(), onDuplicate)
+                continue
             }
+            let hasRoom = try await files.advance(&scan) { (requests) async throws(DocumentError) in
+                try await claim(requests, onDuplicate)
+            }
+            if !hasRoom { load = nil }
         }
-        try await claim(open, onDuplicate)
     }
 
     private func claim(
         _ requests: [Claims.Request],
+        _ onDuplicate: (DocumentError) throws(DocumentError) -> Void
+    ) async throws(DocumentError) {
+        for start in stride(from: 0, to: requests.count, by: Claims.batchMax) {
+            try await claim(batch: Array(requests[start...].prefix(Claims.batchMax)), onDuplicate)
+        }
+    }
+
+    private func claim(
+        batch requests: [Claims.Request],
         _ onDuplicate: (DocumentError) throws(DocumentError) -> Void
     ) async throws(DocumentError) {
         let claims: Claims = Claims(collection: collection, operation: operation)

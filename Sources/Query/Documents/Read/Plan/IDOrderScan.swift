@@ -13,7 +13,8 @@ internal import Synchronization
 /// It starts with the index `_id_`, which costs a read by key for each document. If few of those match, or if the client
 /// reads on, it also scans the files in their order and sorts the matches. That scan advances in step with the index,
 /// so that no batch waits for all of it and a cursor that is abandoned has wasted little. It takes over when it is complete.
-/// If a later batch finds that the collection has been written, the sorted documents are discarded and the index goes on.
+/// If a later batch finds that the collection has been written, the sorted documents are discarded and the index goes on,
+/// unless the query `allowsStaleSort`.
 ///
 /// Where a few scans cost less than temporary files, each sorts only the next `IDWindow` that fits in memory.
 ///
@@ -54,6 +55,7 @@ final class IDOrderScan: DocumentStream {
     private let isByRecordID: Bool
     private let hasLimit: Bool
     private let isOnlySent: Bool
+    private let allowsStaleSort: Bool
     private var context: QueryContext
     private var matchCount: Int = 0
     private var matchBytes: Int = 0
@@ -86,6 +88,7 @@ final class IDOrderScan: DocumentStream {
         indexID = isNatural ? collection.naturalIndexID : collection.indexes[0].schema.id
         hasLimit = query.limit != nil
         isOnlySent = query.isOnlySent
+        allowsStaleSort = query.allowsStaleSort
         context = query.context
         context.collator = nil
     }
@@ -131,7 +134,7 @@ final class IDOrderScan: DocumentStream {
         let operation = scan.operation
         guard let sort else { return }
         if isSortOptional, spareMemory < 0 { return returnToIndex() }
-        guard sort.batch != operation.batchID, operation.snapshot == nil else { return }
+        guard sort.batch != operation.batchID, operation.snapshot == nil, !allowsStaleSort else { return }
         self.sort?.batch = operation.batchID
         if let mark = sort.mark, await operation.proxy.writeMark(of: scan.table) == mark { return }
         returnToIndex()

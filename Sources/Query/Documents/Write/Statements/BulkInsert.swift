@@ -44,7 +44,7 @@ final class BulkInsert: InsertBatch.Source {
         into collection: Collection,
         _ operation: Operation
     ) {
-        guard collection.uniqueIndexes.isEmpty, collection.movingTo == nil, collection.capped == nil,
+        guard collection.uniqueIndexes.isEmpty, collection.movingTo == nil, collection.table.load == nil, collection.capped == nil,
             collection.keepsInsertionOrder == (firstRecordID != nil),
             collection.validator == nil || operation.bypassesValidation
         else { return nil }

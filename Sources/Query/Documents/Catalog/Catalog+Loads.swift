@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Model
+internal import Node
+
+extension Catalog {
+    /// Makes a bulk load the only writer of a collection, until someone calls `endLoad`. It goes on with one that nobody has ended.
+    ///
+    /// - Returns: nil if the collection has changed meanwhile.
+    func startLoad(
+        into collection: Collection,
+        by loader: any UnitLoading,
+        _ operation: Operation
+    ) async throws(DocumentError) -> LoadTicket? {
+        if let load = collection.table.load,
+            let ticket = try await LoadLock(of: load, in: collection, on: node).resume(for: operation)
+        {
+            return ticket
+        }
+        try await endLoad(of: collection.table, for: operation)
+        let (load, id) = (newID(), collection.table.id)
+        let schema = try await change { (schema) throws(DocumentError) in
+            guard let table = schema.liveTable(id: id), table.load == nil, try Collection(table, in: schema).loadObstacle == nil
+            else { return [] }
+            // Like a new index, a higher `nextIndexID` refuses the writes that were planned before.
+            let fenced = table.changing(nextIndexID: table.nextIndexID + 1)
+            return [.putTable(fenced.marking(load: load, hasBrokenLoad: table.hasBrokenLoad))]
+        }
+        guard let table = schema.liveTable(id: id), table.load == load else { return nil }
+        try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.settleWrites(to: table) }
+        let isEmpty = await loader.hasNoEntries(table) && !table.hasBrokenLoad
+        return try await LoadLock(of: load, in: collection, on: node).open(isEmpty: isEmpty)
+    }
+
+    /// Ends the bulk load that a table is marked with, if any. It waits for the unit that is under way.
+    ///
+    /// - Parameter operation: has the deadline.
+    func endLoad(of table: TableSchema, for operation: Operation?) async throws(DocumentError) {
+        guard let load = table.load, case let schema = node.schema, let current = schema.liveTable(id: table.id) else { return }
+        let isBroken = try await LoadLock(of: load, in: Collection(current, in: schema), on: node).close(for: operation)
+        try await change { [id = table.id] schema in
+            guard let table = schema.liveTable(id: id), table.load == load else { return [] }
+            return [.putTable(table.marking(load: nil, hasBrokenLoad: table.hasBrokenLoad || isBroken))]
+        }
+    }
+}
+
+extension Collection {
+    /// What only the ordinary write path does for this collection.
+    var loadObstacle: String? {
+        if capped != nil { return "the collection is capped" }
+        if history != nil { return "the database keeps a history for transactions, change streams or backups" }
+        if indexes.contains(where: \.definition.hasClaims) { return "the collection has a unique index; create it afterwards" }
+        return movingTo == nil ? nil : "the collection is being renamed"
+    }
+}
