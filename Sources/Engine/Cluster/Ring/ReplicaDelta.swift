@@ -34,6 +34,12 @@ package struct ReplicaDelta: Sendable {
         }
     }
 
+    /// The data centers of the target, if none of them has a node. The change would then leave the rows without a replica.
+    package var emptyTargets: [String] {
+        guard ranges.contains(where: \.replicas.joint.isEmpty) else { return [] }
+        return ReplicationFactors(target).byDataCenter.filter { $0.factor > 0 }.map(\.name)
+    }
+
     /// The nodes that fetch a range's rows.
     package func receivers(of replicas: ReplicaSet) -> [NodeID] { onlyGrows(replicas) ? replicas.pending : replicas.joint }
 

@@ -24,13 +24,24 @@ extension ClusterMember {
         let delta = ReplicaDelta(change, nodes: nodes)
         let next = MetadataChange.advanceReplication(keyspace: change.keyspace, movement: change.movement)
         if change.phase == .handedOver { return isFenced(change, delta) ? step(next) : () }
-        // A lost node can never fetch its rows, and its removal cannot run beside the change.
-        if nodes.contains(where: { $0.isLost && delta.receivers.contains($0.id) }) {
+        // A lost node can never fetch its rows. Neither its removal nor a join into an empty target can run beside the change.
+        if nodes.contains(where: { $0.isLost && delta.receivers.contains($0.id) }) || !delta.emptyTargets.isEmpty {
             return change.phase == .waiting ? () : step(.suspendReplication(keyspace: change.keyspace, movement: change.movement))
         }
+        if change.phase == .waiting, awaitsReplacement(delta) { return }
         if change.phase == .waiting || node.environment.planted.contains(.skipReplicationStreaming) { return step(next) }
         if askReceivers(of: .replication(change)).missing.isEmpty { return step(next) }
         if let obstacle = obstacle(to: change) { tell(ofWaiting: obstacle) }
+    }
+
+    /// Whether a receiver is down, and a new node in its data center wants to join. Starting the change would only shut that node out.
+    private func awaitsReplacement(_ delta: ReplicaDelta) -> Bool {
+        let newcomers = group.metadata.nodes.filter { $0.state == .registered && coordinator.peers.isAlive($0.id) }
+        return newcomers.contains { newcomer in
+            delta.receivers.contains {
+                !coordinator.peers.isAlive($0) && coordinator.view.dataCenter(of: $0) == newcomer.location.dataCenter
+            }
+        }
     }
 
     /// Whether no quorum of a range's old replicas is still unaware of the handover.
@@ -58,8 +69,16 @@ extension ClusterMember {
         Dictionary(grouping: ids.sorted(), by: coordinator.view.dataCenter(of:)).values.sorted { $0[0] < $1[0] }
     }
 
-    /// Names a node that is down and holds a change up; nil if there is none.
+    /// Names a node that is down or missing, and holds a change up; nil if there is none.
     func obstacle(to change: ReplicationChange) -> String? {
+        guard change.phase == .waiting, let center = ReplicaDelta(change, nodes: group.metadata.nodes).emptyTargets.first else {
+            return downNode(awaitedBy: change)
+        }
+        return "the replication change of keyspace '\(change.keyspace)' waits for a node in data center \(center); start one there,"
+            + " or alter the keyspace back"
+    }
+
+    private func downNode(awaitedBy change: ReplicationChange) -> String? {
         let nodes = group.metadata.nodes
         let down = Set(nodes.filter { $0.state.ownsTokens && !$0.isLost && !coordinator.peers.isAlive($0.id) }.map(\.id))
         guard !down.isEmpty, gossip.hasSettled(self) else { return nil }
@@ -92,7 +111,7 @@ extension ClusterMember {
 
     func endReplicationWaits() {
         // An operator who removes lost nodes one by one must get to name the next, which the first one waits for.
-        if !membership.onRemoved.isEmpty, let obstacle = group.metadata.replicationChanges.lazy.compactMap(obstacle(to:)).first {
+        if !membership.onRemoved.isEmpty, let obstacle = group.metadata.replicationChanges.lazy.compactMap(downNode(awaitedBy:)).first {
             for (node, done) in membership.onRemoved {
                 done("node \(node) is marked as lost, and will be removed later: \(obstacle)")
             }

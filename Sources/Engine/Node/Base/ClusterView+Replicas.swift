@@ -25,8 +25,23 @@ extension ClusterView {
     package func keyspaces(endangeredBy lost: [NodeID]) -> [String] {
         guard !lost.isEmpty else { return [] }
         return replicated.filter { _, placement in
-            placement.map.ranges.contains { $0.replicas.natural.count(where: lost.contains) > $0.replicas.natural.count / 2 }
+            let vacancies = vacancies(placement.factors)
+            return placement.map.ranges.contains { range in
+                let lostCount = range.replicas.natural.count(where: lost.contains)
+                return lostCount > 0 && lostCount + vacancies > (range.replicas.natural.count + vacancies) / 2
+            }
         }.map(\.keyspace)
+    }
+
+    /// How many replicas have left without a successor. Their writes were never copied, so they count as lost too.
+    private func vacancies(_ factors: ReplicationFactors) -> Int {
+        func count(among nodes: [NodeRecord], factor: Int) -> Int {
+            min(nodes.count { $0.state == .left }, max(factor - nodes.count(where: \.state.ownsTokens), 0))
+        }
+        guard !factors.byDataCenter.isEmpty else { return count(among: nodes, factor: factors.total) }
+        return factors.byDataCenter.reduce(0) { sum, center in
+            sum + count(among: nodes.filter { $0.location.dataCenter == center.name }, factor: center.factor)
+        }
     }
 
     /// Names the databases that may keep a part of a transaction once some nodes are given up; nil if there are none.
@@ -39,7 +54,7 @@ extension ClusterView {
         guard !names.isEmpty else { return nil }
         return
             "Most replicas of some rows are lost, so transactions may be torn in \(names.joined(separator: ", ")): some of their writes"
-            + " may be there and others missing. Check that data, or restore a backup. See 'When a data center is lost' in"
-            + " docs/troubleshooting.md"
+            + " may be there and others missing. Check that data, or restore a backup."
+            + " See 'When a data center is lost' in docs/troubleshooting.md"
     }
 }

@@ -99,6 +99,32 @@ import Testing
         try expectOwnRows(on: 4, cluster)
     }
 
+    @Test(arguments: [false, true]) func rowsOnTheirWayToALostDataCenterWaitForItsNextNode(keepsAddress: Bool) throws {
+        let cluster = try makeCluster(["east", "east", "east", "west"], ["east": 3])
+        try kill([3], in: cluster)
+        try replicate(["west": 1], in: cluster)
+        let address = cluster.members[3].address
+        if keepsAddress {
+            cluster.network.lost = []
+            try cluster.restartEmpty(3) { $0.replaces = address }
+            try cluster.run("it serves") { cluster.members[3].member.membership.isReady }
+        } else {
+            try cluster.join { ($0.location, $0.replaces) = (NodeLocation(dataCenter: "west", rack: "r1"), address) }
+        }
+        try cluster.run("the change ends") { view(cluster).replicationChanges.isEmpty }
+        try expectOwnRows(on: keepsAddress ? 3 : 4, cluster)
+    }
+
+    @Test func aReplicaThatLeftWithoutASuccessorCountsAsLost() throws {
+        let cluster = try makeCluster(["east", "east", "west", "north", "north"], ["east": 2, "west": 1])
+        let ids = cluster.members.map(\.member.id)
+        #expect(view(cluster).keyspaces(endangeredBy: [ids[0]]).isEmpty)
+        try kill([1], in: cluster)
+        #expect(try remove([ids[1]], in: cluster) == nil)
+        #expect(view(cluster).keyspaces(endangeredBy: [ids[0]]) == ["k"])
+        #expect(view(cluster).keyspaces(endangeredBy: [ids[3]]).isEmpty)
+    }
+
     @Test(arguments: [[3], [3, 4]]) func deadNodesOfAnotherDataCenterBlockNoJoin(dead: [Int]) throws {
         let cluster = try makeCluster(["east", "east", "east", "west", "west"], ["east": 3, "west": 2])
         try kill(dead, in: cluster)
