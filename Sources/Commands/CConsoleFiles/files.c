@@ -78,6 +78,12 @@ static const unsigned char admin_md[] = {
 static const unsigned char cluster_md[] = {
 #embed "../../../docs/cluster.md"
 };
+static const unsigned char data_centers_md[] = {
+#embed "../../../docs/data-centers.md"
+};
+static const unsigned char machines_md[] = {
+#embed "../../../docs/machines.md"
+};
 static const unsigned char troubleshooting_md[] = {
 #embed "../../../docs/troubleshooting.md"
 };
@@ -95,6 +101,7 @@ static const struct {
     ENTRY(ring, js), ENTRY(sstables, js), ENTRY(tables, js), ENTRY(tasks, js),
     ENTRY(collection, js), ENTRY(nodes, js), ENTRY(keyspaces, js), ENTRY(manual, js),
     ENTRY(statements, js), ENTRY(admin, md), ENTRY(cluster, md), ENTRY(troubleshooting, md),
+    ENTRY(machines, md), {"data-centers.md", data_centers_md, sizeof data_centers_md},
 };
 
 const unsigned char *tholos_console_file(const char *name, size_t *size) {

@@ -177,7 +177,7 @@ def test_the_editor_tells_the_language_of_each_statement(page):
 
 
 def test_the_manual_has_each_section_that_a_problem_refers_to(page):
-    sources = "".join(file.read_text() for file in (ROOT / "Sources/Commands/Server").rglob("Doctor*.swift"))
+    sources = "".join(file.read_text() for file in (ROOT / "Sources/Commands/Server").rglob("Monitoring/*.swift"))
     references = set(re.findall(r"'([^'\n]+)' in docs/(\S+)\.md", sources))
     assert references
     for name in {name for _, name in references}:

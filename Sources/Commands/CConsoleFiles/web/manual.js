@@ -4,15 +4,15 @@
 import { failure, h, note, replace, table } from "./dom.js";
 
 /** The pages that files.c embeds. */
-const pages = ["admin", "cluster", "troubleshooting"];
+const pages = ["admin", "cluster", "data-centers", "machines", "troubleshooting"];
 
 const anchor = (heading) => heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-");
 const link = (page, section, text) => h("a", { href: `#/manual/${page}/${section}` }, text);
 
 /** Turns each reference such as `'A bad disk' in docs/troubleshooting.md` into a link. */
 export function withManualLinks(text) {
-  return text.split(/('[^']+' in docs\/\w+\.md)/).map((part) => {
-    const [, heading, page] = part.match(/^'([^']+)' in docs\/(\w+)\.md$/) ?? [];
+  return text.split(/('[^']+' in docs\/[\w-]+\.md)/).map((part) => {
+    const [, heading, page] = part.match(/^'([^']+)' in docs\/([\w-]+)\.md$/) ?? [];
     return pages.includes(page) ? link(page, anchor(heading), heading) : part;
   });
 }
