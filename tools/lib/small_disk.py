@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Nodes on disks that can be filled, and the manual's cure for a full one."""
 
+import errno
 import os
 import random
 import shutil
@@ -37,8 +38,14 @@ def free_bytes(node: Node) -> int:
 
 def take_all_space(node: Node) -> None:
     """Fills the disk to its last byte, as another program could."""
-    with (data_folder(node) / "ballast").open("wb") as file:
-        os.posix_fallocate(file.fileno(), 0, free_bytes(node))
+    with (data_folder(node) / "ballast").open("ab") as file:
+        while free := free_bytes(node):
+            try:
+                os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, free)
+            except OSError as error:
+                # The node may have written since the free bytes were counted.
+                if error.errno != errno.ENOSPC:
+                    raise
 
 
 @dataclass

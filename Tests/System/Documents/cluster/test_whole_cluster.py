@@ -7,7 +7,6 @@ import http.client
 import json
 import math
 import re
-import signal
 import subprocess
 import time
 import urllib.parse

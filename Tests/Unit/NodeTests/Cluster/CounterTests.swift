@@ -164,10 +164,13 @@ import Testing
         let outcomes = increment(test, 5, .one)
         try answerRead(test, drains: false)
         // Only the shards run, so the commit log's job never ends.
-        func wait(seconds: UInt64) {
+        // One leap of the clock would look like a paused process.
+        func wait(seconds: Int) {
             test.node.settleShards()
-            test.node.clock.advance(nanoseconds: seconds * 1_000_000_000)
-            test.node.settleShards()
+            for _ in 0..<seconds {
+                test.node.clock.advance(nanoseconds: 1_000_000_000)
+                test.node.settleShards()
+            }
         }
         wait(seconds: 3)
         #expect(outcomes.value == [.timeout(received: 0, required: 1, hasData: false)])
@@ -179,7 +182,7 @@ import Testing
         #expect(test.network.takeSent().map(\.message.kind) == [.counter])
         #expect(node.diskWatch.isFailing)
         test.node.drain()
-        wait(seconds: 1)
+        wait(seconds: 9)
         #expect(!node.diskWatch.isFailing)
         #expect(outcomes.value.count == 1)
     }
