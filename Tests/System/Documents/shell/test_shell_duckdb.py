@@ -515,6 +515,30 @@ def test_an_order_or_equality_that_duckdb_lacks_gets_a_warning(tmp_path):
     assert answers == [[[1]], [[2, 1, 2]], [[1]], [[1]], [[3, 2]]] and "Warning" not in said, said
 
 
+def test_an_order_never_changes_which_values_match(tmp_path):
+    tools = Tools(tmp_path, "test")
+    early, late = "ffffffff-0000-11ea-8000-000000000001", "88888888-0000-11eb-8000-000000000001"
+    tools.query(
+        "db.c.insertOne({});"
+        "CREATE TABLE e (t timeuuid PRIMARY KEY, ip inet, l list<timeuuid>); CREATE TABLE u (t uuid PRIMARY KEY);"
+        + "".join(
+            f"INSERT INTO e (t, ip, l) VALUES ({each}, '10.0.0.{n}', [{each}]); INSERT INTO u (t) VALUES ({each});"
+            for each, n in [(early, 9), (late, 100)]
+        )
+    )
+    counts = {
+        "SELECT ip FROM e JOIN u USING (t) ORDER BY t": 2,
+        "SELECT ip FROM e WHERE t NOT IN (SELECT t FROM u) ORDER BY t": 0,
+        "SELECT t FROM e UNION SELECT t FROM u ORDER BY t": 2,
+    }
+    assert [len(rows) for rows in values(tools, *counts)[0]] == list(counts.values())
+    renamed = "SELECT max(a), 'x' || min(a) FROM (SELECT * RENAME (ip AS a) FROM e)"
+    assert values(tools, renamed)[0] == [[["10.0.0.100", "x10.0.0.9"]]]
+    for statement in ["SELECT max(unnest) FROM e, unnest(l)", "SELECT \"max(ip)\" || '/32' FROM (SELECT max(ip) FROM e)"]:
+        answers, said = values(tools, statement)
+        assert "as CQL does" in said and "cql_order" not in str(answers)
+
+
 def test_comments_and_literals_mean_what_they_do_in_cql(shop):
     asked = {
         "SELECT upper(shop) FROM sales WHERE units > 4 // 2024\n": [["NORTH"]],

@@ -44,7 +44,8 @@ struct OrderKey {
             original.tokens[range.clamped(to: original.tokens.indices)].map(\.text.foldingCase)
         }
         for (offset, text) in flow.constants {
-            let index = original.index(at: offset)
+            var index = original.index(at: offset)
+            if spelled(index..<index + 1) == ["uuid"] { index += 1 }
             guard index < original.tokens.count, original.tokens[index].kind == .string, let record = record(text) else {
                 return nil
             }

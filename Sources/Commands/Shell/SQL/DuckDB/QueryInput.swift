@@ -108,7 +108,7 @@ struct QueryInput {
         guard let collection else { return feed.rowLimit = count }
         let known = source.columns.filter { $0.kind != nil }.map { $0.path.map(\.foldingCase) } + collection.cqlColumns.map { [$0] }
         let paths = uses.flatMap(\.paths).map { $0.map(\.foldingCase) }.filter { $0[0] != uses[0].alias.foldingCase }
-        guard paths.allSatisfy({ path in known.contains { $0.starts(with: path) } }) else { return }
+        guard paths.allSatisfy(known.contains) else { return }
         feed.rowLimit = max(count, SQLSource.sampleSize)
     }
 

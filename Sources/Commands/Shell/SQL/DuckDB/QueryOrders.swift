@@ -25,7 +25,9 @@ struct QueryOrders {
     mutating func rewrite(_ original: QueryText) {
         needed = needed.filter { !misordered(with: $0.type).isEmpty }
         for key in needed {
-            guard let rewritten = key.rewrite(query ?? original, parsedAs: original) else { continue }
+            // The records of two types look alike to DuckDB, so it would find equal values unequal where one name joins them.
+            let isMixed = needed.contains { $0.type != key.type && !Set($0.flow.names.keys).isDisjoint(with: key.flow.names.keys) }
+            guard !isMixed, let rewritten = key.rewrite(query ?? original, parsedAs: original) else { continue }
             query = rewritten
             types.append(key.type)
         }

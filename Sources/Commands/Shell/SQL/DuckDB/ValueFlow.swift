@@ -32,7 +32,8 @@ struct ValueFlow {
     private(set) var constants: [Int: String] = [:]
     /// The offsets of the names and calls whose records must become values again.
     private(set) var operands: Set<Int> = []
-    private var names: [String: Form]
+    /// The columns, fields and aliases that may have those values, in folded case.
+    private(set) var names: [String: Form]
     /// The columns of other types that have one of the names, each after its table's alias.
     private let namesakes: Set<[String]>
     /// That of `*`.
@@ -132,9 +133,16 @@ struct ValueFlow {
         case "CONSTANT": return .none
         case "COLUMN_REF":
             let path = node["column_names"].texts.map(\.foldingCase)
-            return namesakes.contains(Array(path.suffix(2))) ? .none : names[path.last ?? ""] ?? .none
+            guard let name = path.last, !namesakes.contains(Array(path.suffix(2))) else { return .none }
+            guard names[name] == nil, isAutomatic(name) else { return names[name] ?? .none }
+            isExact = false
+            return .plain
         case "STAR", "POSITIONAL_REFERENCE":
-            visitMembers(of: node)
+            visitMembers(of: node, except: ["replace_list"])
+            for entry in node["replace_list"].elements { note(entry["key"].text ?? "", as: visit(entry["value"])) }
+            for entry in node["rename_list"].elements {
+                note(entry["value"].text ?? "", as: names[entry["key"]["column"].text?.foldingCase ?? ""] ?? .none)
+            }
             return widest
         case "COMPARISON": compare([node["left"], node["right"]], by: type)
         case "BETWEEN": compare([node["input"], node["lower"], node["upper"]], by: "THAN")
@@ -153,6 +161,16 @@ struct ValueFlow {
         default: return node.children.flatMap { $0["class"].isNull ? $0.children : [$0] }.map { release($0) }.max() ?? .none
         }
         return .none
+    }
+
+    /// Whether DuckDB may have made this name up for one of the values, as it does with `max(ip)`, `ip_1`, `col0` and `unnest`.
+    private func isAutomatic(_ name: String) -> Bool {
+        func isNumbered(_ stem: String) -> Bool {
+            name.count > stem.count && name.hasPrefix(stem) && name.dropFirst(stem.count).allSatisfy(\.isNumber)
+        }
+        let words = name.split { !$0.isLetter && !$0.isNumber && $0 != "_" }
+        return name == "unnest" || isNumbered("col") || words.contains { names[String($0)] != nil }
+            || names.keys.contains { isNumbered($0 + "_") }
     }
 
     private mutating func visitMembers(of node: JSONTree, except skipped: [String] = []) {
@@ -205,7 +223,10 @@ struct ValueFlow {
         var strings: [Int: String] = [:]
         for (node, form) in zip(nodes, forms) where form != .keyed {
             let constant = node["class"].text == "CAST" ? node["child"] : node
-            if case .string(let text) = QuerySyntax.literal(constant), let offset = Self.offset(of: constant) {
+            // In `UUID '…'`, only the type has an offset.
+            if case .string(let text) = QuerySyntax.literal(constant),
+                let offset = Self.offset(of: constant) ?? Self.offset(of: node)
+            {
                 strings[offset] = text
             } else if node["class"].text != "CONSTANT" {
                 return zip(nodes, forms).map { release($0, of: $1) }.max() ?? .none
