@@ -98,6 +98,9 @@ extension ClusterMember {
                 !staying.contains(where: { strategy.factor(in: $0) > 0 }),
                 let center = emptied.filter({ strategy.factor(in: $0) > 0 }).min()
             else { continue }
+            // Rows that were only on their way there stay where they are, and their change waits for a new node.
+            let present = ReplicationStrategy(options: metadata.effectiveReplication(of: keyspace))
+            if staying.contains(where: { present?.factor(in: $0) ?? 0 > 0 }) { continue }
             return
                 "no node would be left for keyspace '\(name)', which has replicas only in data center '\(center)'. If its rows are"
                 + " lost for good, start the new node with replace_address_first_boot, or first alter or drop the keyspace"

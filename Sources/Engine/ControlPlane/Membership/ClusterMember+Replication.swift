@@ -111,7 +111,9 @@ extension ClusterMember {
 
     func endReplicationWaits() {
         // An operator who removes lost nodes one by one must get to name the next, which the first one waits for.
-        if !membership.onRemoved.isEmpty, let obstacle = group.metadata.replicationChanges.lazy.compactMap(downNode(awaitedBy:)).first {
+        if !membership.onRemoved.isEmpty,
+            let obstacle = group.metadata.replicationChanges.lazy.compactMap(downNode(awaitedBy:)).first
+        {
             for (node, done) in membership.onRemoved {
                 done("node \(node) is marked as lost, and will be removed later: \(obstacle)")
             }

@@ -115,6 +115,18 @@ import Testing
         try expectOwnRows(on: keepsAddress ? 3 : 4, cluster)
     }
 
+    @Test func theRemovalOfAChangesOnlyTargetLosesNoRow() throws {
+        let cluster = try makeCluster(["east", "east", "east", "west"], ["east": 3])
+        try kill([3], in: cluster)
+        try replicate(["west": 1], in: cluster)
+        #expect(try remove([cluster.members[3].member.id], in: cluster) == nil)
+        cluster.run(seconds: 10)
+        #expect(view(cluster).replicationChanges.map(\.phase) == [.waiting])
+        try cluster.join { $0.location = NodeLocation(dataCenter: "west", rack: "r1") }
+        try cluster.run("the change ends") { view(cluster).replicationChanges.isEmpty }
+        try expectOwnRows(on: 4, cluster)
+    }
+
     @Test func aReplicaThatLeftWithoutASuccessorCountsAsLost() throws {
         let cluster = try makeCluster(["east", "east", "west", "north", "north"], ["east": 2, "west": 1])
         let ids = cluster.members.map(\.member.id)
