@@ -76,7 +76,7 @@ def load(node):
 
 def answers(node):
     with connect(node) as cluster, node.connect() as client:
-        session = cluster.connect()
+        session = cluster.connect(wait_for_all_pools=True)
         session.default_timeout = 60
         host = next(each for each in cluster.metadata.all_hosts() if each.endpoint.port == node.cql_port)
         level = ConsistencyLevel.ALL if len(cluster.metadata.all_hosts()) > 1 else ConsistencyLevel.ONE
