@@ -36,12 +36,16 @@ extension ImportJob {
             throw .failure("\(error)")
         }
         guard let bytes else { return ImportPosition() }
-        let advice =
-            "remove it, or start over with --fresh"
-            + (options.isDocuments && !options.drop ? "; first delete the documents that it wrote, if they had no _id" : "")
-        guard let state = ImportState(String(decoding: bytes, as: UTF8.self)) else {
-            throw .usage("\(options.state) is damaged or not an import state; \(advice)")
+        let saved = ImportState(String(decoding: bytes, as: UTF8.self))
+        var advice = "remove it, or start over with --fresh"
+        if options.isDocuments, !options.drop {
+            // A deletion could miss the documents of an unfinished unit, which few replicas have.
+            advice +=
+                saved?.position.sentEnd == nil
+                ? "; first delete the documents that it wrote, if they had no _id"
+                : "; first drop the collection that it began to fill, if its documents had no _id"
         }
+        guard let state = saved else { throw .usage("\(options.state) is damaged or not an import state; \(advice)") }
         guard state.arguments == stateArguments else {
             let place = String(state.arguments.prefix { $0 != ";" })
             let difference =

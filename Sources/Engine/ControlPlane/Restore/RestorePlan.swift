@@ -161,12 +161,14 @@ package struct RestorePlan {
                 let columnID = max(existing.nextColumnID, saved.nextColumnID)
                 let indexID = max(existing.nextIndexID, saved.nextIndexID)
                 table = isLater ? existing.changing(nextColumnID: columnID, nextIndexID: indexID) : try addingIndexes(translation)
-                if table.nextColumnID != existing.nextColumnID || table.nextIndexID != existing.nextIndexID {
+                let isLoaded = table.options.extensions[LoadedFiles.mark] != nil
+                if isLoaded { table = Self.endingLoad(of: table, mayBeWithinUnit: true) }
+                if isLoaded || table.nextColumnID != existing.nextColumnID || table.nextIndexID != existing.nextIndexID {
                     apply(.putTable(table))
                 }
             } else {
                 for index in saved.indexes { try requireFreeName(of: index, in: saved) }
-                table = copy(of: saved)
+                table = Self.endingLoad(of: copy(of: saved), mayBeWithinUnit: false)
                 apply(.putTable(table))
             }
             let translation: RowTranslation = try RowTranslation(from: saved, to: table, byID: isLater)
@@ -176,6 +178,14 @@ package struct RestorePlan {
             conflicts.append(error.description)
             return nil
         }
+    }
+
+    /// A bulk load counts on being its collection's only writer, and would overwrite restored documents.
+    private static func endingLoad(of table: TableSchema, mayBeWithinUnit: Bool) -> TableSchema {
+        var options = table.options
+        guard options.extensions.removeValue(forKey: LoadedFiles.mark) != nil else { return table }
+        if mayBeWithinUnit { options.extensions[LoadedFiles.brokenMark] = "true" }
+        return table.changing(options: options)
     }
 
     /// The target with the saved indexes that it lacks.

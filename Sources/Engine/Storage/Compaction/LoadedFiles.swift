@@ -8,6 +8,9 @@ package enum LoadedFiles {
     /// The key in a table's `extensions` while it is loaded.
     package static let mark: String = "bulk_load"
 
+    /// The key that says that a load may have stopped within a unit.
+    package static let brokenMark: String = "bulk_load.broken"
+
     static func areExpected(in table: TableSchema) -> Bool { table.options.extensions[mark] != nil }
 
     /// The same facts, in which the files that should wait are busy.

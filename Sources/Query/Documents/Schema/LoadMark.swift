@@ -5,18 +5,16 @@ internal import Storage
 
 /// The marks that a bulk load leaves on its collection (docs/internals/formats/documents.md).
 extension TableSchema {
-    private static let brokenLoadKey: String = "bulk_load.broken"
-
     /// The id of the bulk load that is the collection's only writer.
     var load: UUID? { options.extensions[LoadedFiles.mark].flatMap { UUID($0) } }
 
     /// Whether a bulk load has stopped within a unit, whose documents may then be on a minority of their replicas.
-    var hasBrokenLoad: Bool { options.extensions[Self.brokenLoadKey] != nil }
+    var hasBrokenLoad: Bool { options.extensions[LoadedFiles.brokenMark] != nil }
 
     func marking(load: UUID?, hasBrokenLoad: Bool) -> TableSchema {
         var marked = options
         marked.extensions[LoadedFiles.mark] = load?.description
-        marked.extensions[Self.brokenLoadKey] = hasBrokenLoad ? "true" : nil
+        marked.extensions[LoadedFiles.brokenMark] = hasBrokenLoad ? "true" : nil
         return changing(options: marked)
     }
 }

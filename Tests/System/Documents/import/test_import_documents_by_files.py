@@ -224,11 +224,13 @@ def test_a_crash_within_a_unit_blocks_no_writer_for_long_and_the_import_resumes(
             wait_for(lambda: state(tmp_path, db), "the start of the load")
             cluster[2].freeze()
             try:
-                wait_for(lambda: files(cluster[0], db), "the unit's first replica")
+                wait_for(lambda: files(cluster[1], db), "the unit's first replica")
                 cluster[0].kill()
             finally:
                 cluster[2].started.send_signal(signal.SIGCONT)
         try:
+            # It has only the staged file. A live copy could bring back documents that no deletion has seen.
+            assert len(files(cluster[0], db)) == 1
             db.c.insert_one({"_id": "other"})
             # Some documents could be on the missing replica alone.
             with pytest.raises(OperationFailure, match="its next unique index needs all replicas"):
@@ -298,6 +300,21 @@ def test_only_an_id_above_all_earlier_ones_is_taken_for_new(db):
     db.c.insert_one({"_id": 700})
     reply = db.command("bulkLoad", "c", load=db.command("startBulkLoad", "c")["load"], documents=numbered(100, first=700))
     assert [error["index"] for error in reply["writeErrors"]] == [0]
+
+
+def test_a_restore_ends_a_load_which_then_overwrites_none_of_its_documents(node, tmp_path):
+    with database(node, tmp_path) as (db, _):
+        db.c.insert_one({"_id": 150, "restored": True})
+        node.admin("backup", tmp_path / "saved", db.name)
+        db.c.drop()
+        db.create_collection("c")
+        ticket = db.command("startBulkLoad", "c")["load"]
+        assert db.command("bulkLoad", "c", load=ticket, documents=numbered(100))["done"] == 100
+        node.admin("restore", "--merge", tmp_path / "saved")
+        assert "obstacle" in db.command("bulkLoad", "c", load=ticket, documents=numbered(100, first=100))
+        reply = db.command("bulkLoad", "c", load=db.command("startBulkLoad", "c")["load"], documents=numbered(100, first=100))
+        assert [error["index"] for error in reply["writeErrors"]] == [50]
+        assert db.c.find_one(150)["restored"]
 
 
 def test_loaded_files_are_merged_after_the_load_or_once_they_are_many(new_node, tmp_path):

@@ -13,6 +13,7 @@ package import Storage
 ///    and any consistency level is met. Otherwise the caller writes the rows, with the guarantees of ordinary writes.
 /// 2. A replica confirms only if rows have not moved by the time its files are live. So a later movement finds them there.
 /// 3. Loading a unit again changes nothing, since its entries keep their timestamps.
+/// 4. This node's own copy goes live last. So after a crash it brings back no rows that the others have never seen.
 package struct UnitLoader: Sendable {
     let node: Node
     /// Nil on a lone node.
@@ -65,16 +66,19 @@ package struct UnitLoader: Sendable {
         guard covered == unit.ranges else { return RequestFailure(.unknown, "the keyspace has no replicas for some rows") }
         let id = sstables.stage(unit)
         defer { sstables.unstage(id) }
-        return await completion { done in
-            let gate = Countdown<RequestFailure>(replicas.count, done: done)
-            for (replica, ranges) in replicas {
+        let others = replicas.filter { $0.key != view.local }
+        let failure: RequestFailure? = await completion { done in
+            guard !others.isEmpty else { return done(nil) }
+            let gate = Countdown<RequestFailure>(others.count, done: done)
+            for (replica, ranges) in others {
                 Task(executorPreference: executor) {
-                    guard replica != view.local else { return gate.finish(await loadHere(unit, ranges, under: view)) }
                     let load = UnitLoad(id: id, source: view.local, table: unit.table.storageID, ranges: ranges)
                     gate.finish(await ask(replica, toFetch: load, under: view, coordinator))
                 }
             }
         }
+        guard failure == nil, let own = replicas.first(where: { $0.key == view.local }) else { return failure }
+        return await loadHere(unit, own.value, under: view)
     }
 
     /// Asks until the replica is done. It answers each time within half the timeout.
