@@ -27,6 +27,20 @@ final class DocumentImport {
 
     private static let batchSizeMax = 4 << 20
 
+    /// A restore may keep or change a collection's id whatever it does to the documents, so the saved state can mislead.
+    private static func warnOfChangedCollection(_ writer: CollectionWriter, _ job: ImportJob, isResumed: Bool) async {
+        guard job.savedState?.position.written ?? 0 > 0, let hasDocuments = try? await writer.contains(Document()) else { return }
+        if isResumed, !hasDocuments {
+            job.output.warn(
+                "\(writer.name) is empty, so it lacks what the stopped run wrote; to import all, drop it and pass --fresh"
+            )
+        } else if !isResumed, hasDocuments, !job.options.drop {
+            job.output.warn(
+                "\(writer.name) has documents; any that a restore has brought back from the stopped run are imported again"
+            )
+        }
+    }
+
     static func run(_ job: ImportJob, files: [InputFile]) async throws(ImportError) -> ImportJob.Summary {
         let writer = job.options.dryRun ? nil : job.documents.map { CollectionWriter(endpoint: $0, name: job.options.table) }
         var identity = try await writer?.identity()
@@ -36,6 +50,7 @@ final class DocumentImport {
         )
         let isResumed = start != ImportPosition()
         if job.options.isAutomatic, !job.options.appends, identity != nil, !isResumed { throw job.nameIsTaken }
+        if identity != nil, let writer { await warnOfChangedCollection(writer, job, isResumed: isResumed) }
         let (pipes, types) = try check(files, job, isResumed: isResumed)
         if job.options.appends, !isResumed, identity != nil, let writer, files.contains(where: { $0.header != nil }) {
             let stored = StoredFields(try await writer.examples())

@@ -302,6 +302,14 @@ def test_only_an_id_above_all_earlier_ones_is_taken_for_new(db):
     assert [error["index"] for error in reply["writeErrors"]] == [0]
 
 
+def test_a_resumed_import_warns_if_its_documents_are_gone(node, tmp_path):
+    write(tmp_path, [{"_id": 0}, "{broken", {"_id": 1}])
+    with database(node, tmp_path) as (db, tools):
+        tools.load("in.json", "--batch-rows", "1", "--max-rejects", "0", code=3)
+        assert db.c.delete_many({}).deleted_count == 1
+        assert "lacks what the stopped run wrote" in tools.load("in.json", code=1).stderr
+
+
 def test_a_restore_ends_a_load_which_then_overwrites_none_of_its_documents(node, tmp_path):
     with database(node, tmp_path) as (db, _):
         db.c.insert_one({"_id": 150, "restored": True})
