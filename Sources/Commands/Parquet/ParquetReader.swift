@@ -188,8 +188,10 @@ package struct ParquetReader {
     }
 
     /// Starts a process that writes each row as a line for `ExtendedJSON.parse`.
-    package func json(of file: OpenFile) throws(ParquetError) -> DuckDB {
-        let object = ValueSQL(isForDocuments: true).object(columns.map { ($0.source, $0.field) })
+    ///
+    /// - Parameter localTimes: the columns whose dates and times without a zone become text, so that the reader can give them one.
+    package func json(of file: OpenFile, localTimes: Set<String> = []) throws(ParquetError) -> DuckDB {
+        let object = ValueSQL(isForDocuments: true).object(columns.map { ($0.source, $0.field) }, localTimes: localTimes)
         return try copy(object, of: file, options: ", QUOTE '', ESCAPE ''")
     }
 

@@ -168,8 +168,13 @@ struct ValueSQL {
         "'[' || concat_ws(',', " + texts.map { "coalesce(\($0), 'null')" }.joined(separator: ", ") + ") || ']'"
     }
 
-    func object(_ members: [(value: String, field: ParquetType.Field)]) -> String {
-        object(members.map { json($0, $1.type) }, members.map(\.field))
+    func object(_ members: [(value: String, field: ParquetType.Field)], localTimes: Set<String> = []) -> String {
+        let texts = members.map { value, field in
+            let isLocal = [.date, .localTimestamp, .localTimestampNanoseconds].map(ParquetType.scalar).contains(field.type)
+            guard isLocal, localTimes.contains(field.name) else { return json(value, field.type) }
+            return "CASE WHEN year(\(value)) BETWEEN 1 AND 9999 THEN \(quoted(value)) ELSE \(json(value, field.type)) END"
+        }
+        return object(texts, members.map(\.field))
     }
 
     private func object(_ texts: [String], _ fields: [ParquetType.Field]) -> String {

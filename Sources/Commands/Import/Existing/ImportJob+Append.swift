@@ -11,6 +11,12 @@ extension ImportJob {
         if let pipe = files.first(where: \.isPipe) { throw refusal(ofPipe: pipe) }
         // Increments replace nothing.
         guard !stored.table.hasCounters else { return try await load(files, sample: nil) }
+        if let key = await stored.maskedColumns().first(where: \.role.isKey) {
+            throw .usage(
+                "--append cannot tell which keys are taken, because \(key.cql) is masked; nothing was written. "
+                    + "Grant UNMASK on \(options.table) to this login"
+            )
+        }
         // The stored rows include those of the stopped run, so they must not be compared again.
         if let state = savedState, state.table == stored.table.identity {
             let number = state.arguments.firstMatch(of: #/;row-number=([^;]+)/#).flatMap { try? RowNumber(String($0.1)) }

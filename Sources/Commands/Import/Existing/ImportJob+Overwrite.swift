@@ -15,8 +15,11 @@ extension ImportJob {
         let subject =
             "the key (\(FieldName.list(key.columns))) of \(name) was \(stored.origin == .guessed ? "guessed" : "generated")"
         let advice = "--append keeps all rows, and --key \(TableProposal.argument(key.cql)) confirms the key"
-        guard await stored.isReadable() else {
-            return output.warn("\(subject), and without SELECT the rows that are replaced cannot be counted or saved; \(advice)")
+        let lacking: String? = await !stored.isReadable() ? "SELECT" : stored.maskedColumns().isEmpty ? nil : "UNMASK"
+        if let lacking {
+            return output.warn(
+                "\(subject), and without \(lacking) the rows that are replaced cannot be counted or saved; \(advice)"
+            )
         }
         if files.contains(where: \.isPipe) {
             output.warn("\(subject), and the rows that would be replaced cannot be counted for a pipe. With a file, \(advice)")

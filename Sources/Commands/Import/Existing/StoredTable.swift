@@ -60,6 +60,16 @@ struct StoredTable {
         return true
     }
 
+    /// The columns of which this login sees only the masks.
+    func maskedColumns() async -> [ImportColumn] {
+        let query =
+            "SELECT column_name FROM system_schema.column_masks WHERE keyspace_name = "
+            + "\(CQLIdentifier.stringLiteral(table.name.keyspace)) AND table_name = \(CQLIdentifier.stringLiteral(table.name.table))"
+        let names = (try? await connection.page(query, QueryParameters()).arrays)?.map { $0[0] } ?? []
+        guard !names.isEmpty, await connection.mayUnmask(table.name) == false else { return [] }
+        return table.columns.filter { names.contains(Array($0.name.utf8)) }
+    }
+
     /// False if none of the first texts of a column can be read as a type.
     func mayHold(_ type: CQLType, in column: ImportColumn) async -> Bool {
         let query = "SELECT \(column.cql) FROM \(table.name.cql) LIMIT 1000"

@@ -73,10 +73,11 @@ final class ParquetSource: ByteSource {
             let option = "--map " + TableProposal.argument(column.field.name + "=-")
             throw .usage("\(bytes.path): the column \"\(column.field.name)\" \(flaw); \(option) leaves it out")
         }
+        let zoned = zonedFields(job.options)
         var rows = bytes.converted { (source) throws(ImportError) in
             do {
                 let file = try copies.file(of: source, bytes, job)
-                let process = job.options.isDocuments ? try reader.json(of: file) : try reader.csv(of: file)
+                let process = job.options.isDocuments ? try reader.json(of: file, localTimes: zoned) : try reader.csv(of: file)
                 return ParquetSource(process, of: bytes, rowCount: reader.rowCount)
             } catch {
                 throw ImportError(error, reading: bytes.path)
@@ -85,6 +86,13 @@ final class ParquetSource: ByteSource {
         // The rows that release 0.3.0 has stored of such a file lack an index or a unit, so its import must not be resumed.
         if reader.usesMetadata { rows.identity = rows.identity?.inverted }
         return (reader, rows)
+    }
+
+    /// The fields of documents to which `--time-zone` applies, by their names in the file.
+    private static func zonedFields(_ options: ImportOptions) -> Set<String> {
+        guard options.values.timeZone != nil else { return [] }
+        let dates = Set(options.fieldTypes.filter { $0.type == .date }.map(\.name))
+        return dates.union(options.values.fieldColumns.filter { dates.contains($0.value) }.keys)
     }
 
     /// Tells whether a field would go where the row number or one of some other fields goes.

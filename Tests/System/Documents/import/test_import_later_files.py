@@ -343,6 +343,15 @@ def test_a_date_that_becomes_a_timestamp_keeps_its_time_zone(load, db, first, la
     assert times == ["2018-07-01 03:00:00", "2018-11-04 03:00:00"] * 2
 
 
+def test_the_time_zone_of_a_collection_applies_to_parquet(load, db, table_tools, monkeypatch):
+    monkeypatch.setenv("THOLOS_DUCKDB", str(DUCKDB))
+    forms = ["TIMESTAMP '2018-07-01 10:00:00'", "TIMESTAMP_NS '2018-07-01 10:00:00'", "TIMESTAMPTZ '2018-07-01 13:00:00+00'"]
+    for number, value in enumerate([*forms, "DATE '2018-07-01'"]):
+        table_tools.run([DUCKDB, "-c", f"COPY (SELECT {number} AS id, {value} AS d) TO 'more.parquet'"])
+        load("--append @.t more.parquet" if number else f"--documents --time-zone {BRAZIL} --type d=date @.t more.parquet")
+    assert [str(each["d"]) for each in db.t.find().sort("id")] == ["2018-07-01 13:00:00"] * 3 + ["2018-07-01 03:00:00"]
+
+
 @pytest.mark.parametrize("kind", ["", "--documents"], ids=["table", "collection"])
 def test_other_imports_name_the_recipe_and_replace_starts_a_new_one(load, db, kind):
     load(f"{kind} --decimal , t.csv", "id;v\n1;7,5\n")

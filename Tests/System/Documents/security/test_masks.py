@@ -200,6 +200,21 @@ def test_tools_and_documents_show_no_clear_values(node, root, clerk, monkeypatch
             assert client.m.members.find_one()["phone"] == PHONE
 
 
+def test_an_import_takes_no_mask_for_a_stored_value(node, root, clerk):
+    password = ["--password-file", node.folder / "password"]
+    (node.folder / "sums.csv").write_text("mail,amount\nann@x.org,1\nbob@x.org,2\n")
+    (node.folder / "more.csv").write_text("mail,amount\nann@x.org,3\n")
+    run_tool(node, "import", "--user", "cassandra", *password, "-k", "m", "sums.csv")
+    root.execute("ALTER TABLE m.sums ALTER mail MASKED WITH mask_inner(1, 0)")
+    try:
+        assert "Grant UNMASK" in run_tool(node, "import", "--user", "clerk", *password, "--append", "m.sums", "more.csv", code=2)
+        assert sorted(root.execute("SELECT amount FROM m.sums")) == [(1,), (2,)]
+        assert "without UNMASK the rows" in run_tool(node, "import", "--user", "clerk", *password, "m.sums", "more.csv")
+        assert not list(node.folder.glob("*.jsonl"))
+    finally:
+        root.execute("DROP TABLE m.sums")
+
+
 def test_change_streams_need_select_and_unmask(node, root):
     root.execute("CREATE TABLE m.calls (id int PRIMARY KEY, phone text MASKED WITH DEFAULT) WITH cdc = true")
     root.execute(f"CREATE ROLE stranger WITH PASSWORD = '{PASSWORD}' AND LOGIN = true")

@@ -99,7 +99,7 @@ struct ClusterCatalog {
     func requireUnmask() async throws(ImportError) -> [String] {
         var unknown: [String] = []
         for table in maskedTables {
-            let isAllowed = await cluster.mayUnmask(table)
+            let isAllowed = await cluster.connection.mayUnmask(table)
             if isAllowed == false {
                 throw .usage(
                     "masks would hide differences in \(table); grant UNMASK to the login of \(cluster.name), or --exclude it"

@@ -99,19 +99,6 @@ struct ComparedCluster: Sendable {
         return try await client.rowsOfEachNode("SELECT * FROM \(table)").map(Self.records)
     }
 
-    /// Whether the login sees a table's values without their masks; nil if the cluster does not tell, as without an authorizer.
-    func mayUnmask(_ table: TableName) async -> Bool? {
-        guard let role = user.map(CQLIdentifier.quoted),
-            let roles = try? await connection.page("LIST ROLES OF \(role)", QueryParameters())
-        else { return nil }
-        if Self.records(in: roles).contains(where: { $0["super"] == "true" }) { return true }
-        guard let grants = try? await connection.query("LIST UNMASK PERMISSION ON TABLE \(table.cql) OF \(role)") else {
-            return nil
-        }
-        if case .rows(let rows) = grants { return rows.rowCount > 0 }
-        return false
-    }
-
     /// All rows of a system table, with whatever columns this version has.
     func records(of table: String, at level: Consistency = .one) async throws(ImportError) -> [Record] {
         var parameters = QueryParameters(consistency: level, pageSize: 1000)
