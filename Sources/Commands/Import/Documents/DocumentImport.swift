@@ -4,6 +4,7 @@ internal import BSON
 internal import Bytes
 internal import Client
 internal import Environment
+internal import Model
 internal import TextFormat
 
 /// The loop of `tholos import --documents`, which reads batches for a `DocumentQueue`.
@@ -29,16 +30,14 @@ final class DocumentImport {
 
     /// A restore may keep or change a collection's id whatever it does to the documents, so the saved state can mislead.
     private static func warnOfChangedCollection(_ writer: CollectionWriter, _ job: ImportJob, isResumed: Bool) async {
-        guard job.savedState?.position.written ?? 0 > 0, let hasDocuments = try? await writer.contains(Document()) else { return }
-        if isResumed, !hasDocuments {
-            job.output.warn(
-                "\(writer.name) is empty, so it lacks what the stopped run wrote; to import all, drop it and pass --fresh"
-            )
-        } else if !isResumed, hasDocuments, !job.options.drop {
-            job.output.warn(
-                "\(writer.name) has documents; any that a restore has brought back from the stopped run are imported again"
-            )
-        }
+        guard isResumed, let position = job.savedState?.position, position.written > 0 else { return }
+        let bytes = position.lastID.flatMap { try? CQLType.blob.parse(text: $0) }
+        let id = bytes?.withView { try? Document(validating: $0) }?["_id"]
+        guard (try? await writer.contains(id.map { ["_id": ["$eq": $0]] } ?? Document())) == false else { return }
+        job.output.warn(
+            "\(writer.name) lacks what the stopped run wrote last. If it was restored or emptied since, it may lack more; "
+                + "to import all, delete the documents of that run and pass --fresh"
+        )
     }
 
     static func run(_ job: ImportJob, files: [InputFile]) async throws(ImportError) -> ImportJob.Summary {
@@ -69,7 +68,11 @@ final class DocumentImport {
             try await writer?.create(for: job)
         }
         if isNew { identity = try await writer?.identity() }
-        if !isResumed { start.lastTimestamp = job.environment.clock.microsecondsSinceEpoch() }
+        if !isResumed {
+            // A restore may have brought documents of a stopped run back. With the same ids, they are not stored twice.
+            let stopped = isNew || !job.keepsState(files) ? nil : job.savedState?.position.lastTimestamp
+            start.lastTimestamp = stopped ?? job.environment.clock.microsecondsSinceEpoch()
+        }
         let run = try DocumentImport(job, files: files, writer: writer, identity: identity, from: start)
         let queue = DocumentQueue(
             job,

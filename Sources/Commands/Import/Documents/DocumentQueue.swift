@@ -3,6 +3,7 @@
 internal import BSON
 internal import Bytes
 internal import Environment
+internal import Model
 internal import ToolSupport
 
 /// Takes the batches of an import in their order, has them written while the next are read, and accounts for their records.
@@ -174,12 +175,20 @@ final class DocumentQueue {
         for batch in rest + later.batches { waiting.append(batch) }
     }
 
+    private func lastID(of batch: DocumentBatch) -> String? {
+        guard job.options.mode == .insert, let last = batch.records.reversed().lazy.compactMap({ try? $0.content.get() }).first,
+            let id = last["_id"], case let holder = Document([("_id", id)]), holder.size <= 1024
+        else { return nil }
+        return holder.array.withView(CQLType.hex)
+    }
+
     private func account(for batch: DocumentBatch) throws(ImportError) {
         if batch.isNew { mayBeStored = false }
         if let types = batch.types { ledger.setDocumentTypes(types, file: batch.end.file) }
         matchedCount += batch.matchedCount
         var end = batch.end
         (end.written, end.rejected, end.sentEnd) = (done.written, done.rejected, done.sentEnd)
+        end.lastID = lastID(of: batch) ?? done.lastID
         end.read -= batch.records.count
         for record in batch.records {
             end.read += 1

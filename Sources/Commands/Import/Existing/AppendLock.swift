@@ -9,7 +9,17 @@ internal import ToolSupport
 ///
 /// The lock is a note in the table's schema, which has no conditional change. So two runs that start together may both write it.
 /// Each checks before and after it writes rows that the note is still its own, and so one of them fails.
-struct AppendLock {
+///
+/// With a key that a user chose, runs with different keys may overlap, and a stopped one holds no numbers.
+/// So there a run waits for its turn, and the lock is a lease that its holder renews.
+struct AppendLock: Sendable {
+    private static let tick: UInt64 = 50_000_000
+    /// Both are in nanoseconds.
+    private static let renewalInterval: UInt64 = 15_000_000_000
+    private static let leaseDuration: UInt64 = 45_000_000_000
+
+    private enum Kind { case lasting, lease }
+
     /// It stands for the machine and the state file, so that the same command takes over from a killed run.
     private let owner: String
     private let note: String
@@ -22,12 +32,12 @@ struct AppendLock {
     ) async throws(ImportError) -> ImportJob.Summary {
         let options = job.options
         guard options.appends, !options.isDocuments, !options.dryRun, job.target is RemoteImportTarget,
-            case let lock = AppendLock(job), try await lock.take()
+            case let lock = AppendLock(job), let kind = try await lock.take()
         else { return try await body(job) }
         var holder = job
         holder.notes[.append] = lock.note
         do throws(ImportError) {
-            let summary = try await body(holder)
+            let summary = try await lock.renewing(kind == .lease) { () async throws(ImportError) in try await body(holder) }
             try await check(holder, otherwise: "the two may have replaced each other's rows; compare the count with the files'")
             await lock.release()
             return summary
@@ -40,7 +50,7 @@ struct AppendLock {
 
     /// Throws if the job has lost its lock.
     static func check(_ job: ImportJob, otherwise consequence: String = "this one has added no rows") async throws(ImportError) {
-        guard let note = job.notes[.append], try await StoredTable(job)?.extensions[.append] != note else { return }
+        guard let note = job.notes[.append], try await StoredTable(job)?.isLocked(by: note) != true else { return }
         throw .failure("another import has taken over \(job.options.table), so \(consequence)")
     }
 
@@ -53,12 +63,13 @@ struct AppendLock {
         self.job = job
     }
 
-    /// Returns false if the import goes on without it. A key that a user chose identifies its row, whoever writes it.
-    private func take() async throws(ImportError) -> Bool {
+    /// Returns nil if the import goes on without it.
+    private func take() async throws(ImportError) -> Kind? {
         let isNumbered = job.options.rowNumber != nil
         // A new table is created with the note.
-        guard let stored = try await StoredTable(job) else { return isNumbered || job.options.isKeyGuessed }
-        guard isNumbered || stored.origin != .user else { return false }
+        guard let stored = try await StoredTable(job) else { return isNumbered || job.options.isKeyGuessed ? .lasting : .lease }
+        // Increments replace nothing.
+        if !isNumbered, stored.origin == .user { return stored.table.hasCounters ? nil : try await takeLease() }
         let isResumed = job.savedState.map { $0.table == stored.table.identity } ?? false
         if let other = stored.extensions[.append], !other.hasPrefix(owner), !isResumed {
             throw .usage(
@@ -66,17 +77,69 @@ struct AppendLock {
                     + "If it never will: \(statement(setting: nil, in: stored))"
             )
         }
+        return try await write(in: stored) ? .lasting : nil
+    }
+
+    /// Waits until no other run has the lease, or one has stopped renewing it.
+    private func takeLease() async throws(ImportError) -> Kind? {
+        let clock = job.environment.clock
+        var seen: (note: String, at: UInt64)?
+        while case let start = clock.monotonicNanoseconds(), let stored = try await StoredTable(job) {
+            if stored.isLocked(by: note) { return .lease }
+            if job.interruption.isRequested { throw .interrupted("stopped") }
+            if let other = stored.extensions[.append], !other.hasPrefix(owner) {
+                if seen == nil { job.output.warn("waiting for another --append to \(job.options.table)") }
+                if seen?.note != other { seen = (other, start) }
+                guard let seen, start - seen.at > Self.leaseDuration else {
+                    await job.environment.background.pause(nanoseconds: Self.tick + job.environment.random.next() % (20 * Self.tick))
+                    continue
+                }
+                job.output.warn("the other --append has stopped; if you resume it, its records replace rows with the same key")
+            }
+            guard try await write(in: stored) else { return nil }
+            // A run that has found the lock free at the same time needs about as long to write its own note.
+            await job.environment.background.pause(nanoseconds: 4 * Self.tick + 2 * (clock.monotonicNanoseconds() - start))
+        }
+        return nil
+    }
+
+    /// Returns false if the note cannot be written.
+    private func write(in stored: StoredTable) async throws(ImportError) -> Bool {
         do { try await job.execute(statement(setting: note, in: stored)) } catch {
             job.output.warn("cannot lock \(job.options.table), so run no other --append meanwhile: \(error)")
             // After a timeout, the note may be there all the same.
-            return try await StoredTable(job)?.extensions[.append] == note
+            return try await StoredTable(job)?.isLocked(by: note) == true
         }
         return true
     }
 
+    /// Runs `body`, and for a lease changes the note now and then, which shows other runs that this one is alive.
+    private func renewing(
+        _ isLease: Bool,
+        _ body: () async throws(ImportError) -> ImportJob.Summary
+    ) async throws(ImportError) -> ImportJob.Summary {
+        guard isLease else { return try await body() }
+        let renewals = Task {
+            var waited: UInt64 = 0
+            while !Task.isCancelled {
+                await job.environment.background.pause(nanoseconds: Self.tick)
+                waited += Self.tick
+                guard waited % Self.renewalInterval == 0, let stored = try? await StoredTable(job), stored.isLocked(by: note)
+                else { continue }
+                // If failures cost the lease, the last check says so.
+                try? await job.execute(statement(setting: "\(note) \(waited / Self.renewalInterval)", in: stored))
+            }
+        }
+        let result: Result<ImportJob.Summary, ImportError>
+        do { result = .success(try await body()) } catch { result = .failure(error) }
+        renewals.cancel()
+        await renewals.value
+        return try result.get()
+    }
+
     private func release() async {
         do throws(ImportError) {
-            guard let stored = try await StoredTable(job), stored.extensions[.append] == note else { return }
+            guard let stored = try await StoredTable(job), stored.isLocked(by: note) else { return }
             try await job.execute(statement(setting: nil, in: stored))
         } catch {
             job.output.warn("\(job.options.table) may stay locked until the next --append from this folder: \(error)")
@@ -88,4 +151,9 @@ struct AppendLock {
         extensions[.append] = note
         return "ALTER TABLE \(job.options.table.cql) WITH \(extensions.property)"
     }
+}
+
+extension StoredTable {
+    /// A renewal adds a number to the note.
+    fileprivate func isLocked(by note: String) -> Bool { extensions[.append].map { ($0 + " ").hasPrefix(note + " ") } ?? false }
 }

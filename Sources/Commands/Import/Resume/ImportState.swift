@@ -22,6 +22,8 @@ struct ImportPosition: Equatable, Sendable {
     ///
     /// Releases before 0.7.0 skip its word in the state, because it is no number.
     var sentEnd: Int?
+    /// A document with the `_id` that was inserted last, in hexadecimal. If that is gone, so may others be. Earlier releases skip it too.
+    var lastID: String?
 }
 
 /// What is kept on the disk so that an interrupted import goes on where it stopped.
@@ -46,7 +48,7 @@ struct ImportState: Equatable, Sendable {
             lines.append("file \(file.size) \(file.checksum) \(file.path)")
         }
         let p = position
-        let words: [String?] = [digest.map { " digest=\($0)" }, p.sentEnd.map { " sent=\($0)" }]
+        let words: [String?] = [digest.map { " digest=\($0)" }, p.lastID.map { " last=\($0)" }, p.sentEnd.map { " sent=\($0)" }]
         lines.append("at \(p.file) \(p.offset) \(p.line)" + words.compactMap { $0 }.joined())
         lines.append("counts \(p.read) \(p.written) \(p.rejected) \(p.rejectBytes)")
         lines.append("timestamp \(p.lastTimestamp)")
@@ -96,7 +98,8 @@ struct ImportState: Equatable, Sendable {
             rejected: numbers[5],
             rejectBytes: numbers[6],
             lastTimestamp: lastTimestamp,
-            sentEnd: at.first { $0.hasPrefix("sent=") }.flatMap { Int($0.trimmingPrefix("sent=")) }
+            sentEnd: at.first { $0.hasPrefix("sent=") }.flatMap { Int($0.trimmingPrefix("sent=")) },
+            lastID: at.first { $0.hasPrefix("last=") }.map { String($0.trimmingPrefix("last=")) }
         )
         var files: [FileIdentity] = []
         for line in lines[3..<(lines.count - 3)] {

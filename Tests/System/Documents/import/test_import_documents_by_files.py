@@ -302,12 +302,25 @@ def test_only_an_id_above_all_earlier_ones_is_taken_for_new(db):
     assert [error["index"] for error in reply["writeErrors"]] == [0]
 
 
-def test_a_resumed_import_warns_if_its_documents_are_gone(node, tmp_path):
-    write(tmp_path, [{"_id": 0}, "{broken", {"_id": 1}])
+@pytest.mark.parametrize("is_gone", [False, True])
+def test_a_resumed_import_warns_if_its_documents_are_gone(node, tmp_path, is_gone):
+    write(tmp_path, [{"_id": 0}, {"_id": 1}, "{broken", {"_id": 2}])
     with database(node, tmp_path) as (db, tools):
         tools.load("in.json", "--batch-rows", "1", "--max-rejects", "0", code=3)
-        assert db.c.delete_many({}).deleted_count == 1
-        assert "lacks what the stopped run wrote" in tools.load("in.json", code=1).stderr
+        if is_gone:
+            assert db.c.delete_one({"_id": 1}).deleted_count == 1
+        assert ("lacks what the stopped run wrote" in tools.load("in.json", code=1).stderr) == is_gone
+
+
+def test_an_import_that_starts_over_doubles_no_restored_document(node, tmp_path):
+    write(tmp_path, [{"n": 0}, "{broken", {"n": 1}])
+    with database(node, tmp_path) as (db, tools):
+        tools.load("in.json", "--batch-rows", "1", "--max-rejects", "0", code=3)
+        saved = db.c.find_one()
+        db.c.drop()
+        db.c.insert_one(saved)
+        tools.load("in.json", code=1)
+        assert sorted(each["n"] for each in db.c.find()) == [0, 1]
 
 
 def test_a_restore_ends_a_load_which_then_overwrites_none_of_its_documents(node, tmp_path):

@@ -188,6 +188,20 @@ def test_one_of_two_overlapping_appends_fails(load, db, table_tools, node, endin
     assert Counter(values(db.t, "shop")) == {"north": 40, "south": 2}
 
 
+@pytest.mark.parametrize(("key", "code"), [(39, 2), (40, 0)], ids=["same key", "other key"])
+def test_an_overlapping_append_waits_if_a_user_chose_the_key(load, db, table_tools, node, key, code):
+    load("--key id t.csv", "id,shop\n-1,south\n")
+    other = Tools(table_tools.folder / "north", db.name, node)
+    other.folder.mkdir()
+    (other.folder / "t.csv").write_text("id,shop\n" + "".join(f"{number},north\n" for number in range(40)))
+    command = [BINARY, "import", "--host", f"127.0.0.1:{node.cql_port}", "--append", f"{db.name}.t", "t.csv"]
+    with subprocess.Popen([*command, "--rate", "10", "--batch-rows", "1"], cwd=other.folder) as slow:
+        wait_for(lambda: db.t.count_documents({}) > 1)
+        load("--append t.csv", f"id,shop\n{key},south\n", code=code)
+    assert slow.returncode == 0
+    assert Counter(values(db.t, "shop")) == {"north": 40, "south": 1 if code else 2}
+
+
 def test_append_to_a_collection_follows_its_types(load, db):
     load("t.csv", "zip,n\n01234,1\n01234,1\n")
     assert "--append" in load("@.t t.csv", "zip,n\n90210,2\n", code=2)
