@@ -4,6 +4,7 @@
 import errno
 import os
 import random
+import shlex
 import shutil
 import struct
 import subprocess
@@ -20,10 +21,11 @@ def can_mount() -> bool:
     return bool(shutil.which("unshare")) and not subprocess.run([*UNSHARE, "true"], capture_output=True, check=False).returncode
 
 
-def on_small_disk(node: Node, size: int) -> Node:
-    """Gives a node a disk in memory, which only it sees and which ends with its process."""
+def on_small_disk(node: Node, size: int, copy_of: Path | None = None) -> Node:
+    """Gives a node a disk in memory, which only it sees and which ends with its process. It may begin as a copy of a folder."""
     node.data.mkdir(mode=0o700)
-    node.prefix = [*UNSHARE, "sh", "-c", f'mount -t tmpfs -o size={size},mode=700 tmpfs "$0" && exec "$@"', str(node.data)]
+    copy = f'cp -a {shlex.quote(str(copy_of))}/. "$0" && ' if copy_of else ""
+    node.prefix = [*UNSHARE, "sh", "-c", f'mount -t tmpfs -o size={size},mode=700 tmpfs "$0" && {copy}exec "$@"', str(node.data)]
     return node
 
 

@@ -22,16 +22,13 @@ extension Node {
         _ tables: [UUID],
         done: @escaping @Sendable (StorageError?) -> Void
     ) {
-        onEachTable(
-            tables,
-            { store, table, finish in
-                store.flush(table) { error in
-                    if let error { return finish(error) }
-                    store.compactAll(table, done: finish)
-                }
-            },
-            done: done
-        )
+        flush(tables) { [self] error in
+            if let error { return done(error) }
+            splitSharedFiles(of: tables) { [self] error in
+                if let error { return done(error) }
+                onEachTable(tables, { $0.compactAll($1, done: $2) }, done: done)
+            }
+        }
     }
 
     /// Like `compact`, but first renews the commit logs if they keep tombstones from being purged, which flushes all tables.
@@ -339,7 +336,7 @@ extension Node {
 
     /// Calls `done` when every shard has run `body` for each table, with what has failed first. A table that was dropped or
     /// truncated meanwhile has failed at nothing: there is nothing left to be done.
-    private func onEachTable(
+    func onEachTable(
         _ tables: [UUID],
         _ body: @escaping @Sendable (
             ShardStore, TableStore, @escaping @Sendable (StorageError?) -> Void

@@ -159,7 +159,8 @@ struct Doctor {
 
     private mutating func checkDisk(_ state: NodeCondition) {
         let advice: String =
-            "Enlarge the disk, or move snapshots to another one: 'tholos admin listsnapshots' shows their sizes."
+            "Enlarge the disk, delete rows and run 'tholos admin compact', or move snapshots to another disk:"
+            + " 'tholos admin listsnapshots' shows their sizes."
             + " Keep any named late-writes-…, whose rows the node is copying."
             + " See 'Free disk space' in docs/admin.md."
         if state.admissions.contains(where: \.isDiskFull) {

@@ -28,6 +28,12 @@ package class NodeContext: @unchecked Sendable {  // Only `cluster` is mutable.
     package let files: TableFiles
     package let folderVersion: FolderVersion
     package let diskWatch: DiskWatch = DiskWatch()
+    private let recorder: Mutex<(any ChangeRecorder)?> = Mutex(nil)
+    /// Set by the document layer at the start.
+    package var changeRecorder: (any ChangeRecorder)? {
+        get { recorder.withLock { $0 } }
+        set { recorder.withLock { $0 = newValue } }
+    }
     /// The schema for readers, who don't wait for a change that is being made durable.
     private let published: Mutex<Schema>
     private let publishedEpoch: Atomic<UInt64>

@@ -47,6 +47,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
     @ShardOwned private var time: Int64?
     /// Whether other steps of the partition may be in shared records.
     @ShardOwned private var sharesLog: Bool = false
+    @ShardOwned private var usesReserve: Bool
 
     init(
         _ message: consuming PaxosMessage,
@@ -57,6 +58,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
     ) {
         shard = service.node.shard(of: message.partition.withView { Key.token(of: $0) })
         timing = isVolatile ? .unsynced : .prompt
+        usesReserve = message.usesReserve
         (self.terms, self.service, self.done) = (terms, service, done)
         self.message = message
     }
@@ -106,7 +108,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
             let timing: WriteTiming = exchange(&timing, with: .prompt)
             let number = sharesLog ? shard.paxos.noteWrite(of: CollectionOfOne(entry)) : nil
             let syncedNumber: UInt64? = if case .unsynced = timing { nil } else { number }
-            shard.store.writeInThisTurn(view, usesReserve: message.usesReserve, viewChanges, timing: timing) { [self] error in
+            shard.store.writeInThisTurn(view, usesReserve: usesReserve, viewChanges, timing: timing) { [self] error in
                 if let error { return done(.failure(RequestFailure(error))) }
                 if let syncedNumber { shard.paxos.noteSync(of: syncedNumber) }
                 shard.paxos.states.publish(entry, ticket)
@@ -141,6 +143,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         case .propose(let vote), .commit(let vote):
             if let failure = ReplicaService.refusal(of: vote.value.bytes, on: shard) { throw failure }
             if table.tracked != nil {
+                if !vote.value.bytes.isEmpty, !node.mayUseReserve(for: table.schema, on: shard) { usesReserve = false }
                 let latest = TrackedKeyspace.latestTimestamp(in: vote.value.bytes, of: table.schema)
                 time = latest > 0 ? latest : nil
             }

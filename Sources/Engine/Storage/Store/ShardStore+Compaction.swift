@@ -146,11 +146,21 @@ extension ShardStore {
             if table.compactionRoom == nil, !table.sstables.isEmpty {
                 let all: [SSTableFacts] = table.lastingFacts ?? table.sstables.compactMap { lastingFacts($0) }
                 // Time windows are not merged with each other.
-                let peak: Int = table.compaction.kind == .timeWindow ? all.map(\.size).max() ?? 0 : tokenSpace.peak(ofMerging: all)
+                let own: Int = table.compaction.kind == .timeWindow ? all.map(\.size).max() ?? 0 : tokenSpace.peak(ofMerging: all)
+                // A file that shards share stays until all of them have written their parts anew.
+                let peak: Int = max(own, partlyLiveFiles(of: table).values.max() ?? 0)
                 table.compactionRoom = peak + peak / 8
             }
             return max(most, table.compactionRoom ?? 0)
         }
+    }
+
+    /// The whole sizes, by number, of the files of a table that are only partly live here, as those are that shards share.
+    package func partlyLiveFiles(of table: TableStore) -> [UInt64: Int] {
+        let all: [SSTableFacts] = table.lastingFacts ?? table.sstables.compactMap { lastingFacts($0) }
+        let liveSizes: [UInt64: Int] = Dictionary(uniqueKeysWithValues: all.map { ($0.number, $0.size) })
+        let partial: [LiveSSTable] = table.sstables.filter { liveSizes[$0.number] ?? .max < $0.reader.count }
+        return Dictionary(uniqueKeysWithValues: partial.map { ($0.number, $0.reader.count) })
     }
 
     /// Notes how far compaction of a table is behind.

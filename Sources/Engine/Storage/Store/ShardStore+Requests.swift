@@ -253,7 +253,7 @@ extension ShardStore {
     }
 
     /// Writes SSTables of a table anew, one after the other, each by itself. Those are passed over that were merged meanwhile.
-    private func rewrite(
+    package func rewrite(
         _ numbers: ArraySlice<UInt64>,
         of table: TableStore,
         done: @escaping @Sendable (StorageError?) -> Void

@@ -218,6 +218,9 @@ extension ShardStore {
     /// Whether only deletions are accepted.
     package var isDiskFull: Bool { disk.isFull }
 
+    /// Whether less than half of `StoreOptions.diskReserve` is left, which no history may take.
+    package var isReserveLow: Bool { disk.isFull && disk.free < options.diskReserve / 2 }
+
     /// Whether a mutation is taken when the disk is nearly full: if it is nothing but deletions, since they make room, or notes
     /// a batch of nothing else, which isn't begun before.
     ///
@@ -237,7 +240,7 @@ extension ShardStore {
         let isDeletion = try? ShardStore.hasOnlyDeletions(mutation) { id in
             let name = table(storageID: id)?.schema.name
             if name != TableSchema.historyName { isOnlyHistory = false }
-            return name == TableSchema.receiptsName || name == TableSchema.historyName
+            return name == TableSchema.receiptsName || name == TableSchema.historyName && !isReserveLow
         }
         return isDeletion == true && !isOnlyHistory
     }
@@ -278,7 +281,7 @@ extension ShardStore {
     func noteWritten(_ count: Int) {
         guard options.diskReserve > 0 else { return }
         disk.bytesUnchecked += count
-        if disk.bytesUnchecked > DiskState.checkInterval { checkDisk() }
+        if disk.bytesUnchecked > min(DiskState.checkInterval, disk.isFull ? options.diskReserve / 32 : .max) { checkDisk() }
     }
 
     /// Whether the disk has room for what a compaction takes beside what is there, and beside those that run: one without it

@@ -1,12 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node whose disk is full gets its space back."""
 
+import itertools
+import os
 import random
+import struct
 
 import pytest
 from cql_frames import Connection
 from nodes import PATIENT, wait_for
-from small_disk import can_mount, fill_and_recover, free_bytes, on_small_disk, take_all_space
+from pymongo import MongoClient
+from pymongo.errors import OperationFailure
+from small_disk import can_mount, data_folder, fill_and_recover, free_bytes, on_small_disk, take_all_space
 
 pytestmark = pytest.mark.skipif(not can_mount(), reason="a small disk needs a mount namespace")
 
@@ -36,3 +41,46 @@ def test_a_series_of_drops_needs_no_free_byte(new_node):
         cql.query(f"DROP TABLE {name}")
     wait_for(lambda: free_bytes(node) > 0, "the last table's space")
     assert "cluster log" not in node.read_log()
+
+
+def test_a_history_leaves_the_room_to_turn_it_off(new_node):
+    node = on_small_disk(new_node(num_shards=1, disk_reserve="24MiB"), 96 << 20).start()
+    with MongoClient(node.uri, retryWrites=False) as client:
+        items = client.shop.items
+        with pytest.raises(OperationFailure, match="is full"):
+            for stored in itertools.count():
+                items.insert_one({"_id": stored, "body": random.Random(stored).randbytes(50_000)})
+                if stored == 400:
+                    node.admin("enablehistory", "shop")
+        with pytest.raises(OperationFailure, match="a history copies"):
+            for deleted in range(stored):
+                items.delete_one({"_id": deleted})
+        assert deleted > 20
+        node.admin("disablehistory", "shop")
+        items.delete_many({"_id": {"$lt": stored - 10}})
+        node.admin("compact", "shop", "items")
+        wait_for(lambda: "no longer throttled" in node.read_log().rpartition("writes are refused")[2], "the node to take writes")
+        items.insert_one({"_id": stored})
+        assert sorted(items.distinct("_id")) == list(range(stored - 10, stored + 1))
+
+
+def test_deleting_frees_a_disk_whose_files_the_shards_share(new_node, tmp_path):
+    node = new_node(num_shards=1).start()
+    cql = Connection(node.cql_port)
+    cql.query("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+    cql.query("CREATE TABLE k.t (id int PRIMARY KEY, body blob) WITH compaction = {'class': 'UnifiedCompactionStrategy', 'enabled': false}")
+    insert = cql.prepare("INSERT INTO k.t (id, body) VALUES (?, ?)")
+    for first in range(0, 1000, 50):
+        rows = [(struct.pack(">i", number), random.Random(number).randbytes(50_000)) for number in range(first, first + 50)]
+        assert set(cql.pipeline(insert, rows)) == {None}
+        node.admin("flush")
+    node.stop()
+    stored = node.data.rename(tmp_path / "stored")
+    node.settings.update(num_shards=3, disk_reserve="16MiB")
+    cql = Connection(on_small_disk(node, 96 << 20, copy_of=stored).start().cql_port)
+    with (data_folder(node) / "ballast").open("wb") as ballast:
+        os.posix_fallocate(ballast.fileno(), 0, free_bytes(node) - (12 << 20))
+    assert set(cql.pipeline(cql.prepare("DELETE FROM k.t WHERE id = ?"), [(struct.pack(">i", n),) for n in range(300)])) == {None}
+    node.admin("compact", "k", "t")
+    assert free_bytes(node) > 20 << 20
+    assert sorted(cql.numbers("SELECT id FROM k.t")) == list(range(300, 1000))

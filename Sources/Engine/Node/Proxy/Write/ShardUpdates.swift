@@ -221,7 +221,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
             if !chunk.results.isEmpty, chunk.mutation.count + decision.mutation.count > sizeMax { break }
             chunk.results.append(UpdateResult(isApplied: !decision.mutation.isEmpty, value: decision.value))
             if tracked != nil, !update.managesLocks { chunk.hasPlainWrites = true }
-            if !update.isDeletion { chunk.usesReserve = false }
+            if !update.isDeletion || !proxy.node.mayUseReserve(for: update.table, on: shard) { chunk.usesReserve = false }
             if let tracked {
                 proxy.node.writeTimes.note(decision.mutation, in: tracked)
                 chunk.trackedTime = max(chunk.trackedTime, TrackedKeyspace.latestTimestamp(in: decision.mutation, of: update.table))

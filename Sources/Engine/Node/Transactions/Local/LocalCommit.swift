@@ -175,7 +175,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
             let table = source.table(at: position)
             guard table !== last else { continue }
             guard shard.store.acceptsSharedRows(of: table), !shard.hasNewerIndexes(than: table) else { return false }
-            guard isTracked || shard.tracking(of: table) == nil else { return false }
+            guard isTracked || shard.tracking(of: table) == nil, node.mayUseReserve(for: table, on: shard) else { return false }
             last = table
         }
         return true
