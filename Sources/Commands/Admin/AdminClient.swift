@@ -93,10 +93,9 @@ struct AdminClient: Sendable {
     ) async throws(AdminError) -> (Int, [UInt8]) {
         let type = block == nil ? "application/json" : "application/octet-stream"
         let text: [UInt8] = block == nil ? json : json + [10]
-        var request = try head(path, type, text.count + (block?.count ?? 0)) + text
-        if let block { request += block }
+        let request = try head(path, type, text.count + (block?.count ?? 0)) + text
         let reason: String
-        switch await roundTrip(request) {
+        switch await roundTrip(request, block) {
         case .response(let status, let answer): return (status, answer)
         case .notHTTP: throw .notANode(host: host, port: port, found: "it doesn't speak HTTP")
         case .tooLarge: reason = "the response is above the limit of \(AdminClient.answerLimit) bytes"
@@ -109,7 +108,7 @@ struct AdminClient: Sendable {
         throw .noAnswer(host: host, port: port, reason: reason)
     }
 
-    private func roundTrip(_ request: [UInt8]) async -> HTTPResponseReader.Outcome {
+    private func roundTrip(_ request: [UInt8], _ block: [UInt8]?) async -> HTTPResponseReader.Outcome {
         let loop: EventLoop
         do { loop = try AdminClient.loops.next() } catch { return .failed(error) }
         let dialer = security.dialer(host: host, port: port, timeout: AdminClient.connectSeconds * 1_000_000_000)
@@ -119,6 +118,7 @@ struct AdminClient: Sendable {
                 case .success(let connection):
                     connection.delegate = HTTPResponseReader(bodyLimit: AdminClient.answerLimit) { continuation.resume(returning: $0) }
                     connection.write(request)
+                    if let block { connection.write(block) }
                 case .failure(let error): continuation.resume(returning: .failed(error))
                 }
             }

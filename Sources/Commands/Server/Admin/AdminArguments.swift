@@ -43,8 +43,8 @@ package struct AdminArguments: Sendable {
     /// Who asks, for a command that shows only what that role may read.
     var principal: Principal = .anonymous
 
-    /// The argument `block`, if it has come as bytes behind the JSON.
-    var rawBlock: [UInt8]?
+    /// The argument `block`, if it has come as bytes behind the JSON: the request's body, and where it begins there.
+    var rawBlock: (body: [UInt8], start: Int)?
 
     /// None.
     init() {}

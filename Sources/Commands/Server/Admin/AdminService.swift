@@ -128,7 +128,7 @@ package struct AdminService: Sendable {
         if request.contentType == "application/octet-stream", command.description.arguments.contains(where: { $0.name == "block" }) {
             let json = request.body.prefix { $0 != 10 }
             var arguments = try AdminArguments(Array(json), of: command.description)
-            arguments.rawBlock = Array(request.body.dropFirst(json.count + 1))
+            arguments.rawBlock = (request.body, min(json.count + 1, request.body.count))
             return (command, arguments)
         }
         guard request.contentType?.lowercased().hasPrefix("application/json") == true else {

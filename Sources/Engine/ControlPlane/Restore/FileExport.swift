@@ -60,10 +60,20 @@ package struct FileExport: Sendable {
 
     /// Some bytes of a session's file. An empty range only keeps the session.
     package func read(_ bytes: Range<Int>, ofFile index: Int, in session: UInt64, on host: UUID) async throws -> [UInt8] {
-        try await ask(
-            host,
-            .read(session: session, file: index, offset: bytes.lowerBound, count: bytes.count, timeout: timeout / 1000)
-        )
+        guard host != node.hostID, let size = node.coordinator?.options.bulkPieceSize, bytes.count > size else {
+            let timeout = timeout / 1000
+            return try await ask(host, .read(session: session, file: index, offset: bytes.lowerBound, count: bytes.count, timeout: timeout))
+        }
+        // One long answer would be copied into fragments and out of them.
+        let pieces: [Task<[UInt8], any Error>] = stride(from: bytes.lowerBound, to: bytes.upperBound, by: size).map { start in
+            Task(executorPreference: node.shards[0].executor) {
+                try await read(start..<min(start + size, bytes.upperBound), ofFile: index, in: session, on: host)
+            }
+        }
+        var joined: [UInt8] = []
+        joined.reserveCapacity(bytes.count)
+        for piece in pieces { joined += try await piece.value }
+        return joined
     }
 
     /// A file of one of this node's sessions, which stays readable while it is held; nil if the session has ended.

@@ -83,10 +83,13 @@ package struct Levels: Sendable {
         return tiny.sorted { ($0.size, $0.number) < ($1.size, $1.number) }.prefix(settings.runsMax).map(\.number)
     }
 
+    /// From how many small files of transfers on neighbours are merged.
+    static let neighboursMin: Int = 256
+
     /// A large restore brings thousands of small files that do not overlap. Merging neighbours writes each once, and keeps them apart.
     private func neighbours(_ files: [SSTableFacts], except chosen: Set<UInt64>) -> [UInt64]? {
         let small = files.filter { $0.isStreamed && !$0.isBusy && $0.size < settings.targetSize / 32 && !chosen.contains($0.number) }
-        guard small.count >= 256 else { return nil }
+        guard small.count >= Self.neighboursMin else { return nil }
         let sorted = small.sorted { ($0.tokens.first, $0.number) < ($1.tokens.first, $1.number) }
         return sorted.prefix(min(settings.runsMax, 32)).map(\.number)
     }

@@ -64,6 +64,21 @@ enum StoredBlock {
         try checkCount(writer.count - before, of: count, file, offset)
     }
 
+    /// Exactly `count` bytes of a file.
+    static func bytes(of file: any ReadableFile, at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
+        var failure: FileError?
+        let bytes = [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
+            do throws(FileError) {
+                filled = try file.read(at: offset, into: UnsafeMutableRawBufferPointer(start: buffer.baseAddress, count: count))
+            } catch {
+                failure = error
+            }
+        }
+        if let failure { throw .file(failure) }
+        try checkCount(bytes.count, of: count, file, offset)
+        return bytes
+    }
+
     /// Appends `count` bytes of a file to `writer` page by page, with zeros in the place of those that the disk doesn't give.
     ///
     /// - Returns: false if it gives none.

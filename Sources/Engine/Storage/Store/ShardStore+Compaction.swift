@@ -46,7 +46,7 @@ extension ShardStore {
         var settings = table.compaction
         if table.isCompactionOff { settings.isEnabled = false }
         var conditions = conditions(table)
-        let facts = LoadedFiles.holding(facts(table), of: table.schema, settings)
+        let facts = factsBesideLoad(table, settings, conditions)
         let lacksRoom = lacksRoomForAll(table, settings, conditions, facts)
         // Levels are merged then.
         if lacksRoom { conditions.sizeMax = 0 }

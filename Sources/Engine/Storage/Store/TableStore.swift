@@ -175,6 +175,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     @ShardOwned var flushRetry: UInt64?
     /// How many transfers will bring SSTables of other nodes.
     @ShardOwned var awaitedCount = 0
+    /// How many units of imports and restores have come lately (`LoadedFiles`).
+    @ShardOwned var recentUnitCount: Int = 0
     /// How often damaged files were looked at since a compaction last succeeded, and whether they will be.
     @ShardOwned var damageRetries = 0
     @ShardOwned var isDamageTimed = false

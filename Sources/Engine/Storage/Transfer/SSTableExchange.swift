@@ -44,14 +44,13 @@ package struct SharedSSTable: Sendable {
     /// passes: so one bad place costs its blocks, and not the whole file.
     package func bytes(at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
         guard let reader else { return [] }
-        var writer = ByteWriter(capacity: count)
         do throws(StorageError) {
-            try reader.read(at: offset, count: count, into: &writer)
+            return try StoredBlock.bytes(of: reader.file, at: offset, count: count)
         } catch {
-            writer.removeAll()
+            var writer = ByteWriter(capacity: count)
             guard StoredBlock.readPages(reader.file, at: offset, count: count, into: &writer) else { throw error }
+            return writer.array
         }
-        return writer.array
     }
 
     /// The same file with the tokens of two shards.
@@ -115,10 +114,10 @@ package final class IncomingSSTable: @unchecked Sendable {  // Owner: the job th
         }
     }
 
-    package func append(_ bytes: [UInt8]) throws(StorageError) {
+    package func append(_ bytes: [UInt8], from start: Int = 0) throws(StorageError) {
         do throws(FileError) {
-            try bytes.withView { (view) throws(FileError) in try file.append(view) }
-            unsynced += bytes.count
+            try bytes.withView { (view) throws(FileError) in try file.append(view.dropFirst(start)) }
+            unsynced += bytes.count - start
             guard unsynced >= Self.syncCount else { return }
             try file.sync()
             unsynced = 0
@@ -327,11 +326,14 @@ extension ShardStore {
 
     /// Reads SSTables from now on that have come from another node and are live; none if they didn't come.
     ///
-    /// - Parameter eras: have begun with them.
+    /// - Parameters:
+    ///   - eras: have begun with them.
+    ///   - isLoad: whether they are of an import or a restore, whose next files may overlap them.
     package func take(
         _ received: [ReceivedSSTable],
         of schema: TableSchema,
-        beginning eras: CounterEras = CounterEras()
+        beginning eras: CounterEras = CounterEras(),
+        isLoad: Bool = false
     ) {
         guard let table = table(storageID: schema.storageID) else {
             if let count = awaitedTables[schema.storageID] {
@@ -349,6 +351,7 @@ extension ShardStore {
         // Open cursors and a history that starts later must notice these rows, whose timestamps may be old.
         noteWriteTime(of: table)
         publishIndexes(table)
+        if isLoad { expectLoadedFiles(of: table) }
         startCompaction(table)
     }
 }

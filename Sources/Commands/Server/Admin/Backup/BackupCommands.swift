@@ -263,7 +263,7 @@ extension AdminArguments {
 
     /// A required argument in base64.
     func bytes(_ name: String) throws -> [UInt8] {
-        if name == "block", let rawBlock { return rawBlock }
+        if name == "block", let rawBlock { return Array(rawBlock.body[rawBlock.start...]) }
         guard let data = text(name).flatMap({ Data(base64Encoded: $0) }) else {
             throw AdminFailure(.badRequest, "\(name): expected base64")
         }

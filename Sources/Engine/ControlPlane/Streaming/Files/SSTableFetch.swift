@@ -284,8 +284,8 @@ final class SSTableFetch: @unchecked Sendable {  // Owner: the first shard's exe
             let eras = staged == nil || live.isEmpty ? CounterEras() : node.files.nextEra(of: table, in: unit.ranges)
             // After a failure the files stay, since they may be live after a restart.
             do throws(StorageError) { try node.files.publish(live, of: table, beginning: eras) } catch { failure = error }
-            node.mapShards { [table, isLive = failure == nil] in
-                $0.store.take(isLive ? live : [], of: table, beginning: isLive ? eras : CounterEras())
+            node.mapShards { [table, isLive = failure == nil, isLoad = staged != nil] in
+                $0.store.take(isLive ? live : [], of: table, beginning: isLive ? eras : CounterEras(), isLoad: isLoad)
             } done: { [self, failure] _ in
                 link.executor.execute { [self] in report(failure) }
             }

@@ -45,13 +45,14 @@ final class SourceLink: @unchecked Sendable {  // Owner: the first shard's execu
         self.coordinator = coordinator
         self.isCancelled = isCancelled
         self.onPause = onPause
-        let pieceSize = 2 * coordinator.options.bulkPieceSize
-        flow = BulkFlow(in: coordinator.messenger.bulk, windowMin: 2 * pieceSize, initialWindow: 4 * pieceSize)
+        let pieceSize = coordinator.options.bulkPieceSize
+        flow = BulkFlow(in: coordinator.messenger.bulk, windowMin: 4 * pieceSize, initialWindow: 8 * pieceSize)
     }
 
     var node: NodeContext { coordinator.node }
     var executor: any Executor { node.shards[0].executor }
-    var pieceSize: Int { 2 * coordinator.options.bulkPieceSize }
+    /// Malloc would give each copy of a larger piece fresh pages, which cost more than sending it.
+    var pieceSize: Int { coordinator.options.bulkPieceSize }
     /// In microseconds, as requests name it.
     var timeout: UInt64 { coordinator.options.rangeTimeout / 1000 }
 

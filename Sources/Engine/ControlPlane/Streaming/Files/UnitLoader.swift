@@ -117,7 +117,7 @@ package struct UnitLoader: Sendable {
             node.environment.reading.execute { done(Result { () throws(StorageError) in try publish(unit, ranges) }) }
         }
         let (live, eras) = (try? result.get()) ?? ([], CounterEras())
-        _ = await node.mapShards { $0.store.take(live, of: table, beginning: eras) }
+        _ = await node.mapShards { $0.store.take(live, of: table, beginning: eras, isLoad: true) }
         if case .failure(let error) = result { return RequestFailure(error) }
         guard node.schema.table(storageID: table.storageID) != nil else {
             return RequestFailure(.incompatibleSchema, "the table is gone")

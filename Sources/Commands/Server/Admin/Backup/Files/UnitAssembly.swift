@@ -51,22 +51,25 @@ final class UnitAssembly: Sendable {
 
     func add(_ rows: [StagedUnit]) { state.withLock { $0.rows += rows } }
 
-    /// Adds to a whole file. Bytes that it has already are passed over, since a request of an earlier run may arrive late.
-    func append(_ bytes: [UInt8], toFile index: Int, at offset: Int) throws {
+    /// Adds the bytes from `start` on to a whole file.
+    ///
+    /// Those that it has already are passed over, since a request of an earlier run may arrive late.
+    func append(_ bytes: [UInt8], from start: Int = 0, toFile index: Int, at offset: Int) throws {
+        let count = bytes.count - start
         if let reason = node.loader.obstacle(into: table) { throw BulkLoader.Obstacle(reason: reason) }
-        guard (try? node.environment.fileSystem.freeSpace(node.files.root)) ?? .max >= node.diskReserve + bytes.count else {
+        guard (try? node.environment.fileSystem.freeSpace(node.files.root)) ?? .max >= node.diskReserve + count else {
             throw BulkLoader.Obstacle(reason: "the node's disk is nearly full")
         }
         try state.withLock { (state) throws in
-            guard unit.whole.indices.contains(index), offset <= state.sizes[index], offset + bytes.count <= unit.whole[index].bytes
-            else { throw AdminFailure(.badRequest, "\(bytes.count) bytes at offset \(offset) do not continue file \(index)") }
+            guard unit.whole.indices.contains(index), offset <= state.sizes[index], offset + count <= unit.whole[index].bytes
+            else { throw AdminFailure(.badRequest, "\(count) bytes at offset \(offset) do not continue file \(index)") }
             let known = state.sizes[index] - offset
-            guard known < bytes.count else { return }
+            guard known < count else { return }
             let file = try state.incoming[index] ?? IncomingSSTable(node.files, table)
             do {
-                try file.append(known == 0 ? bytes : Array(bytes[known...]))
+                try file.append(bytes, from: start + known)
                 state.incoming[index] = file
-                state.sizes[index] = offset + bytes.count
+                state.sizes[index] = offset + count
             } catch {
                 file.abandon()
                 state.incoming[index] = nil
