@@ -131,7 +131,7 @@ def test_a_mask_warns_while_logins_are_off(session):
 def test_missing_features_are_refused_by_name(session):
     session.execute("CREATE TABLE t (k int PRIMARY KEY, v text)")
     for statement, name in MISSING.items():
-        with pytest.raises(InvalidRequest, match=f"{name}.* (isn't|aren't) supported"):
+        with pytest.raises(InvalidRequest, match=f"{name}.* (is not|aren't) supported"):
             session.execute(statement)
 
 

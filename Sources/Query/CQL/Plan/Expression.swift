@@ -458,6 +458,6 @@ extension CQLError {
 
     /// Something that this version of Tholos doesn't have.
     static func notYet(_ what: String) -> CQLError {
-        CQLError(.invalid, "\(what) isn't supported by this version of Tholos yet")
+        CQLError(.invalid, "\(what) is not supported")
     }
 }

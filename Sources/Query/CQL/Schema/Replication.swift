@@ -91,7 +91,7 @@ struct Replication {
     private static func parse(_ text: String) throws(CQLError) -> Int {
         if text.contains("/") {
             throw .configuration(
-                "Transient replication isn't supported by this version of Tholos yet:"
+                "Transient replication is not supported:"
                     + " the replication factor '\(text)' must be a number"
             )
         }
