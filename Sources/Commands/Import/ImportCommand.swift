@@ -5,7 +5,7 @@ package import Arguments
 extension ImportCommand {
     package static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Load CSV, TSV, JSON, Parquet or .xlsx files into a table, or those and BSON files into a collection.",
+        abstract: "Load CSV, TSV, JSON, BSON, Parquet or .xlsx files, or move data from Cassandra or MongoDB.",
         discussion: """
             Without KEYSPACE.TABLE, each file becomes a new table of its name, or a collection if it has nested values or no \
             unique key. --append adds another file, and --replace loads it again.
