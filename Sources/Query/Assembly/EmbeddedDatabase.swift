@@ -15,7 +15,11 @@ package final class EmbeddedDatabase: Sendable {
         package let reason: String
         /// Whether the folder is open elsewhere.
         package var isInUse: Bool = false
-        package var description: String { "cannot \(action): \(reason)" }
+        /// Only the tools show this for a folder in use, and they can reach its data without stopping the node.
+        package var description: String {
+            let advice: String = isInUse ? ". If a node serves it, pass --host instead of --embedded" : ""
+            return "cannot \(action): \(reason)\(advice)"
+        }
     }
 
     package let folder: String
