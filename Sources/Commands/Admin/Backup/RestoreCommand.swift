@@ -263,7 +263,15 @@ struct RestoreCommand: ConnectedCommand {
 
     private func open(_ backup: Backup?, at time: Int64?, _ client: AdminClient) async throws -> any RestoreSource {
         if let backup { return try time.map { try ReplayedBackup(backup, at: $0) as any RestoreSource } ?? backup }
-        return try await PastCluster(at: time ?? 0, of: keyspaces, client)
+        do {
+            return try await PastCluster(at: time ?? 0, of: keyspaces, client)
+        } catch AdminError.refused(let failure) where failure.error.hasPrefix("there is no keyspace") {
+            // Whoever has dropped the database knows that it is gone, but not why --at cannot bring it back.
+            let advice: String =
+                "That name has no history either, which --at needs to undo a drop. Restore a backup, "
+                + "or after DROP KEYSPACE see listsnapshots"
+            throw AdminError.refused(AdminFailure(failure.kind, "\(failure.error)\n\(advice)"))
+        }
     }
 
     /// The id that marks the tables of an unfinished restore. Another source must not continue it.

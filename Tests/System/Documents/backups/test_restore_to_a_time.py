@@ -160,6 +160,13 @@ def test_a_table_with_cdc_is_saved_atomically(node, db, remote_tools, tmp_path):
     remote_tools.query("DROP TABLE t; DROP TABLE copy")
 
 
+def test_a_database_that_was_dropped_without_a_history_is_refused_for_that_reason(node, db):
+    db.a.insert_one({})
+    db.command("dropDatabase")
+    refusal = admin(node, "restore", "--at", "1 minute ago", db.name, "--replace", code=2)
+    assert "there is no keyspace" in refusal and "has no history" in refusal
+
+
 def test_a_time_that_is_not_covered_or_not_clear_is_refused(node, db):
     db.a.insert_one({})
     assert "has no history" in admin(node, "restore", "--at", "2020-01-01T00:00Z", db.name, code=1)
