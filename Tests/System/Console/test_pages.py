@@ -176,6 +176,56 @@ def test_the_editor_tells_the_language_of_each_statement(page):
     assert page.texts("#result .note") == []
 
 
+def test_the_editor_asks_before_it_drops(page, nodes):
+    def ask(statement):
+        page.fill("textarea", statement)
+        page.click("#run")
+        assert page.shows("#confirm pre") == [statement] and page.texts("main img, main i") == []
+
+    def names():
+        return nodes.execute("db.getCollectionNames()", keyspace="scratch")["value"]
+
+    nodes.execute("db.old.insertOne({})", keyspace="scratch")
+    page.open("query")
+    page.fill("input[name=keyspace]", "scratch")
+    for statement in [
+        "db.old.drop()",
+        f"db['{MARKUP}'] /* ' */ ['drop'] ()",
+        "db.getSiblingDB('scratch').dropDatabase()",
+        "db.old.dropIndex('a_1')",
+        "db.old.dropIndexes()",
+        "db.runCommand({ 'drop': 'old' })",
+        "db.runCommand('dropDatabase')",
+        "db.runCommand({deleteIndexes: 'old', index: '*'})",
+        "db.other.renameCollection('old', true)",
+        "-- it's old\ndrop keyspace scratch",
+        "TRUNCATE old",
+        'ALTER TABLE "t" DROP v',
+    ]:
+        ask(statement)
+        page.click("#keep")
+    assert names() == ["old"] and page.texts("#result:not([hidden])") == []
+    ask("db.old.drop()")
+    page.click("#drop")
+    assert page.shows("#result .value") == ["true"] and names() == []
+    # The API asks nothing.
+    nodes.execute("db.dropDatabase()", keyspace="scratch")
+
+
+def test_the_editor_does_not_ask_about_a_mere_mention_of_a_drop(page):
+    page.open("query")
+    for statement, button in [
+        ("db.drop.find({drop: 'db.people.drop()'}) // .drop()", "#run"),
+        ("db.runCommand({count: 'drop'})", "#run"),
+        ("db.other.renameCollection('old', false)", "#run"),
+        ("/* DROP */ SELECT * FROM orders WHERE customer = 'drop'", "#run"),
+        ("ALTER TABLE missing WITH comment = 'drop it'", "#run"),
+        ("DROP TABLE missing", "#explain"),
+    ]:
+        page.run(statement, button)
+        assert page.texts("#confirm") == [], statement
+
+
 def test_the_manual_has_each_section_that_a_problem_refers_to(page):
     sources = "".join(file.read_text() for file in (ROOT / "Sources/Commands/Server").rglob("Monitoring/*.swift"))
     references = set(re.findall(r"'([^'\n]+)' in docs/(\S+)\.md", sources))

@@ -5,7 +5,7 @@ import { query } from "./api.js";
 import { card, choice, failure, h, note, replace, table } from "./dom.js";
 import { count, latency, plural, timestamp } from "./format.js";
 import { cqlPlan, documentPlan, documentTable, recordTree, rowTable, valueTree } from "./results.js";
-import { languageOf, sqlAdvice, usedDatabase, withoutShow } from "./statements.js";
+import { drops, languageOf, sqlAdvice, usedDatabase, withoutShow } from "./statements.js";
 
 const pageSize = 50;
 const levels = ["LOCAL_ONE", "ONE", "TWO", "THREE", "LOCAL_QUORUM", "QUORUM", "EACH_QUORUM", "ALL", "LOCAL_SERIAL", "SERIAL"];
@@ -120,6 +120,27 @@ export function resultView(signal, title = "Result") {
   return { element, run };
 }
 
+/** Asks whether to run a statement that drops something. The dialog is in `parent`, so leaving the page abandons it. */
+function confirmDrop(parent, statement, place) {
+  return new Promise((resolve) => {
+    const answer = (isConfirmed) => {
+      dialog.close();
+      dialog.remove();
+      resolve(isConfirmed);
+    };
+    const dialog = h("dialog.card", { id: "confirm", "aria-labelledby": "question", close: () => answer(false) },
+      h("h2", { id: "question" }, "Run this statement?"),
+      h("p.warning", "What it drops may be lost for good."),
+      h("pre", statement),
+      place && note(place),
+      h("footer",
+        h("button", { id: "keep", type: "button", autofocus: true, click: () => answer(false) }, "Cancel"),
+        h("button.primary", { id: "drop", type: "button", click: () => answer(true) }, "Run")));
+    parent.append(dialog);
+    dialog.showModal();
+  });
+}
+
 function editor(results, afterRun) {
   const draft = () => drafts[chosen.language];
   const edit = () => Object.assign(draft(), { statement: text.value, keyspace: keyspace.value });
@@ -155,6 +176,10 @@ function editor(results, afterRun) {
     if (used) {
       if (!explain) keyspace.value = draft().keyspace = used;
       statement = "db.getName()";
+    }
+    if (!explain && drops(statement, language)) {
+      const name = keyspace.value || draft().defaultKeyspace;
+      if (!(await confirmDrop(text.form, statement, name && `${draft().label}, unless the statement names another: ${name}`))) return;
     }
     for (const button of buttons) button.disabled = true;
     const first = await results.run({ language, statement, explain, keyspace: keyspace.value || undefined, consistency: chosen.consistency });

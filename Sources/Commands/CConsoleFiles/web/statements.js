@@ -8,6 +8,9 @@ const documentStart = /^(db\s*([.[;]|$)|use\s*\(|show\s+(dbs|databases|collectio
 /** A USE or SHOW without its comments and final semicolon. The dashes in a name such as `my--app` begin no comment. */
 const bare = (statement) => statement.replace(/(?<![^\s;])--.*|\/\/.*|\/\*[\s\S]*?\*\//g, " ").replace(/[\s;]+$/, "").trim();
 
+/** CQL without its strings, quoted names and comments, since a word in those is no keyword. */
+const cqlWords = (statement) => statement.replace(/'[^']*'|"[^"]*"|\$\$[\s\S]*?\$\$|(--|\/\/).*|\/\*[\s\S]*?\*\//g, " ");
+
 /** "cql" or "documents"; null if the text does not tell, as with `use shop` and `show tables`, which both languages have. */
 export function languageOf(statement) {
   const text = statement.replace(leadingComments, "");
@@ -32,10 +35,21 @@ export function withoutShow(statement, language) {
   return ["collections", "tables"].includes(subject) ? "db.getCollectionNames()" : statement;
 }
 
+/** Whether a statement drops or truncates something. The editor asks first, since a dropped collection gets no snapshot. */
+export function drops(statement, language) {
+  if (language === "cql") return /^\s*(drop|truncate|alter\s+(table|columnfamily)\b[\s\S]*\bdrop)\b/i.test(cqlWords(statement));
+  // A method or a command may be named in quotes, so a string of one word stays. Other strings are data.
+  const tokens = /(["'`])((?:\\[\s\S]|(?!\1)[^\\])*)\1|\/\/.*|\/\*[\s\S]*?\*\/|\s+/g;
+  const code = statement.replace(tokens, (_, quote, text) => (!quote ? "" : /^\w+$/.test(text) ? text : "_"));
+  const method = /[.[]drop\w*\]?\(/;
+  const command = /[.[](run|admin)Command\]?\(\{?(drop|deleteIndexes)/;
+  const replacingRename = /[.[]renameCollection\]?\(\w+,true|\bdropTarget:(true|1)/;
+  return [method, command, replacingRename].some((pattern) => pattern.test(code));
+}
+
 /** What to do about a SELECT that CQL has refused because it is SQL; null for other errors. */
 export function sqlAdvice(statement, error) {
-  // A word in a string, a quoted name or a comment is no keyword.
-  const words = statement.replace(/'[^']*'|"[^"]*"|\$\$[\s\S]*?\$\$|(--|\/\/).*|\/\*[\s\S]*?\*\//g, " ");
+  const words = cqlWords(statement);
   if (!/^\s*select\b/i.test(words) || !/^(SyntaxException|InvalidRequest)/.test(error.message)) return null;
   if (/\bjoin\b|\(\s*select\b/i.test(words)) return "CQL has no joins or subqueries. Use $lookup in db.TABLE.aggregate(), which reads tables too.";
   if (!/\b(or|having|is\s+null|offset\s+\d+)\b/i.test(words) && !/(group|order) by/i.test(error.message)) return null;
