@@ -176,6 +176,14 @@ def test_the_editor_tells_the_language_of_each_statement(page):
     assert page.texts("#result .note") == []
 
 
+def test_show_tables_does_not_call_a_collection_a_table(page, nodes):
+    page.open("query")
+    page.run("show tables")
+    cells = page.shows("#result td", "people")
+    assert "table" not in cells and len(page.texts("#result th")) == 2
+    assert ["shop", "table", "people"] in nodes.execute("DESCRIBE TABLES", keyspace="shop")["rows"]
+
+
 def test_the_editor_asks_before_it_drops(page, nodes):
     def ask(statement):
         page.fill("textarea", statement)

@@ -5,7 +5,7 @@ import { query } from "./api.js";
 import { card, choice, failure, h, note, replace, table } from "./dom.js";
 import { count, latency, plural, timestamp } from "./format.js";
 import { cqlPlan, documentPlan, documentTable, recordTree, rowTable, valueTree } from "./results.js";
-import { drops, languageOf, sqlAdvice, usedDatabase, withoutShow } from "./statements.js";
+import { drops, languageOf, listsTables, sqlAdvice, usedDatabase, withoutShow } from "./statements.js";
 
 const pageSize = 50;
 const levels = ["LOCAL_ONE", "ONE", "TWO", "THREE", "LOCAL_QUORUM", "QUORUM", "EACH_QUORUM", "ALL", "LOCAL_SERIAL", "SERIAL"];
@@ -16,6 +16,11 @@ const drafts = {
   documents: { statement: "", keyspace: "", defaultKeyspace: "test", label: "Database", example: "db.orders.find({ total: { $gt: 10 } }).limit(5)" },
 };
 const chosen = { language: "cql", consistency: levels[0], view: "table" };
+
+function removeColumn(page, name) {
+  const index = page.get("columns")?.findIndex((column) => column.get("name") === name) ?? -1;
+  if (index >= 0) for (const list of [page.get("columns"), ...page.get("rows")]) list.splice(index, 1);
+}
 
 /** The records of a statement that have been fetched so far. */
 class Result {
@@ -30,6 +35,8 @@ class Result {
   async fetch(wanted) {
     while (!this.isClosed && (!this.first || (this.next && this.records.length < wanted))) {
       const page = await query({ ...this.request, page: this.next });
+      // DESCRIBE TABLES gives collections the type "table" too. Drivers rely on that answer, so only the page omits it.
+      if (listsTables(this.request.statement)) removeColumn(page, "type");
       this.first ??= page;
       this.next = page.get("next");
       this.records = this.records.concat(page.get("rows") ?? page.get("documents") ?? []);

@@ -35,6 +35,8 @@ export function withoutShow(statement, language) {
   return ["collections", "tables"].includes(subject) ? "db.getCollectionNames()" : statement;
 }
 
+export const listsTables = (statement) => /^\s*desc(ribe)?\s+tables[\s;]*$/i.test(cqlWords(statement));
+
 /** Whether a statement drops or truncates something. The editor asks first, since a dropped collection gets no snapshot. */
 export function drops(statement, language) {
   if (language === "cql") return /^\s*(drop|truncate|alter\s+(table|columnfamily)\b[\s\S]*\bdrop)\b/i.test(cqlWords(statement));
