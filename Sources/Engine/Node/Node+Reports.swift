@@ -34,7 +34,7 @@ extension Node {
             let view: ClusterView = coordinator.view
             let peers: [NodeID] = view.nodes.filter { $0.id != view.local && $0.state != .left }.map(\.id)
                 .filter { hosts?.contains($0.uuid) != false }
-            let isSupported: Bool = view.featureLevel >= ClusterFeature.nodeReports.level
+            let isSupported: Bool = view.isEnabled(.nodeReports)
             let asked: [NodeID] = isSupported ? peers.filter(coordinator.peers.isAlive) : []
             let round: Round = Round(of: asked, view, coordinator.messenger, owner: shards[0]) { answers in
                 let others: [MemberReport] = peers.map { id in

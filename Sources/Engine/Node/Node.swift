@@ -185,7 +185,7 @@ package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCo
 
     /// Whether `StorageProxy.scanIndex` may be given a snapshot.
     package var hasScanSnapshots: Bool {
-        (coordinator == nil || featureLevel >= .exactAnswers) && !environment.planted.contains(.loseMovedRow)
+        (coordinator == nil || isEnabled(.scanSnapshots)) && !environment.planted.contains(.loseMovedRow)
     }
 
     /// Lines for the operator about the files that this start, or an earlier one, has set aside.

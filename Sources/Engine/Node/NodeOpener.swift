@@ -63,7 +63,7 @@ struct NodeOpener {
                 refusal = .shared(root)
             } else {
                 // An earlier release may have run since, and removed segments without their markers.
-                if version.level < .exactAnswers {
+                if !version.isEnabled(.segmentMarkers) {
                     try storing { () throws(FileError) in try SegmentMarkers(fileSystem, root: root).removeAll() }
                 }
                 // After a failure, as on a full disk, the next start tries again.
@@ -148,8 +148,8 @@ struct NodeOpener {
                 fileSystem,
                 root: root
             ),
-            writesAddresses: { version.level >= ClusterFeature.rowAddresses.level },
-            allowsMarks: { version.level >= ClusterFeature.repairMarks.level }
+            writesAddresses: { version.isEnabled(.rowAddresses) },
+            allowsMarks: { version.isEnabled(.repairMarks) }
         )
         let sweep = FolderSweep(
             fileSystem: fileSystem,

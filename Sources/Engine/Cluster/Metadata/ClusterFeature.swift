@@ -35,7 +35,7 @@ package struct FeatureLevel: Hashable, Comparable, Sendable {
 
 /// A capability that nodes below some level cannot understand.
 ///
-/// Ask `StorageProxy.isEnabled` before using one. The raw value names it in error messages.
+/// Ask `isEnabled` before using one, and compare no levels. The raw value names it in error messages.
 package enum ClusterFeature: String, Sendable {
     case collections = "document collections"
     case chainedRounds = "chained rounds of Paxos"
@@ -101,9 +101,29 @@ package enum ClusterFeature: String, Sendable {
     case preferredPrimaries = "preferring the primary in the data center with most replicas"
     case distantTurns = "turns at contended rows across data centers"
     case unorderedDigests = "digests of scans that do not depend on the order of shards"
+    case recordedLevels = "the feature level in the cluster's metadata"
+    case replicaCounts = "counts of rows on replicas"
+    case trackedAbsences = "keeping the tombstones that an absent node has missed"
+    case backupRounds = "version 2 of a backup's rounds"
+    case replayReports = "gossip about the writes that a node has replayed"
+    case journalGaps = "gaps in the write journal"
+    case journalConfirmations = "confirming the entries of the write journal"
+    case droppedHintRepairs = "repairs after dropped hints"
+    case failingDiskGossip = "gossip about a failing disk"
+    case uncountedRefusals = "refusals of increments that say that nothing was counted"
+    case scanSnapshots = "snapshots in the index scans of replicas"
+    case segmentMarkers = "markers of the commit log's segments"
+    case fitnessReports = "reports of a node's fitness to serve"
+    case missedWriteGossip = "gossip about the replicas that needed a hint"
+    case clockRaises = "raising the clocks of replicas before a causal read"
 
     package var level: FeatureLevel {
         switch self {
+        case .recordedLevels, .replicaCounts: .replicationChanges
+        case .trackedAbsences: .safeguards
+        case .backupRounds, .replayReports, .journalGaps, .journalConfirmations, .droppedHintRepairs: .exactAnswers
+        case .failingDiskGossip, .uncountedRefusals, .scanSnapshots, .segmentMarkers: .exactAnswers
+        case .fitnessReports, .missedWriteGossip, .clockRaises: .fitness
         case .transferUnits, .unitLoads, .fragments, .digestLists, .repairMarks: .fileTransfers
         case .emptyDataCenters, .preferredPrimaries, .distantTurns, .unorderedDigests: .fileTransfers
         case .historyDeltas: .majorities
@@ -156,6 +176,8 @@ extension IndexSchema {
 }
 
 extension ClusterMetadata {
+    package func isEnabled(_ feature: ClusterFeature) -> Bool { featureLevel >= feature.level }
+
     /// The feature with the highest level that some edits need; nil if every release understands them.
     package func feature(neededBy edits: [SchemaEdit]) -> ClusterFeature? {
         edits.compactMap(feature(neededBy:)).max { $0.level < $1.level }

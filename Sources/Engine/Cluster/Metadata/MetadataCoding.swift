@@ -348,7 +348,7 @@ extension ByteWriter {
 extension ClusterMetadata {
     /// Appends all of it.
     package func encode(to writer: inout ByteWriter) {
-        let hasLevel = featureLevel >= .replicationChanges
+        let hasLevel = isEnabled(.recordedLevels)
         writer.append(hasLevel ? featuresVersion : formatVersion)
         if hasLevel { writer.appendVarint(featureLevel.rawValue) }
         writer.append(optional: identity.map(NodeID.init))

@@ -68,7 +68,7 @@ extension ClusterMetadata {
     /// Plans the way to a keyspace's new replication, before the schema shows it.
     mutating func planReplicationChange(of name: String, to replication: [String: String]) {
         // Logs of releases 0.1.0 change the replication at once.
-        guard featureLevel >= .replicationChanges, let keyspace = schema.keyspaces[name], keyspace.replication != replication else {
+        guard isEnabled(.replicationChanges), let keyspace = schema.keyspaces[name], keyspace.replication != replication else {
             return
         }
         // A handover cannot be undone, so the next change starts when it has ended.

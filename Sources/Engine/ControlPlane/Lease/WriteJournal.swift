@@ -135,7 +135,7 @@ final class WriteJournal: @unchecked Sendable {  // Owner: the member's control 
     /// The free bytes above `disk_reserve`. A disk that cannot be measured counts as having room.
     private var room: Int { ((try? environment.fileSystem.freeSpace(folder)) ?? .max) - diskReserve }
 
-    private func allowsGaps(_ member: any JournalContext) -> Bool { member.coordinator.view.featureLevel >= .exactAnswers }
+    private func allowsGaps(_ member: any JournalContext) -> Bool { member.coordinator.view.isEnabled(.journalGaps) }
 
     private func mayOmit(_ member: any JournalContext) -> Bool { isFull && allowsGaps(member) }
 

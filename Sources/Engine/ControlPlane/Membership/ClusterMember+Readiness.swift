@@ -31,7 +31,7 @@ extension ClusterMember {
         guard coordinator.peers.stepsAside(member) else { return nil }
         return switch coordinator.peers.fitness(of: member) {
         // At lower levels nobody reports a full disk, so all members could step aside at once.
-        case .diskFull: node.featureLevel >= .fitness ? .diskFull : nil
+        case .diskFull: node.isEnabled(.fitnessReports) ? .diskFull : nil
         case .diskFailing: .diskFailing
         case .fit, .starting: nil
         }

@@ -19,7 +19,7 @@ struct ReplicaSetPart {
     /// A data center's priority is its number of replicas of all databases, since a write there needs the fewest distant answers.
     mutating func updatePriorities(_ metadata: ClusterMetadata) {
         // Members of earlier releases go by ids alone, and each side could wait for the other.
-        guard priorities.epoch != metadata.epoch, metadata.featureLevel >= ClusterFeature.preferredPrimaries.level else { return }
+        guard priorities.epoch != metadata.epoch, metadata.isEnabled(.preferredPrimaries) else { return }
         priorities = (metadata.epoch, [:])
         for keyspace in metadata.schema.keyspaces.values where keyspace.tables.values.contains(where: { $0.collection != nil }) {
             guard case .networkTopology(let factors, _) = ReplicationStrategy(options: metadata.effectiveReplication(of: keyspace))

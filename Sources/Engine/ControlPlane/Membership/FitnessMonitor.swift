@@ -52,7 +52,7 @@ final class FitnessMonitor: Sendable {
         let isStarting = isOwner && state.withLock { $0.isStarting }
         let fitness = isStarting ? .starting : member.node.diskWatch.fitness
         let delay = member.node.diskWatch.delay
-        if view.featureLevel >= .fitness,
+        if view.isEnabled(.fitnessReports),
             fitness != .fit || peers.fitness(of: member.id) != .fit || delay >= FitnessReports.slowDelay
         {
             let report = InternodeMessage(.lease, epoch: view.epoch, body: LeaseMessage(fitness, delay: delay).bytes)

@@ -85,7 +85,7 @@ final class GossipDriver: @unchecked Sendable {  // Owner: the member's control 
 
     /// Below the level at which members report their fitness, gossip is the only source.
     private func noteFailingDisks(_ member: ClusterMember) {
-        guard member.coordinator.view.featureLevel < .fitness else { return }
+        guard !member.coordinator.view.isEnabled(.fitnessReports) else { return }
         for state in gossiper.states where state.id != member.id {
             member.coordinator.peers.note(state[.diskFailing] == "true" ? .diskFailing : .fit, of: state.id)
         }

@@ -156,7 +156,7 @@ extension ClusterMember {
     /// Finds the peers for which an earlier release has purged too much. Undelivered hints tell since when a peer is away.
     func checkEarlierPurges() {
         // At a held level, an earlier release may have run since the file was written.
-        guard absences.trackedUntil == nil || group.metadata.featureLevel < .safeguards else { return }
+        guard absences.trackedUntil == nil || !group.metadata.isEnabled(.trackedAbsences) else { return }
         for peer in coordinator.view.replicaPeers {
             let kept = hints.oldestHints(for: peer)
             let samples = stride(from: 0, to: kept.count, by: kept.count / Self.hintSamplesMax + 1).map { kept[$0] }

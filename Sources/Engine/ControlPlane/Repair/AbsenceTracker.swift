@@ -181,7 +181,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
 
     private func announceMissedWrites(_ member: any AbsenceContext) {
         let missed = member.hints.takeMissed()
-        guard member.coordinator.view.featureLevel >= .fitness, !member.node.environment.planted.contains(.trustHeartbeats) else {
+        guard member.coordinator.view.isEnabled(.missedWriteGossip), !member.node.environment.planted.contains(.trustHeartbeats) else {
             return
         }
         missedWrites.tick(missed)
@@ -272,7 +272,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         }
         staleRanges.tick(member)
         if !member.settings.repairsBySchedule, !absences.gaps.isEmpty { verifier.tick(member) }
-        if member.coordinator.view.featureLevel >= .exactAnswers {
+        if member.coordinator.view.isEnabled(.droppedHintRepairs) {
             droppedHints.tick(member, hasAbsences: !absences.gaps.isEmpty)
         }
         member.gossip.say(.unrepairedSince, absences.gaps.values.map(\.start).min().map { String($0) } ?? "")
@@ -289,7 +289,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     /// Below level 6, each second of a failing disk counts as a loss of rows, for which nodes of 0.4.0 keep their tombstones too.
     private func announceDisk(_ member: any AbsenceContext) {
         let isFailing = member.node.diskWatch.isFailing
-        let hasKey = member.coordinator.view.featureLevel >= .exactAnswers
+        let hasKey = member.coordinator.view.isEnabled(.failingDiskGossip)
         if hasKey { member.gossip.say(.diskFailing, isFailing ? "true" : "") }
         guard exchange(&isDiskLoss, with: isFailing && !hasKey) || isDiskLoss else { return }
         let time = String(member.wallTime)

@@ -108,8 +108,8 @@ package final class ClusterView: Sendable {
         self.maps = maps
         let isSame = old.map { old in
             // A survey relies on the fences of prepares, which a coordinator at an earlier level does not send.
-            let beginsSurveys = old.featureLevel < ClusterFeature.paxosSurveys.level
-                && metadata.featureLevel >= ClusterFeature.paxosSurveys.level
+            let beginsSurveys = !old.isEnabled(.paxosSurveys)
+                && metadata.isEnabled(.paxosSurveys)
             return hasSameNodes && !beginsSurveys
                 && placements.changes(since: old.placements).old.allSatisfy { name, placement in
                     placements[name].map { $0.strategies == placement.strategies } ?? true
@@ -181,12 +181,14 @@ package final class ClusterView: Sendable {
 
     /// The groups of replicas that a write reaches through a relay.
     func forwardingGroups(of replicas: [Replica]) -> [[NodeID]] {
-        featureLevel >= ClusterFeature.forwardedWrites.level ? Forwarding.groups(of: replicas, outside: localDataCenter) : []
+        isEnabled(.forwardedWrites) ? Forwarding.groups(of: replicas, outside: localDataCenter) : []
     }
+
+    package func isEnabled(_ feature: ClusterFeature) -> Bool { featureLevel >= feature.level }
 
     /// Whether this node and any other replica are a majority of every range of a keyspace.
     func closesWithOnePartner(_ keyspace: String) -> Bool {
-        guard !isAlone, featureLevel >= ClusterFeature.sharedRounds.level, let groups = placement(of: keyspace)?.groups else {
+        guard !isAlone, isEnabled(.sharedRounds), let groups = placement(of: keyspace)?.groups else {
             return false
         }
         return groups.count == 1 && groups[0].count <= 3 && groups[0].contains(local)

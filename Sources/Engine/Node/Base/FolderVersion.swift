@@ -42,6 +42,8 @@ package final class FolderVersion: Sendable {
     /// The level in force on a node outside a cluster.
     package var level: FeatureLevel { FeatureLevel(rawValue: enabled.load(ordering: .acquiring)) }
 
+    package func isEnabled(_ feature: ClusterFeature) -> Bool { level >= feature.level }
+
     /// Marks the folder durably, unless it has that level or a higher one.
     ///
     /// - Returns: why that failed, or nil. The level is unchanged after a failure.

@@ -12,7 +12,7 @@ extension Coordinator {
 
     /// Why a write that needs a journal entry must not begin; nil if it may.
     func journalRefusal(isOmittable: @autoclosure () -> Bool) -> ReplicaOutcome? {
-        guard let reason = node.control?.journalRefusal, view.featureLevel < .exactAnswers || !isOmittable() else { return nil }
+        guard let reason = node.control?.journalRefusal, !view.isEnabled(.journalGaps) || !isOmittable() else { return nil }
         return ownFailure(RequestFailure(.diskFull, reason))
     }
 
@@ -56,7 +56,7 @@ extension Coordinator {
 
     private func askForConfirmation(of entry: JournalEntry, request: UInt64) {
         let view = view
-        guard view.featureLevel >= .exactAnswers else { return }
+        guard view.isEnabled(.journalConfirmations) else { return }
         var tables = MutationWriter()
         for table in entry.tables { tables.begin(table: table.storageID) }
         let body = LeaseMessage(.confirm, time: entry.arrival, mutation: tables.bytes.array).bytes

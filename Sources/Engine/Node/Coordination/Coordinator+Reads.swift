@@ -35,7 +35,7 @@ extension Coordinator {
         completion: @escaping @Sendable (Result<MergedAnswers, ReadRefusal>) -> Void
     ) {
         if let refusal = refusal(owner) { return completion(.failure(.outcome(refusal))) }
-        let isUnsupported = request.isTrimmed && routes(owner).view.featureLevel < ClusterFeature.trimmedReads.level
+        let isUnsupported = request.isTrimmed && !routes(owner).view.isEnabled(.trimmedReads)
         let request = isUnsupported ? request.untrimmed : request
         if among == nil, needed.isEmpty, lost == nil, preference == nil, request.conditions.isEmpty,
             readPlainly(

@@ -57,7 +57,7 @@ extension StorageProxy {
         else { return max(now, wanted) }
         let reached = Int64(node.environment.clock.monotonicNanoseconds() / 1000) + offset
         let time = max(min(now, reached), now - HybridClock.offsetMax, node.clock.raisedTime, wanted)
-        guard time > reached + Self.leadMax, node.featureLevel >= .fitness else { return time }
+        guard time > reached + Self.leadMax, node.isEnabled(.clockRaises) else { return time }
         // A read that was answered without a majority must not fail here.
         let message = ClockMessage.raise(to: time)
         let round = MajorityRound(Array(Set(groups())), known: [], coordinator.view, coordinator)

@@ -18,7 +18,7 @@ extension StorageProxy {
     package func settleWrites(to tables: [TableSchema]) async throws(ProxyError) {
         guard let keyspace = tables.first?.keyspace else { return }
         if let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone {
-            if view.featureLevel < ClusterFeature.paxosSurveys.level {
+            if !view.isEnabled(.paxosSurveys) {
                 for table in tables {
                     do { try await settleOnAllNodes(table, coordinator) } catch {
                         if node.schema.table(storageID: table.storageID) != nil { throw error }

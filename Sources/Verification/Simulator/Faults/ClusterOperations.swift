@@ -160,7 +160,7 @@ final class ClusterOperations {
         let center: String = location(of: machine).dataCenter
         guard members.count >= 3, isQuiet, !leaving.contains(machine.index), bearsLostDisk,
             let view, let id = view.node(at: machine.address),
-            view.featureLevel >= ClusterFeature.emptyDataCenters.level
+            view.isEnabled(.emptyDataCenters)
                 || members.contains(where: { $0 !== machine && location(of: $0).dataCenter == center })
         else { return false }
         diskLostAt = world.now

@@ -52,7 +52,7 @@ enum HistoryCommands {
             return try await context.documents.closeHistories(among: keyspaces)
         }
         closed.cluster = await context.clusterIdentity()
-        closed.roundVersion = context.node.featureLevel >= .exactAnswers ? 2 : 1
+        closed.roundVersion = context.node.isEnabled(.backupRounds) ? 2 : 1
         closed.retentionNanoseconds = context.documents.settings.historyRetention
         return closed
     }

@@ -73,5 +73,5 @@ struct ChainFinder {
 
 extension ClusterView {
     /// Whether a batch may have several tables, tracked writes and heads on other nodes.
-    var hasMixedBatches: Bool { featureLevel >= ClusterFeature.mixedBatches.level }
+    var hasMixedBatches: Bool { isEnabled(.mixedBatches) }
 }

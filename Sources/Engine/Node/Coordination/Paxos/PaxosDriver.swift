@@ -334,7 +334,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         message.concludes = concludes
         // The own replica is first, so that the others can leave out of their promises what it has too.
         if ids.contains(view.local) { sendHere(message) }
-        if case .prepare(let ballot, _) = request, view.featureLevel >= ClusterFeature.chainedRounds.level {
+        if case .prepare(let ballot, _) = request, view.isEnabled(.chainedRounds) {
             if ownPromise == nil, case .promised(ballot, let promise) = ownAnswer, !promise.read.isEmpty { ownPromise = promise }
             message.knownDigest = ownPromise?.digest
         }
@@ -357,7 +357,7 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
         var reads: [ReadRequest] = []
         var timeout = UInt64(max(deadline - moment.now, 1))
         switch request {
-        case .prepare: reads = view.featureLevel >= ClusterFeature.trimmedReads.level ? operation.reads : operation.reads.map(\.untrimmed)
+        case .prepare: reads = view.isEnabled(.trimmedReads) ? operation.reads : operation.reads.map(\.untrimmed)
         case .propose, .inquire: break
         // Replicas are to have it, whoever still waits for that.
         case .commit: timeout = operation.timeout / 1000
@@ -370,13 +370,13 @@ final class PaxosDriver: @unchecked Sendable {  // Owner: the shard's executor.
             request: request
         )
         message.usesReserve = (operation.isDeletion || operation.decide == nil)
-            && view.featureLevel >= ClusterFeature.deletionsOnFullDisks.level
+            && view.isEnabled(.deletionsOnFullDisks)
         // Any other replica and the partner are a majority.
         if case .commit(let vote) = request, let conclusion, conclusion.isApplied, conclusion.ballot == vote.ballot {
-            message.isFinal = view.featureLevel >= ClusterFeature.mixedBatches.level && !isLock(vote.value)
+            message.isFinal = view.isEnabled(.mixedBatches) && !isLock(vote.value)
             if message.isFinal { operation.onFinalCommit?(conclusion.partner) }
         }
-        if case .prepare = request, operation.onPromises != nil || view.featureLevel >= ClusterFeature.paxosSurveys.level {
+        if case .prepare = request, operation.onPromises != nil || view.isEnabled(.paxosSurveys) {
             if operation.onPromises != nil { message.coordinator = view.local }
             // A drain or a survey finds only earlier promises. Once the fence is known, an attempt proposes nothing new.
             if operation.fencesIndexes, !isFenced, !owner.hasNewerIndexes(than: operation.table) {

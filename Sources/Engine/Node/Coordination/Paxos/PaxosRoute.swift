@@ -54,7 +54,7 @@ final class PaxosRoute: Sendable {
     /// Whether writes may use a chain. Tables of CQL may not, since their views must be updated in the turn of a commit.
     func savesSyncs(of table: TableSchema, at level: Consistency, on shard: Shard) -> Bool {
         table.collection != nil && level == .quorum && shard.store.syncsInGroups
-            && view.featureLevel >= ClusterFeature.chainedRounds.level
+            && view.isEnabled(.chainedRounds)
     }
 
     /// The shortcuts rely on the own replica, so they are off while its disk fails or hangs.

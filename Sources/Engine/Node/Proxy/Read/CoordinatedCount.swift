@@ -25,7 +25,7 @@ struct CoordinatedCount: Sendable {
     func start(excluded: [NodeID] = [], _ done: @escaping @Sendable (RowCount) -> Void) {
         let view: ClusterView = coordinator.view
         // Releases 0.1.0 do not know the message.
-        guard view.featureLevel >= .replicationChanges else { return done(RowCount(unknown: [.all])) }
+        guard view.isEnabled(.replicaCounts) else { return done(RowCount(unknown: [.all])) }
         func cover(at level: Consistency) -> ReplicaCover? {
             try? ReplicaCover(
                 table,

@@ -109,7 +109,7 @@ final class ListRead: @unchecked Sendable {  // Owner: the shard's executor.
 
     private var coordinator: Coordinator { source.coordinator }
     private var requests: PendingRequests { coordinator.messenger.pending[owner.index] }
-    private var sendsKeyLists: Bool { route.view.featureLevel < ClusterFeature.readLists.level }
+    private var sendsKeyLists: Bool { !route.view.isEnabled(.readLists) }
 
     // MARK: Requests
 

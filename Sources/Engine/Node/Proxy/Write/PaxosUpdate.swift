@@ -282,7 +282,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     }
 
     private func replicasToTell(in view: ClusterView) -> [NodeID] {
-        if let partner, view.featureLevel >= ClusterFeature.sharedRounds.level { return [partner] }
+        if let partner, view.isEnabled(.sharedRounds) { return [partner] }
         let replicas = view.placement(of: update.table.keyspace)?.map.replicas(of: update.partition.withView { Key.token(of: $0) })
         return replicas.map { $0.natural + $0.pending } ?? []
     }

@@ -14,7 +14,7 @@ package struct RowCheck {
 
     package init(_ node: Node) {
         self.node = node
-        allowsIllFormedText = node.featureLevel >= ClusterFeature.illFormedStrings.level
+        allowsIllFormedText = node.isEnabled(.illFormedStrings)
     }
 
     /// Why an entry is refused; nil if it is not. All shards share the table, so the usual row does not touch it.
