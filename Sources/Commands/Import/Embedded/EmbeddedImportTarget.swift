@@ -173,7 +173,8 @@ package final class EmbeddedImportTarget: ImportTarget, SchemaTarget {
     /// Adds to counters, and waits while the memtables are full.
     private func increment(_ mutation: [UInt8], on shard: Int) async throws {
         let node = node
-        for _ in 0..<3000 {
+        // Each attempt waits for a second.
+        for _ in 0..<60 {
             let result: Result<[UInt8], CounterError> = await withCheckedContinuation { continuation in
                 node.shards[shard].run { shard in
                     let now = node.environment.clock.microsecondsSinceEpoch()
@@ -182,7 +183,7 @@ package final class EmbeddedImportTarget: ImportTarget, SchemaTarget {
             }
             switch result {
             case .success: return
-            case .failure(.noRoom): await node.environment.background.pause(nanoseconds: 20_000_000)
+            case .failure(.noRoom): continue
             case .failure(.storage(let error)): throw error
             case .failure(.write(let error)): throw error
             case .failure(.malformed(let error)): throw error

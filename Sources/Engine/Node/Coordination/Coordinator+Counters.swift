@@ -140,7 +140,7 @@ extension RequestFailure {
         // The memtable has the increment, and the log may still get it.
         case .write(.commitLog(.noRoom(let cause))): self.init(.unknown, CommitLogError.noRoom(cause).description)
         case .write(let error): self.init(error)
-        case .noRoom: self.init(.overloaded, "the memtables are full and being flushed; try again")
+        case .noRoom: self.init(.overloaded, RoomPatience.refusal)
         case .malformed(let error): self.init(.unknown, error.description)
         }
     }

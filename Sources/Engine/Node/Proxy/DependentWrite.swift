@@ -112,13 +112,15 @@ extension StorageProxy {
         }
     }
 
-    private func writeLocally(_ write: DependentWrite, on shard: Shard, _ completion: @escaping WriteCompletion) {
+    private func writeLocally(
+        _ write: DependentWrite,
+        on shard: Shard,
+        patience: RoomPatience = .short,
+        _ completion: @escaping WriteCompletion
+    ) {
         shard.store.read { () throws(ProxyError) -> (mutation: [UInt8], changes: ViewChanges?)? in
             // If the rows had to come from the disk, other nodes may own them by now.
-            guard write.replicas(node, on: shard) == nil else { return nil }
-            guard shard.store.hasRoom else {
-                throw .overloaded("the memtables are full and being flushed; try the conditional write again")
-            }
+            guard write.replicas(node, on: shard) == nil, shard.store.hasRoom else { return nil }
             let mutation: [UInt8] = try write.mutation(from: .shard(shard))
             do throws(StorageError) {
                 return (mutation, try shard.store.viewChanges(of: mutation))
@@ -128,7 +130,12 @@ extension StorageProxy {
         } done: { result in
             switch result {
             case .failure(let error): completion(error)
-            case .success(nil): self.write(write, completion: completion)
+            case .success(nil):
+                guard write.replicas(node, on: shard) == nil else { return self.write(write, completion: completion) }
+                shard.store.whenAdmitted(within: patience) { left in
+                    guard let left else { return completion(.overloaded(RoomPatience.refusal)) }
+                    writeLocally(write, on: shard, patience: left, completion)
+                }
             case .success(let (mutation, changes)?):
                 // What was read may not be durable yet, and nobody may hear of it before it is.
                 guard !mutation.isEmpty else { return shard.store.whenDurable { completion($0.map { .storage($0) }) } }

@@ -61,9 +61,9 @@ package struct UpdateOptions: Equatable, Sendable {
     ///
     /// The test is `TableSchema.nextIndexID`, on the deciding shard and on each replica that is asked to accept the write.
     package var fencesIndexes = false
-    /// Whether an update waits for memtable space, and for seconds behind this node's earlier updates of its partition.
+    /// Whether an update waits for seconds, both for memtable space and behind this node's earlier updates of its partition.
     ///
-    /// Otherwise it is refused when the memtables are full, and waits only as long as `cas_contention_timeout`.
+    /// Otherwise it waits only with `RoomPatience.short`, and as long as `cas_contention_timeout`.
     package var queues = true
     /// Whether the updates of a tracked table get ascending timestamps: the first one's plus their index (`TimestampOrder`).
     ///

@@ -9,7 +9,7 @@ package import Storage
 package enum CounterError: Error, Sendable {
     case storage(StorageError)
     case write(WriteError)
-    /// Writes wait for memory, and this one must follow its read at once.
+    /// The memtables have stayed full for too long.
     case noRoom
     case malformed(MalformedBytes)
 }
@@ -74,13 +74,23 @@ package final class CounterIncrements: @unchecked Sendable {  // Owner: the shar
 
     func start(for home: Int? = nil) {
         if shard.store.readAtOnce({ try count() }) != nil { return write(for: home) }
-        let movement = shard.store.movementCount
+        countAndWrite(for: home, since: shard.store.movementCount, patience: .short)
+    }
+
+    private func countAndWrite(for home: Int?, since movement: Int, patience: RoomPatience) {
         shard.store.read { [self] () throws(CounterError) in
             // Where the row had to come from the disk, others may own it since.
             guard movement == shard.store.movementCount else { throw .write(.rowsMoved) }
             try count()
         } done: { [self] result in
-            if case .failure(let error) = result { done(.failure(error)) } else { write(for: home) }
+            switch result {
+            case .success: write(for: home)
+            case .failure(.noRoom):
+                shard.store.whenAdmitted(within: patience) { [self] left in
+                    if let left { countAndWrite(for: home, since: movement, patience: left) } else { done(.failure(.noRoom)) }
+                }
+            case .failure(let error): done(.failure(error))
+            }
         }
     }
 

@@ -51,7 +51,7 @@ final class IncrementTrip: Sendable {
         case .failure(.storage(let error)): completion(.storage(error))
         case .failure(.write(let error)): completion(.write(error))
         case .failure(.malformed(let error)): completion(.caller(error))
-        case .failure(.noRoom): completion(.overloaded("the memtables are full and being flushed; try again, nothing was counted"))
+        case .failure(.noRoom): completion(.overloaded(RoomPatience.refusal))
         }
     }
 }

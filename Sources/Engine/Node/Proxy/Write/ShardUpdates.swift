@@ -18,9 +18,6 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
     private static var bytesPerTurn: Int { 1 << 20 }
     /// To join a mutation of this size with the next costs more than another log record.
     private static var ownRecordMin: Int { 16 << 10 }
-    /// How often, and for how long, an update checks for memtable space, in nanoseconds.
-    private static var roomInterval: UInt64 { 5_000_000 }
-    private static var roomTimeout: UInt64 { 30_000_000_000 }
 
     /// Consecutive updates of different partitions that were decided in one turn.
     private struct Chunk: Sendable {
@@ -127,8 +124,8 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         fail(indices, error)
     }
 
-    /// - Parameter waited: for how many nanoseconds the first update has waited for memtable space.
-    private func run(_ indices: ArraySlice<Int>, waited: UInt64 = 0) {
+    /// - Parameter patience: what is left of the first update's, if it has waited for memtable space.
+    private func run(_ indices: ArraySlice<Int>, patience: RoomPatience? = nil) {
         shard.store.read { [self] () throws(Update.Failure) -> Step in
             guard coordinator == nil else { return .reroute }
             guard shard.store.hasRoom else { return .noRoom }
@@ -155,10 +152,9 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
                 endHold()
                 start(indices)
             case .success(.noRoom):
-                guard options.queues, waited < Self.roomTimeout else {
-                    return giveUp(indices, .overloaded("the memtables are full and being flushed; try the conditional write again"))
+                shard.store.whenAdmitted(within: patience ?? (options.queues ? .long : .short)) { [self] left in
+                    if let left { run(indices, patience: left) } else { giveUp(indices, .overloaded(RoomPatience.refusal)) }
                 }
-                shard.executor.schedule(after: Self.roomInterval) { [self] in run(indices, waited: waited + Self.roomInterval) }
             case .success(.noClock):
                 proxy.node.clock.raise(to: proxy.node.clock.now()) { [self] cause in
                     if let cause { giveUp(indices, .clock(cause)) } else { runLater(indices) }

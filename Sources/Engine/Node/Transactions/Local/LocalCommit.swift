@@ -48,10 +48,6 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
     private static let bytesPerTurn: Int = 256 << 10
     /// Up to so many writes cost less than waking their shards, so the current shard takes the turns of those that sleep.
     private static let smallCountMax: Int = 64
-    /// The nanoseconds between a shard's checks for memtable space.
-    private static let roomInterval: UInt64 = 5_000_000
-    /// After this many checks, the shard goes on without the space.
-    private static let roomChecksMax: Int = 6000
 
     /// The writes of one shard.
     private final class Share: @unchecked Sendable {  // Owner: as for the commit.
@@ -62,7 +58,8 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         var failure: Ending?
         /// Its rows in the record.
         var chunks: [Range<Int>] = []
-        var roomCheckCount: Int = 0
+        /// Nil once it has run out.
+        var patience: RoomPatience? = .long
 
         init(_ shard: Shard) { self.shard = shard }
     }
@@ -137,23 +134,22 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
     /// Ends one share's step, and returns whether it was the last.
     private func endStep() -> Bool { pendingCount.subtract(1, ordering: .acquiringAndReleasing).newValue == 0 }
 
-    private func waitsForRoom(_ share: Share) -> Bool {
-        guard share.shard.store.awaitsRoom else { return false }
-        share.roomCheckCount += 1
-        return share.roomCheckCount <= Self.roomChecksMax
-    }
-
     // MARK: Latching
 
     private func latch(_ share: Share) {
         let shard = share.shard
-        guard !waitsForRoom(share) else { return shard.executor.schedule(after: Self.roomInterval) { self.latch(share) } }
+        if shard.store.awaitsRoom, let patience = share.patience {
+            return shard.store.whenAdmitted(within: patience) { [self] left in
+                share.patience = left
+                latch(share)
+            }
+        }
         let rest = share.positions[share.latchedCount...]
         let positions = rest.prefix(source.turnLength(of: rest))
         shard.store.read { [source] () throws(ProxyError) in
             try source.test(positions, on: shard)
         } done: { [self] result in
-            if case .success(let findings) = result, accepts(positions, size: findings.size, on: shard) {
+            if case .success(let findings) = result, accepts(positions, size: findings.size, of: share) {
                 share.findings.add(findings)
                 takeLatches(positions, of: share)
             } else {
@@ -164,10 +160,11 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         }
     }
 
-    private func accepts(_ positions: ArraySlice<Int>, size: Int, on shard: Shard) -> Bool {
+    private func accepts(_ positions: ArraySlice<Int>, size: Int, of share: Share) -> Bool {
+        let shard = share.shard
         let isDeletion = if case .transaction(_, true) = kind { true } else { false }
         guard node.proxy.isAlone, shard.store.acceptsSharedRows(size: size, usesReserve: isDeletion),
-            shard.store.hasRoom || shard.store.awaitsRoom
+            shard.store.hasRoom || shard.store.awaitsRoom && share.patience != nil
         else { return false }
         let isTracked = !source.tracked.isEmpty
         var last: TableSchema?
@@ -297,8 +294,12 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         let executor = share.shard.executor
         var size = 0
         for (index, chunk) in zip(chunks.indices, chunks) {
-            if index > 0, waitsForRoom(share) {
-                return executor.schedule(after: Self.roomInterval) { self.apply(chunks[index...], of: share) }
+            // Rows that are logged cannot be refused, so they go on when the patience has run out.
+            if index > 0, share.shard.store.awaitsRoom, let patience = share.patience {
+                return share.shard.store.whenAdmitted(within: patience) { [self] left in
+                    share.patience = left
+                    apply(chunks[index...], of: share)
+                }
             }
             guard size < Self.bytesPerTurn else { return executor.yield { self.apply(chunks[index...], of: share) } }
             record.withView { share.shard.store.applyShared($0[chunk], from: segment) }
