@@ -49,6 +49,24 @@ import Testing
         #expect(try node.node.environment.fileSystem.list(node.node.files.folder(Self.table)).count == 1)
     }
 
+    /// Otherwise every four runs of an import would be merged, and their outputs again.
+    @Test(arguments: [(units: 6, files: 6), (units: 33, files: 2)]) func overlappingUnitsAreMergedTogether(units: Int, files: Int) throws {
+        let node = try TestNode(MemoryFileSystem(), shardCount: 1) { $0.store.compactsAutomatically = true }
+        try node.change(TestTables.keyspace, .putTable(Self.table))
+        let store = node.node.shards[0].store
+        let table = try #require(store.table(storageID: Self.table.storageID))
+        for _ in 0..<units {
+            _ = try begin(on: node)
+            node.advance(seconds: 1)
+        }
+        #expect(table.sstables.count == files)
+        #expect(store.compactionCount(of: table) == (files > 4 ? 1 : 0))
+        node.advance(seconds: 11)
+        #expect(table.sstables.count == (files > 4 ? 1 : files))
+        #expect(store.compactionCount(of: table) == 0)
+        #expect(try Set(node.scan(Self.table).keys) == Set(Self.keys))
+    }
+
     @Test(arguments: [1, 2, 3]) func eachReplicaHasItsRowsAfterAPowerLoss(replicas: Int) throws {
         let cluster = try TestCluster(count: 3, replicas: replicas)
         try cluster.change(.putTable(Self.table))
