@@ -476,6 +476,15 @@ private struct Fragments {
         #expect(stayed > 20)
     }
 
+    @Test(arguments: [0, 127, 128, 1000]) func plainCellsStayWithoutAPurge(size: Int) throws {
+        var row = ByteWriter()
+        RowEncoder.begin(liveness: nil, base: 10, to: &row)
+        [UInt8](repeating: 0x80, count: size).withView { RowEncoder.append($0, of: 2, to: &row) }
+        let rules = RowPurge(graceHorizon: .max, table: RowPurgeTests.table)
+        #expect(rules.keepsAll(row.view))
+        #expect(!rules.keepsAll(row.view.prefix(row.count - 1)))
+    }
+
     @Test func deletionsGoAfterTheirGracePeriodWhenNothingOlderIsElsewhere() throws {
         #expect(try purge(deletions, graceHorizon: 101, olderThan: 11) == Fragment())
         #expect(try purge(deletions, graceHorizon: 101, olderThan: .max) == Fragment())

@@ -79,6 +79,8 @@ package enum Key {
         while index < key.count, let zero = key.firstZeroIndex(from: index) {
             guard zero + 1 < key.count, key[zero + 1] == 0xFF else { return zero + 1 }
             index = zero + 2
+            // A small integer has a run of escaped zeros, and a search for each would cost more than the rest of a row.
+            while index + 1 < key.count, key.loadBigEndian(index, as: UInt16.self) == 0x00FF { index += 2 }
         }
         return key.count
     }

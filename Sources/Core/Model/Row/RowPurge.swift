@@ -29,8 +29,8 @@ package struct RowPurge: Sendable {
     }
 
     /// Whether a value is certain to stay as it is, whatever is elsewhere: a row of the common kind,
-    /// without deletions and TTLs, with cells of columns that are there, whose values have less than 128
-    /// bytes and whose timestamps are the base timestamp; in a large row, any values and timestamps. Of others, `purge` decides.
+    /// without deletions and TTLs, with cells of columns that are there, whose values have less than 16 KiB
+    /// and whose timestamps are the base timestamp; in a large row, any values and timestamps. Of others, `purge` decides.
     package func keepsAll(_ view: ByteView) -> Bool {
         guard let fragment = try? RowFragment(view), fragment.deletion == nil else { return false }
         if let liveness = fragment.liveness, liveness.ttl != 0 { return false }
@@ -41,11 +41,16 @@ package struct RowPurge: Sendable {
         var offset = 0
         while offset + 3 <= cells.count {
             let column = Int(cells[offset])
-            let length = Int(cells[offset + 2])
-            guard cells[offset + 1] == Cell.Flags.baseTimestamp.rawValue, column | length < 0x80,
-                column < columns.count, columns[column]
+            var length = Int(cells[offset + 2])
+            guard cells[offset + 1] == Cell.Flags.baseTimestamp.rawValue, column < 0x80, column < columns.count, columns[column]
             else { return false }
-            offset += 3 + length
+            offset += 3
+            if length >= 0x80 {
+                guard offset < cells.count, cells[offset] < 0x80 else { return false }
+                length = length & 0x7F | Int(cells[offset]) << 7
+                offset += 1
+            }
+            offset += length
         }
         return offset == cells.count
     }

@@ -176,8 +176,10 @@ package struct Levels: Sendable {
         guard let run = largestRun(files) else { return nil }
         let largest = run.reduce(0) { $0 + $1.size }
         guard Double(largest) > 16 * flushSize(files) else { return nil }
-        let all = files.reduce(0) { $0 + $1.size }
-        return Double(all - largest) * expectedShare / Double(largest)
+        // To delay the clients' writes would not slow down a load, which brings much at once.
+        let isLargest = Set(run.map(\.number))
+        let above = files.reduce(0) { $0 + ($1.isStreamed || isLargest.contains($1.number) ? 0 : $1.size) }
+        return Double(above) * expectedShare / Double(largest)
     }
 
     /// However new the data was the last time, at least this part is taken to replace something.

@@ -45,12 +45,15 @@ extension ShardStore {
         guard options.compactsAutomatically, !isClosed else { return }
         var settings = table.compaction
         if table.isCompactionOff { settings.isEnabled = false }
+        // The documents of a new collection replace nothing.
+        let isNew = LoadedFiles.areExpected(in: table.schema)
+        if isNew { table.replacedShare = 0 }
         var conditions = conditions(table)
         let facts = factsBesideLoad(table, settings, conditions)
         let lacksRoom = lacksRoomForAll(table, settings, conditions, facts)
         // Levels are merged then.
-        if lacksRoom { conditions.sizeMax = 0 }
-        measureBacklog(table, settings, conditions, facts, lacksRoom: lacksRoom)
+        if lacksRoom || isNew { conditions.sizeMax = 0 }
+        measureBacklog(table, settings, conditions, facts, mergesOnlyLevels: lacksRoom || isNew)
         // Files are left alone that are about to be merged with all others.
         guard settings.isEnabled, !facts.isEmpty, !isRequested(table) else { return }
         for choice in CompactionStrategy(settings, conditions).choose(facts) {
@@ -164,14 +167,12 @@ extension ShardStore {
     }
 
     /// Notes how far compaction of a table is behind.
-    ///
-    /// - Parameter lacksRoom: `lacksRoomForAll`.
     private func measureBacklog(
         _ table: TableStore,
         _ settings: CompactionSettings,
         _ conditions: CompactionConditions,
         _ facts: [SSTableFacts],
-        lacksRoom: Bool
+        mergesOnlyLevels: Bool
     ) {
         let before = table.backlog
         table.backlog = Backlog()
@@ -180,7 +181,7 @@ extension ShardStore {
         if settings.isEnabled {
             table.backlog.files = filesBacklog(table, CompactionStrategy(settings, conditions), merging)
             // One alone is the largest level, and nothing may replace a part of it.
-            if facts.count > 1, !lacksRoom, merging.count == facts.count, let bound = settings.replacedShareMax,
+            if facts.count > 1, !mergesOnlyLevels, merging.count == facts.count, let bound = settings.replacedShareMax,
                 let share = Levels(settings, conditions).replacedShare(facts)
             {
                 table.backlog.replaced = Backlog.replaced(share, bound: bound)

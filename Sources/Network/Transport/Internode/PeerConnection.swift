@@ -88,6 +88,8 @@ final class PeerConnection: @unchecked Sendable {  // Owner: the loop.
         if queue.count >= QueueSpace.unit { countBacklog() }
         switch state {
         case .idle: connect()
+        // Several pieces of files in one write would save nothing, and take fresh pages for the queue each time.
+        case .open where isBulk && queue.count >= network.queueSpace.keptCapacity: flush()
         case .open(let connection): connection.flushLater()
         case .connecting, .waiting, .closed: break
         }
