@@ -5,7 +5,9 @@ import Testing
 /// A gate asks `isEnabled` for a feature that is named for what it guards. A comparison of levels would hide that.
 @Suite struct FeatureGateTests {
     /// These raise the level, or choose what to simulate at one.
-    private static let mayCompare = ["Sources/Engine/ControlPlane/Membership/ClusterMember+Features.swift", "Sources/Verification/"]
+    private static let mayCompare = [
+        "Sources/Engine/ControlPlane/Membership/ClusterMember+Features.swift", "Sources/Verification/",
+    ]
 
     private static func comparesLevels(_ line: String) -> Bool {
         let operands = [" >= ", " < "].flatMap { ["\($0).", "\($0)ClusterFeature."] }
@@ -15,7 +17,10 @@ import Testing
     @Test func gatesNameTheirFeatures() {
         for file in Repository.files where file.isSwift && file.path.hasPrefix("Sources/") && file.has("featureLevel") {
             guard !Self.mayCompare.contains(where: file.path.hasPrefix) else { continue }
-            #expect(file.code.filter { Self.comparesLevels(String($0)) } == [], "\(file.path): add a ClusterFeature, and ask isEnabled")
+            #expect(
+                file.code.filter { Self.comparesLevels(String($0)) } == [],
+                "\(file.path): add a ClusterFeature, and ask isEnabled"
+            )
         }
     }
 

@@ -91,7 +91,9 @@ struct AppendLock: Sendable {
                 if seen == nil { job.output.warn("waiting for another --append to \(job.options.table)") }
                 if seen?.note != other { seen = (other, start) }
                 guard let seen, start - seen.at > Self.leaseDuration else {
-                    await job.environment.background.pause(nanoseconds: Self.tick + job.environment.random.next() % (20 * Self.tick))
+                    await job.environment.background.pause(
+                        nanoseconds: Self.tick + job.environment.random.next() % (20 * Self.tick)
+                    )
                     continue
                 }
                 job.output.warn("the other --append has stopped; if you resume it, its records replace rows with the same key")

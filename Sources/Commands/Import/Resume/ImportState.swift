@@ -22,7 +22,7 @@ struct ImportPosition: Equatable, Sendable {
     ///
     /// Releases before 0.7.0 skip its word in the state, because it is no number.
     var sentEnd: Int?
-    /// A document with the `_id` that was inserted last, in hexadecimal. If that is gone, so may others be. Earlier releases skip it too.
+    /// A document with the `_id` that was inserted last, in hexadecimal. If it is gone, others may be. Earlier releases skip it too.
     var lastID: String?
 }
 

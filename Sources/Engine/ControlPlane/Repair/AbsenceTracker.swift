@@ -181,7 +181,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
 
     private func announceMissedWrites(_ member: any AbsenceContext) {
         let missed = member.hints.takeMissed()
-        guard member.coordinator.view.isEnabled(.missedWriteGossip), !member.node.environment.planted.contains(.trustHeartbeats) else {
+        guard member.coordinator.view.isEnabled(.missedWriteGossip), !member.node.environment.planted.contains(.trustHeartbeats)
+        else {
             return
         }
         missedWrites.tick(missed)

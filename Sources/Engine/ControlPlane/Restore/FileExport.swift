@@ -62,7 +62,10 @@ package struct FileExport: Sendable {
     package func read(_ bytes: Range<Int>, ofFile index: Int, in session: UInt64, on host: UUID) async throws -> [UInt8] {
         guard host != node.hostID, let size = node.coordinator?.options.bulkPieceSize, bytes.count > size else {
             let timeout = timeout / 1000
-            return try await ask(host, .read(session: session, file: index, offset: bytes.lowerBound, count: bytes.count, timeout: timeout))
+            return try await ask(
+                host,
+                .read(session: session, file: index, offset: bytes.lowerBound, count: bytes.count, timeout: timeout)
+            )
         }
         // One long answer would be copied into fragments and out of them.
         let pieces: [Task<[UInt8], any Error>] = stride(from: bytes.lowerBound, to: bytes.upperBound, by: size).map { start in

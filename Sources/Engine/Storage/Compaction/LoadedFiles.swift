@@ -18,7 +18,11 @@ package enum LoadedFiles {
     static func areExpected(in table: TableSchema) -> Bool { table.options.extensions[mark] != nil }
 
     /// The facts of a table that is being loaded, in which the files that should wait are busy.
-    static func holding(_ facts: [SSTableFacts], _ settings: CompactionSettings, _ conditions: CompactionConditions) -> [SSTableFacts] {
+    static func holding(
+        _ facts: [SSTableFacts],
+        _ settings: CompactionSettings,
+        _ conditions: CompactionConditions
+    ) -> [SSTableFacts] {
         let loaded = facts.filter { $0.isStreamed && !$0.isBusy }
         guard loaded.count < Levels.neighboursMin, Levels(settings, conditions).overlapMax(loaded) < settings.runsMax else {
             return facts
@@ -44,7 +48,8 @@ extension ShardStore {
     }
 
     /// The facts by which compactions are chosen now.
-    func factsBesideLoad(_ table: TableStore, _ settings: CompactionSettings, _ conditions: CompactionConditions) -> [SSTableFacts] {
+    func factsBesideLoad(_ table: TableStore, _ settings: CompactionSettings, _ conditions: CompactionConditions) -> [SSTableFacts]
+    {
         let all = facts(table)
         guard table.recentUnitCount > 0 || LoadedFiles.areExpected(in: table.schema) else { return all }
         // Tools count a merge that is only put off as pending. A mark may stay for long after a killed import.

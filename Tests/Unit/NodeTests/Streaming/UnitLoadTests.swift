@@ -50,7 +50,10 @@ import Testing
     }
 
     /// Otherwise every four runs of an import would be merged, and their outputs again.
-    @Test(arguments: [(units: 6, files: 6), (units: 33, files: 2)]) func overlappingUnitsAreMergedTogether(units: Int, files: Int) throws {
+    @Test(arguments: [(units: 6, files: 6), (units: 33, files: 2)]) func overlappingUnitsAreMergedTogether(
+        units: Int,
+        files: Int
+    ) throws {
         let node = try TestNode(MemoryFileSystem(), shardCount: 1) { $0.store.compactsAutomatically = true }
         try node.change(TestTables.keyspace, .putTable(Self.table))
         let store = node.node.shards[0].store

@@ -68,7 +68,9 @@ extension NodeContext {
     ///
     /// A history copies what is deleted, which could take the last byte. So such deletions leave the room to turn the history off.
     func mayUseReserve(for table: TableSchema, on shard: Shard) -> Bool {
-        guard shard.store.isReserveLow, table.name != TrackedKeyspace.locksName, shard.tracking(of: table) != nil else { return true }
+        guard shard.store.isReserveLow, table.name != TrackedKeyspace.locksName, shard.tracking(of: table) != nil else {
+            return true
+        }
         return changeRecorder?.hasHistory(table.keyspace, in: schema) != true
     }
 }

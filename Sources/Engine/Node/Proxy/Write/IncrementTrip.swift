@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Storage
 
 /// Takes increments to the shard of their partition, which counts them or, in a cluster, coordinates them.
 final class IncrementTrip: Sendable {

@@ -100,7 +100,9 @@ enum FileRestoreCommands {
         let index = try arguments.number("file", atMost: 1 << 30)
         let offset = try arguments.number("offset", atMost: 1 << 50)
         let block: (body: [UInt8], start: Int) = try arguments.rawBlock ?? (arguments.bytes("block"), 0)
-        return try await step(of: assembly, context) { try assembly.append(block.body, from: block.start, toFile: index, at: offset) }
+        return try await step(of: assembly, context) {
+            try assembly.append(block.body, from: block.start, toFile: index, at: offset)
+        }
     }
 
     /// The part of `restorerows` with a session.
