@@ -31,6 +31,10 @@ final class DocumentImport {
     /// A restore may keep or change a collection's id whatever it does to the documents, so the saved state can mislead.
     private static func warnOfChangedCollection(_ writer: CollectionWriter, _ job: ImportJob, isResumed: Bool) async {
         guard isResumed, let position = job.savedState?.position, position.written > 0 else { return }
+        if job.options.mode != .insert {
+            // A document that is there may still have lost its change.
+            job.output.line("if \(writer.name) was restored since the stopped run, repeat this import with --fresh")
+        }
         let bytes = position.lastID.flatMap { try? CQLType.blob.parse(text: $0) }
         let id = bytes?.withView { try? Document(validating: $0) }?["_id"]
         guard (try? await writer.contains(id.map { ["_id": ["$eq": $0]] } ?? Document())) == false else { return }
@@ -68,11 +72,9 @@ final class DocumentImport {
             try await writer?.create(for: job)
         }
         if isNew { identity = try await writer?.identity() }
-        if !isResumed {
-            // A restore may have brought documents of a stopped run back. With the same ids, they are not stored twice.
-            let stopped = isNew || !job.keepsState(files) ? nil : job.savedState?.position.lastTimestamp
-            start.lastTimestamp = stopped ?? job.environment.clock.microsecondsSinceEpoch()
-        }
+        // A restore may have brought documents of a stopped run back. With the same ids, they are not stored twice.
+        let stopped = isResumed || isNew || !job.keepsState(files) ? nil : job.savedState?.position.lastTimestamp
+        if !isResumed { start.lastTimestamp = stopped ?? job.environment.clock.microsecondsSinceEpoch() }
         let run = try DocumentImport(job, files: files, writer: writer, identity: identity, from: start)
         let queue = DocumentQueue(
             job,
@@ -80,7 +82,7 @@ final class DocumentImport {
             writer: writer,
             ledger: run.ledger,
             from: start,
-            isResumed: isResumed,
+            isResumed: isResumed || stopped != nil,
             isNew: isNew,
             warnOnce: run.warnOnce
         )

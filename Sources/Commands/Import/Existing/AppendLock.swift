@@ -17,10 +17,12 @@ struct AppendLock: Sendable {
     /// Both are in nanoseconds.
     private static let renewalInterval: UInt64 = 15_000_000_000
     private static let leaseDuration: UInt64 = 45_000_000_000
+    /// How many stopped runs a table remembers whose leases were taken over.
+    private static let overtakenMax: Int = 16
 
     private enum Kind { case lasting, lease }
 
-    /// It stands for the machine and the state file, so that the same command takes over from a killed run.
+    /// It stands for the machine, the state file and the reject file, so that the same command takes over from a killed run.
     private let owner: String
     private let note: String
     private let job: ImportJob
@@ -57,7 +59,8 @@ struct AppendLock: Sendable {
     private init(_ job: ImportJob) {
         var host = [CChar](repeating: 0, count: 256)
         _ = gethostname(&host, host.count - 1)
-        let place = host.map { UInt8(truncatingIfNeeded: $0) } + Array("\(InputStore.resolved(".")) \(job.options.state)".utf8)
+        let paths = "\(InputStore.resolved(".")) \(job.options.state) \(job.options.rejects)"
+        let place = host.map { UInt8(truncatingIfNeeded: $0) } + Array(paths.utf8)
         owner = String(place.withView { Checksum.xxh3($0) }, radix: 16) + " "
         note = owner + String(job.environment.random.next(), radix: 16)
         self.job = job
@@ -70,22 +73,34 @@ struct AppendLock: Sendable {
         guard let stored = try await StoredTable(job) else { return isNumbered || job.options.isKeyGuessed ? .lasting : .lease }
         // Increments replace nothing.
         if !isNumbered, stored.origin == .user { return stored.table.hasCounters ? nil : try await takeLease() }
-        let isResumed = job.savedState.map { $0.table == stored.table.identity } ?? false
-        if let other = stored.extensions[.append], !other.hasPrefix(owner), !isResumed {
+        if let other = stored.extensions[.append], !other.hasPrefix(owner), !isResumed(into: stored) {
             throw .usage(
                 "another --append to \(job.options.table) is running or was stopped, so nothing was written. Let it finish first. "
-                    + "If it never will: \(statement(setting: nil, in: stored))"
+                    + "If it never will: \(statement(setting: nil, in: stored.extensions))"
             )
         }
-        return try await write(in: stored) ? .lasting : nil
+        return try await write(beside: stored.extensions) ? .lasting : nil
     }
+
+    private func isResumed(into stored: StoredTable) -> Bool { job.savedState?.table == stored.table.identity }
 
     /// Waits until no other run has the lease, or one has stopped renewing it.
     private func takeLease() async throws(ImportError) -> Kind? {
         let clock = job.environment.clock
         var seen: (note: String, at: UInt64)?
+        var wasOvertaken = false
         while case let start = clock.monotonicNanoseconds(), let stored = try await StoredTable(job) {
-            if stored.isLocked(by: note) { return .lease }
+            if stored.isLocked(by: note) {
+                guard wasOvertaken, isResumed(into: stored) else { return .lease }
+                // The other run has not compared its keys with those that this one had yet to write.
+                throw .usage(
+                    "another --append to \(job.options.table) has run since this one stopped, so nothing was written. The remaining "
+                        + "records would replace any of its rows with the same key; to accept that, run the same command again"
+                )
+            }
+            var overtaken: [String] = stored.extensions[.overtaken]?.split(separator: " ").map { String($0) + " " } ?? []
+            if overtaken.contains(owner) { wasOvertaken = true }
+            overtaken.removeAll { $0 == owner }
             if job.interruption.isRequested { throw .interrupted("stopped") }
             if let other = stored.extensions[.append], !other.hasPrefix(owner) {
                 if seen == nil { job.output.warn("waiting for another --append to \(job.options.table)") }
@@ -97,8 +112,11 @@ struct AppendLock: Sendable {
                     continue
                 }
                 job.output.warn("the other --append has stopped; if you resume it, its records replace rows with the same key")
+                overtaken.append(String(other.prefix { $0 != " " }) + " ")
             }
-            guard try await write(in: stored) else { return nil }
+            var extensions = stored.extensions
+            extensions[.overtaken] = overtaken.isEmpty ? nil : overtaken.suffix(Self.overtakenMax).joined()
+            guard try await write(beside: extensions) else { return nil }
             // A run that has found the lock free at the same time needs about as long to write its own note.
             await job.environment.background.pause(nanoseconds: 4 * Self.tick + 2 * (clock.monotonicNanoseconds() - start))
         }
@@ -106,8 +124,8 @@ struct AppendLock: Sendable {
     }
 
     /// Returns false if the note cannot be written.
-    private func write(in stored: StoredTable) async throws(ImportError) -> Bool {
-        do { try await job.execute(statement(setting: note, in: stored)) } catch {
+    private func write(beside extensions: TableExtensions) async throws(ImportError) -> Bool {
+        do { try await job.execute(statement(setting: note, in: extensions)) } catch {
             job.output.warn("cannot lock \(job.options.table), so run no other --append meanwhile: \(error)")
             // After a timeout, the note may be there all the same.
             return try await StoredTable(job)?.isLocked(by: note) == true
@@ -129,7 +147,7 @@ struct AppendLock: Sendable {
                 guard waited % Self.renewalInterval == 0, let stored = try? await StoredTable(job), stored.isLocked(by: note)
                 else { continue }
                 // If failures cost the lease, the last check says so.
-                try? await job.execute(statement(setting: "\(note) \(waited / Self.renewalInterval)", in: stored))
+                try? await job.execute(statement(setting: "\(note) \(waited / Self.renewalInterval)", in: stored.extensions))
             }
         }
         let result: Result<ImportJob.Summary, ImportError>
@@ -142,14 +160,14 @@ struct AppendLock: Sendable {
     private func release() async {
         do throws(ImportError) {
             guard let stored = try await StoredTable(job), stored.isLocked(by: note) else { return }
-            try await job.execute(statement(setting: nil, in: stored))
+            try await job.execute(statement(setting: nil, in: stored.extensions))
         } catch {
             job.output.warn("\(job.options.table) may stay locked until the next --append from this folder: \(error)")
         }
     }
 
-    private func statement(setting note: String?, in stored: StoredTable) -> String {
-        var extensions = stored.extensions
+    private func statement(setting note: String?, in others: TableExtensions) -> String {
+        var extensions = others
         extensions[.append] = note
         return "ALTER TABLE \(job.options.table.cql) WITH \(extensions.property)"
     }

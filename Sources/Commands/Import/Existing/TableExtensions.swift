@@ -9,6 +9,7 @@ struct TableExtensions {
         case key = "tholos.import.key"
         case recipe = "tholos.import.recipe"
         case append = "tholos.import.append"
+        case overtaken = "tholos.import.overtaken"
     }
 
     private var entries: [String: [UInt8]] = [:]

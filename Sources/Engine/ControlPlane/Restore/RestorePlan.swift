@@ -168,7 +168,7 @@ package struct RestorePlan {
                 }
             } else {
                 for index in saved.indexes { try requireFreeName(of: index, in: saved) }
-                table = Self.endingLoad(of: copy(of: saved), mayBeWithinUnit: false)
+                table = Self.unlocking(Self.endingLoad(of: copy(of: saved), mayBeWithinUnit: false))
                 apply(.putTable(table))
             }
             let translation: RowTranslation = try RowTranslation(from: saved, to: table, byID: isLater)
@@ -178,6 +178,12 @@ package struct RestorePlan {
             conflicts.append(error.description)
             return nil
         }
+    }
+
+    /// The `import --append` that a backup has seen at work holds no lock on the restored table.
+    private static func unlocking(_ table: TableSchema) -> TableSchema {
+        var options = table.options
+        return options.extensions.removeValue(forKey: "tholos.import.append") == nil ? table : table.changing(options: options)
     }
 
     /// A bulk load counts on being its collection's only writer, and would overwrite restored documents.

@@ -319,7 +319,7 @@ def test_an_import_that_starts_over_doubles_no_restored_document(node, tmp_path)
         saved = db.c.find_one()
         db.c.drop()
         db.c.insert_one(saved)
-        tools.load("in.json", code=1)
+        assert "E11000" not in tools.load("in.json", code=1).stderr
         assert sorted(each["n"] for each in db.c.find()) == [0, 1]
 
 

@@ -188,6 +188,22 @@ def test_one_of_two_overlapping_appends_fails(load, db, table_tools, node, endin
     assert Counter(values(db.t, "shop")) == {"north": 40, "south": 2}
 
 
+def test_a_stopped_append_asks_before_it_resumes_over_the_rows_of_another(load, db, table_tools, node):
+    load("--key id t.csv", "id,shop\n-1,south\n")
+    folder = table_tools.folder / "north"
+    folder.mkdir()
+    (folder / "t.csv").write_text("id,shop\n" + "".join(f"{number},north\n" for number in range(40)))
+    command = [BINARY, "import", "--host", f"127.0.0.1:{node.cql_port}", "--append", f"{db.name}.t", "t.csv", "--batch-rows", "1"]
+    with subprocess.Popen([*command, "--rate", "10"], cwd=folder) as slow:
+        wait_for(lambda: db.t.count_documents({}) > 3)
+        slow.send_signal(signal.SIGINT)
+    load("--append t.csv", "id,shop\n39,south\n")
+    assert subprocess.run(command, cwd=folder, check=False).returncode == 2
+    assert db.t.find_one({"id": 39})["shop"] == "south"
+    assert subprocess.run(command, cwd=folder, check=False).returncode == 0
+    assert Counter(values(db.t, "shop")) == {"north": 40, "south": 1}
+
+
 @pytest.mark.parametrize(("key", "code"), [(39, 2), (40, 0)], ids=["same key", "other key"])
 def test_an_overlapping_append_waits_if_a_user_chose_the_key(load, db, table_tools, node, key, code):
     load("--key id t.csv", "id,shop\n-1,south\n")
