@@ -26,6 +26,15 @@ package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCo
     let removals: RemovalTimes
     package let predecessors: Predecessors = Predecessors()
     package let intents: WriteIntents = WriteIntents()
+    private let recorder: Mutex<(any ChangeRecorder)?> = Mutex(nil)
+    /// Set by the document layer at the start.
+    package var changeRecorder: (any ChangeRecorder)? {
+        get { recorder.withLock { $0 } }
+        set {
+            recorder.withLock { $0 = newValue }
+            historyTest.withLock { $0 = { newValue?.hasHistory($0, in: $1) == true } }
+        }
+    }
     /// Called on a shard when `schema` has changed, before the change is acknowledged.
     package let schemaObserver: Collected<(@Sendable () -> Void)?> = Collected(nil)
     /// Answers the questions of `askMembers`, off the shards; nil for one that it does not understand.

@@ -28,12 +28,8 @@ package class NodeContext: @unchecked Sendable {  // Only `cluster` is mutable.
     package let files: TableFiles
     package let folderVersion: FolderVersion
     package let diskWatch: DiskWatch = DiskWatch()
-    private let recorder: Mutex<(any ChangeRecorder)?> = Mutex(nil)
-    /// Set by the document layer at the start.
-    package var changeRecorder: (any ChangeRecorder)? {
-        get { recorder.withLock { $0 } }
-        set { recorder.withLock { $0 = newValue } }
-    }
+    /// Whether a keyspace has a history, which only the document layer knows.
+    let historyTest: Mutex<(@Sendable (_ keyspace: String, Schema) -> Bool)?> = Mutex(nil)
     /// The schema for readers, who don't wait for a change that is being made durable.
     private let published: Mutex<Schema>
     private let publishedEpoch: Atomic<UInt64>
@@ -87,6 +83,16 @@ extension NodeContext {
     package var tasks: BackgroundTasks { files.tasks }
 
     package func isEnabled(_ feature: ClusterFeature) -> Bool { featureLevel >= feature.level }
+
+    /// Whether a deletion in a table may use the disk's reserve. Call it on the shard's executor.
+    ///
+    /// A history copies what is deleted, which could take the last byte. So such deletions leave the room to turn the history off.
+    func mayUseReserve(for table: TableSchema, on shard: Shard) -> Bool {
+        guard shard.store.isReserveLow, table.name != TrackedKeyspace.locksName, shard.tracking(of: table) != nil else {
+            return true
+        }
+        return historyTest.withLock { $0 }?(table.keyspace, schema) != true
+    }
 
     func publish(_ view: LatestView, _ control: any ClusterControl) {
         cluster = (view, control)

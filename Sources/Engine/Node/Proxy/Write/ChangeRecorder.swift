@@ -62,15 +62,3 @@ package protocol ChangeRecorder: Sendable {
 package struct UnrecordableWrite: Error, CustomStringConvertible {
     package let description: String
 }
-
-extension NodeContext {
-    /// Whether a deletion in a table may use the disk's reserve. Call it on the shard's executor.
-    ///
-    /// A history copies what is deleted, which could take the last byte. So such deletions leave the room to turn the history off.
-    func mayUseReserve(for table: TableSchema, on shard: Shard) -> Bool {
-        guard shard.store.isReserveLow, table.name != TrackedKeyspace.locksName, shard.tracking(of: table) != nil else {
-            return true
-        }
-        return changeRecorder?.hasHistory(table.keyspace, in: schema) != true
-    }
-}
