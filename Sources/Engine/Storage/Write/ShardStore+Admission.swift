@@ -218,8 +218,8 @@ extension ShardStore {
     /// Whether only deletions are accepted.
     package var isDiskFull: Bool { disk.isFull }
 
-    /// Whether less than half of `StoreOptions.diskReserve` is left, which no history may take.
-    package var isReserveLow: Bool { disk.isFull && disk.free < options.diskReserve / 2 }
+    /// Whether only the room is left that no history may take: 128 MiB, or half of a smaller `StoreOptions.diskReserve`.
+    package var isReserveLow: Bool { disk.isFull && disk.free < min(options.diskReserve / 2, 128 << 20) }
 
     /// Whether a mutation is taken when the disk is nearly full: if it is nothing but deletions, since they make room, or notes
     /// a batch of nothing else, which isn't begun before.
