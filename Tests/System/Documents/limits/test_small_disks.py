@@ -44,7 +44,7 @@ def test_a_series_of_drops_needs_no_free_byte(new_node):
 
 
 def test_a_history_leaves_the_room_to_turn_it_off(new_node):
-    node = on_small_disk(new_node(num_shards=1, disk_reserve="24MiB"), 96 << 20).start()
+    node = on_small_disk(new_node(num_shards=1, disk_reserve="48MiB"), 128 << 20).start()
     with MongoClient(node.uri, retryWrites=False) as client:
         items = client.shop.items
         with pytest.raises(OperationFailure, match="is full"):
@@ -68,13 +68,14 @@ def test_deleting_frees_a_disk_whose_files_the_shards_share(new_node, tmp_path):
     node = new_node(num_shards=1).start()
     cql = Connection(node.cql_port)
     cql.query("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
-    cql.query("CREATE TABLE k.t (id int PRIMARY KEY, body blob) WITH compaction = {'class': 'UnifiedCompactionStrategy', 'enabled': false}")
+    compaction = "{'class': 'UnifiedCompactionStrategy', 'enabled': false}"
+    cql.query(f"CREATE TABLE k.t (id int PRIMARY KEY, body blob) WITH compaction = {compaction}")
     insert = cql.prepare("INSERT INTO k.t (id, body) VALUES (?, ?)")
     for first in range(0, 1000, 50):
         rows = [(struct.pack(">i", number), random.Random(number).randbytes(50_000)) for number in range(first, first + 50)]
         assert set(cql.pipeline(insert, rows)) == {None}
         node.admin("flush")
-    node.stop()
+    assert node.terminate() == 0
     stored = node.data.rename(tmp_path / "stored")
     node.settings.update(num_shards=3, disk_reserve="16MiB")
     cql = Connection(on_small_disk(node, 96 << 20, copy_of=stored).start().cql_port)
