@@ -13,7 +13,7 @@ package enum LoadedFiles {
     package static let brokenMark: String = "bulk_load.broken"
 
     /// A load without a mark counts as ended when no unit has come for so many nanoseconds.
-    fileprivate static let pause: UInt64 = 10_000_000_000
+    static let pause: UInt64 = 10_000_000_000
 
     static func areExpected(in table: TableSchema) -> Bool { table.options.extensions[mark] != nil }
 

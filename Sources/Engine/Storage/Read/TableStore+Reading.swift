@@ -182,6 +182,7 @@ extension TableStore {
                 guard cursor.isValid, Key.belongs(cursor.key, to: row.partition) else { continue }
                 if !row.isStatic { shadow = Deletion.stronger(shadow, cursor.openDeletion) }
                 guard cursor.key.equals(row.key) else { continue }
+                burst.isRead = true
                 if let newer = result, cursor.value.count > LargeBlockSlots.blockSizeMin {
                     result = try merge(newer, withLargeRowAt: cursor)
                 } else {
@@ -397,6 +398,7 @@ extension TableStore {
             fileCount += 1
             if !conditions.isEmpty { readers.append(reader) }
         }
+        if fileCount > 0 { burst.isRead = true }
         var later: LaterFiles?
         if fileCount > 1, conditions.isEmpty, let partitionLength {
             later = lower.withView {

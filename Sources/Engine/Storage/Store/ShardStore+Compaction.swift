@@ -46,14 +46,21 @@ extension ShardStore {
         var settings = table.compaction
         if table.isCompactionOff { settings.isEnabled = false }
         // The documents of a new collection replace nothing.
-        let isNew = LoadedFiles.areExpected(in: table.schema)
+        let isNew = LoadedFiles.areExpected(in: table.schema) || table.burst.isRunning
         if isNew { table.replacedShare = 0 }
         var conditions = conditions(table)
         let facts = factsBesideLoad(table, settings, conditions)
+        if table.burst.isRunning {
+            // Tools count a merge that is only put off as pending.
+            if !CompactionStrategy(settings, conditions).choose(facts).isEmpty { tablesToCompact.insert(table.schema.storageID) }
+            settings = InsertBurst.relaxing(settings, conditions, facts)
+        }
         let lacksRoom = lacksRoomForAll(table, settings, conditions, facts)
         // Levels are merged then.
         if lacksRoom || isNew { conditions.sizeMax = 0 }
-        measureBacklog(table, settings, conditions, facts, mergesOnlyLevels: lacksRoom || isNew)
+        // The files of a load replace nothing, so writes need not wait for their merge, even after a restart.
+        let isLoaded = table.schema.collection != nil && table.replacedShare == 0
+        measureBacklog(table, settings, conditions, facts, mergesOnlyLevels: lacksRoom || isLoaded)
         // Files are left alone that are about to be merged with all others.
         guard settings.isEnabled, !facts.isEmpty, !isRequested(table) else { return }
         for choice in CompactionStrategy(settings, conditions).choose(facts) {

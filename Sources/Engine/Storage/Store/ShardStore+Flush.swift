@@ -198,6 +198,7 @@ extension ShardStore {
             noteWritten(sstables.reduce(0) { $0 + $1.reader.count })
             publishIndexes(table)
             release(bytes: bytes)
+            noteFlushForBurst(of: table, size: bytes)
             tellFlushWaiters(table)
             startFlush(table)
             startCompaction(table)

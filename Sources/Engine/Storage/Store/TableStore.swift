@@ -177,6 +177,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     @ShardOwned var awaitedCount = 0
     /// How many units of imports and restores have come lately (`LoadedFiles`).
     @ShardOwned var recentUnitCount: Int = 0
+    @ShardOwned var burst: InsertBurst = InsertBurst()
     /// How often damaged files were looked at since a compaction last succeeded, and whether they will be.
     @ShardOwned var damageRetries = 0
     @ShardOwned var isDamageTimed = false

@@ -102,6 +102,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     ///
     /// After `.wouldBlock` the next call goes on where this one stopped. After a result, only a `costlyRow` allows another call.
     package func read(_ table: TableStore) throws(StorageError) -> OrderedScanResult {
+        table.burst.isRead = true
         let buffers = table.blocks.scanBuffers
         if position.capacity == 0 { swap(&position, &buffers.position) }
         let result = try readTurn(table)
