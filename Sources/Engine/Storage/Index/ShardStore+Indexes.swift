@@ -5,8 +5,8 @@ internal import Model
 
 /// Building indexes: an SSTable that lacks the postings of one of its table's indexes is rewritten.
 ///
-/// That is a compaction of one file, and so it becomes live, and is lost in a crash, as any other. One
-/// file a time and table; what is left to do is seen from the files, so that nothing has to be kept
+/// That is a compaction, and so it becomes live, and is lost in a crash, as any other. One runs at a
+/// time in each table; what is left to do is seen from the files, so that nothing has to be kept
 /// for the next start.
 extension ShardStore {
     /// How many files may be rewritten at once: one fewer than compactions may run. Indexes of large tables take hours to build,
@@ -24,11 +24,15 @@ extension ShardStore {
             rotate(table)
             if log != nil { startFlush(table) }
         }
+        // What these would still write lacks the postings, and the build merges their inputs anyway.
+        for running in compactions where running.table == table.schema.storageID && running.job.plan.isOutdated(by: wanted) {
+            running.cancel()
+        }
         publishIndexes(table)
         startIndexBuild(table)
     }
 
-    /// Starts to rewrite the newest SSTable that lacks postings, unless one of the table is being rewritten for that. Where
+    /// Starts to rewrite SSTables that lack postings, the newest first, unless one of the table is being rewritten for that. Where
     /// enough others are, it waits for its turn.
     ///
     /// As by other compactions, a damaged file is left alone until it can be read again, and one for some time with which that
@@ -41,30 +45,66 @@ extension ShardStore {
             !compactions.contains(where: { $0.table == id && $0.job.plan.reason == .index })
         else { return }
         let now = environment.clock.monotonicNanoseconds()
-        let lacking = table.sstables.first { sstable in
+        let lacking = table.sstables.filter { sstable in
             !table.busy.contains(sstable.number) && !self.files.quarantine.holds(file: sstable.number)
                 && !table.isLeftAlone(sstable.number, now: now)
                 && !wanted.allSatisfy { sstable.reader.indexes?.entry($0) != nil }
         }
-        guard let number = lacking?.number else { return }
-        guard compactions.count(where: { $0.job.plan.reason == .index }) < indexBuildsMax else {
+        // A cancelled compaction frees its inputs at its next step.
+        let isAwaitingFiles = compactions.contains { $0.table == id && $0.isCancelled }
+        guard let number = lacking.first?.number else {
+            if isAwaitingFiles { tablesToCompact.insert(id) }
+            return
+        }
+        guard compactions.count(where: { $0.job.plan.reason == .index }) < indexBuildsMax, !isAwaitingFiles else {
             tablesToCompact.insert(id)
             return
         }
-        let files = facts(table)
-        let input = files.filter { $0.number == number }
-        let levels = Levels(table.compaction, conditions(table))
-        let choice = CompactionChoice(
-            reason: .index,
-            inputs: [number],
-            sliceCount: levels.sliceCount(for: input, of: files)
-        )
         // It is asked again after each flush, and each minute.
-        guard hasRoom(for: input, choice, of: table) else { return }
+        guard let choice = indexBuild(of: number, among: Set(lacking.map(\.number)), in: table) else { return }
         compact(table, choice) { [self] _ in
             let now = environment.clock.monotonicNanoseconds()
-            guard let failure = table.failures[number], failure.until > now else { return startIndexBuild(table) }
-            executor.schedule(after: failure.until - now) { [self] in startIndexBuild(table) }
+            guard let end = choice.inputs.compactMap({ table.failures[$0]?.until }).max(), end > now else {
+                return startIndexBuild(table)
+            }
+            executor.schedule(after: end - now) { [self] in startIndexBuild(table) }
+        }
+    }
+
+    /// The compaction that gives a file its postings; nil if the disk has no room for one.
+    ///
+    /// The other files that lack them must be rewritten too. Merging those that overlap it costs little more, and saves the
+    /// strategy from writing them all once again.
+    private func indexBuild(of number: UInt64, among lacking: Set<UInt64>, in table: TableStore) -> CompactionChoice? {
+        let files = facts(table)
+        let levels = Levels(table.compaction, conditions(table))
+        let own = files.filter { $0.number == number }
+        var candidates: [[SSTableFacts]] = [own]
+        // Time windows must stay apart. So must proven and unproven files, and those that have failed before may fail again.
+        if options.compactsAutomatically, table.compaction.kind == .unified, table.compaction.isEnabled, !table.isCompactionOff,
+            table.failures[number] == nil
+        {
+            let peers = files.filter {
+                lacking.contains($0.number) && $0.repairKind == own.first?.repairKind && table.failures[$0.number] == nil
+            }
+            let group = levels.overlapping(peers).first { $0.contains { $0.number == number } } ?? own
+            candidates.insert(levels.limited(group, levels.overlapMax(group)), at: 0)
+        }
+        for inputs in candidates {
+            let sliceCount = levels.sliceCount(for: inputs, of: files)
+            let choice = CompactionChoice(reason: .index, inputs: inputs.map(\.number), sliceCount: sliceCount)
+            if hasRoom(for: inputs, choice, of: table) { return choice }
+        }
+        return nil
+    }
+}
+
+extension CompactionPlan {
+    /// Whether the strategy has chosen it, and its outputs would lack one of these indexes.
+    fileprivate func isOutdated(by wanted: [UInt32]) -> Bool {
+        switch reason {
+        case .level, .replaced: wanted.contains { id in !schema.indexes.contains { $0.id == id } }
+        case .expired, .window, .tombstones, .request, .index: false
         }
     }
 }
