@@ -12,6 +12,12 @@ extension TableStore {
         return size
     }
 
+    /// False if every row surely has fewer bytes. It holds for tables whose writes replace whole rows.
+    package func mayHaveRows(from size: Int) -> Bool {
+        largestRowSize >= size || !unreadable.isEmpty || !withheld.isEmpty
+            || sstables.contains { $0.reader.statistics.largestPartitions.isEmpty }
+    }
+
     /// About the mean bytes of a row.
     package var meanRowSize: Int {
         var (size, count): (Int, Int) = (active?.byteCount ?? 0, active?.rows.count ?? 0)

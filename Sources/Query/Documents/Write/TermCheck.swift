@@ -23,6 +23,14 @@ enum TermCheck {
         size / 2 * (overhead(idSize: idSize) + 64) * indexCount > sizeMax
     }
 
+    /// Indexes of one plain field can hold every document whose row, with its key, has fewer bytes.
+    static func safeRowSize(indexCount: Int) -> Int {
+        var size: Int = 64 << 10
+        // At worst the `_id` takes half of the document, and four times as much in a key.
+        while size > 0, mayExceed(size: size, idSize: size + 16, indexCount: indexCount) { size = size * 7 / 8 }
+        return size
+    }
+
     /// Checks a document that is about to be written.
     static func check(_ document: Document, idSize: Int, in collection: Collection) throws(DocumentError) {
         guard collection.indexes.count > 1 else { return }

@@ -37,6 +37,8 @@ package struct ScanRequest: Sendable {
     ///
     /// The views are valid during the call only. To fold rows without copying them, return false.
     package var filter: Filter?
+    /// The filter rejects smaller rows, so a shard that knows it has no others need not be read. Only for collections.
+    package var rowSizeMin: Int = 0
     /// Takes the rows instead of the page.
     package var sink: (any RowSink)?
 
@@ -120,6 +122,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
         let measured = shard.store.beginRead(of: shard.store.table(storageID: request.table.storageID))
         shard.store.read { [self] () throws(ProxyError) in
             guard let table = shard.store.table(storageID: request.table.storageID) else { throw .tableDropped }
+            guard request.rowSizeMin == 0 || table.mayHaveRows(from: request.rowSizeMin) else { return resume(at: shardEnd) }
             do throws(StorageError) {
                 try fill(from: table.cursor(lower: lower, upper: shardEnd ?? request.bounds.upper, now: now), upTo: shardEnd, shard)
             } catch {

@@ -99,12 +99,17 @@ struct IndexBuild {
         let old: [IndexDefinition] = collection.indexes.dropFirst().map(\.definition).filter {
             !new.contains(where: $0.hasSameName)
         }
+        let indexCount: Int = onlyLarge ? 8 * new.count : new.count + old.count
+        let checksSmall: Bool = !onlyLarge && new.contains { $0.mayRefuse(size: 0) }
         // A page has the documents that fail, or take too long for a shard.
         var request = ScanRequest(collection.table, at: .quorum) { [operation] key, fragment in
             guard let bytes = DocumentRow.bytes(in: fragment) else { return false }
-            if onlyLarge { return TermCheck.mayExceed(size: bytes.count, idSize: key.count, indexCount: 8 * new.count) }
+            let isLarge: Bool = TermCheck.mayExceed(size: bytes.count, idSize: key.count, indexCount: indexCount)
+            if onlyLarge { return isLarge }
+            guard isLarge || new.contains(where: { $0.mayRefuse(size: bytes.count) }) else { return false }
             return operation.attempt { (try? TermCheck.check(Document(borrowing: bytes), new: new, old: old)) != nil } != true
         }
+        if !checksSmall { request.rowSizeMin = TermCheck.safeRowSize(indexCount: indexCount) }
         while true {
             try operation.checkDeadline()
             defer { operation.releaseMemory() }
