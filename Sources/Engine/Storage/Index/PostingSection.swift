@@ -163,14 +163,19 @@ final class PostingCollector {
         _ body: (_ key: ByteView, _ placeOffset: Int, RowAddress) throws(StorageError) -> Void
     ) throws(StorageError) -> Bool {
         guard let map = known?.maps[0] else { return try sorter.drain(budget: budget, body) }
-        let addresses = knownAddresses.take()
-        var position: OrderedMap.Position = map.first
-        while position.isValid {
+        var addresses = knownAddresses.take()
+        func posting(at position: OrderedMap.Position) -> (key: ByteView, offset: Int) {
             var value: ByteReader = ByteReader(map.value(position))
             guard let offset = try? value.readCount(max: .max) else { invariantFailure("a memtable holds a malformed posting") }
-            let key = map.key(position)
-            try body(key, offset, addresses?.address(of: key.dropFirst(offset)) ?? .none)
+            return (map.key(position), offset)
+        }
+        var position: OrderedMap.Position = map.first
+        var next = position.isValid ? posting(at: position) : nil
+        while let (key, offset) = next {
             position = map.next(position, lines: 2)
+            next = position.isValid ? posting(at: position) : nil
+            if let next { addresses?.fetch(next.key.dropFirst(next.offset)) }
+            try body(key, offset, addresses?.address(of: key.dropFirst(offset)) ?? .none)
         }
         return true
     }
