@@ -28,10 +28,10 @@ package struct DocumentBuilder: Sendable {
     }
 
     /// Copies a well-formed document as the element of an array.
-    package mutating func append(document: ByteView, at index: Int) {
-        appendHeader(.document, index)
-        bytes.append(contentsOf: document.buffer)
-    }
+    package mutating func append(document: ByteView, at index: Int) { append(.document, at: index, payload: document) }
+
+    /// Copies a well-formed document as a field with an empty name.
+    package mutating func append(unnamed document: ByteView) { append(.document, at: nil, payload: document) }
 
     /// Copies bytes as binary data of the generic subtype.
     package mutating func append(_ name: String, binary data: ByteView) {
@@ -97,15 +97,20 @@ package struct DocumentBuilder: Sendable {
         appendCString(name)
     }
 
-    private mutating func appendHeader(_ type: BSONType, _ index: Int) {
-        bytes.append(type.rawValue)
-        appendDigits(of: index)
-        bytes.append(0)
-    }
-
-    private mutating func appendDigits(of number: Int) {
-        if number >= 10 { appendDigits(of: number / 10) }
-        bytes.append(UInt8(ascii: "0") + UInt8(number % 10))
+    /// Appends an element whose name is its index, or empty. The buffer is checked once, since a reply has thousands of them.
+    @inline(__always)
+    private mutating func append(_ type: BSONType, at index: Int?, payload: ByteView) {
+        var (digitCount, rest): (Int, Int) = (index == nil ? 0 : 1, index ?? 0)
+        while rest >= 10 { (digitCount, rest) = (digitCount + 1, rest / 10) }
+        let start = bytes.extend(by: digitCount + 2 + payload.count)
+        start.storeBytes(of: type.rawValue, as: UInt8.self)
+        rest = index ?? 0
+        for offset in stride(from: digitCount, to: 0, by: -1) {
+            start.storeBytes(of: UInt8(ascii: "0") + UInt8(rest % 10), toByteOffset: offset, as: UInt8.self)
+            rest /= 10
+        }
+        start.storeBytes(of: 0, toByteOffset: digitCount + 1, as: UInt8.self)
+        (start + digitCount + 2).copyMemory(from: payload.base, byteCount: payload.count)
     }
 
     private mutating func appendCString(_ text: String) {
@@ -138,7 +143,7 @@ package struct DocumentBuilder: Sendable {
         case .array(let values):
             let mark = open()
             for (index, element) in values.enumerated() {
-                appendHeader(element.type, index)
+                append(element.type, at: index, payload: .empty)
                 appendPayload(element)
             }
             end(mark)

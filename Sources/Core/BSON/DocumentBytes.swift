@@ -28,7 +28,7 @@ struct DocumentBytes: @unchecked Sendable {  // Only a unique `owner` is written
 
     /// Adds `size` bytes, which the caller writes at the returned address.
     @inline(__always)
-    private mutating func extend(by size: Int) -> UnsafeMutableRawPointer {
+    mutating func extend(by size: Int) -> UnsafeMutableRawPointer {
         if count + size > capacity || !isKnownUniquelyReferenced(&memory.owner) { reallocate(for: count + size) }
         defer { count += size }
         return memory.start + count

@@ -7,6 +7,9 @@ package import Bytes
 ///
 /// A pack has them as fields with empty names, which are binary if they have a `RecordKey`. Unlike a stored document, it has no `_id`.
 package struct DocumentPack {
+    /// So many bytes are fetched ahead of the record that is read.
+    private static var lookahead: Int { 4 << 10 }
+
     private let size: Int
     private var builder: DocumentBuilder?
     private var hasRecordKeys: Bool = false
@@ -19,7 +22,7 @@ package struct DocumentPack {
     package mutating func append(_ record: ByteView) {
         if builder == nil { builder = DocumentBuilder(capacity: size + size / 16) }
         if RecordKey.split(record).key.isEmpty {
-            builder?.append("", .document(Document(borrowing: record)))
+            builder?.append(unnamed: record)
         } else {
             builder?.append("", binary: record)
             hasRecordKeys = true
@@ -32,16 +35,25 @@ package struct DocumentPack {
         builder.take()?.finish().with(recordID: hasRecordKeys ? 0 : nil)
     }
 
-    /// The record in a field of a pack.
-    static func record(_ type: BSONType, _ payload: ByteView) -> ByteView { type == .binary ? payload.dropFirst(5) : payload }
+    /// Calls `body` with each record of a pack, and returns false if the document is a stored one instead.
+    @inline(__always)
+    static func forEachRecord(in document: Document, _ body: (ByteView) -> Void) -> Bool {
+        defer { extendLifetime(document) }
+        // Another core has written the pack, and each length tells only where the next record begins.
+        prefetch(document.bytes.base, lines: min(document.size / 64, lookahead / 64))
+        var isPack = true
+        document.forEachElement { type, name, payload in
+            guard name.isEmpty else { return isPack = false }
+            prefetch(payload.base + lookahead, lines: min(payload.count, lookahead) / 64 + 1)
+            body(type == .binary ? payload.dropFirst(5) : payload)
+        }
+        return isPack
+    }
 
     /// The documents in a pack, or a stored document itself. They are valid as long as it lives.
     static func contents(of document: Document) -> [ByteView] {
         var contents: [ByteView] = []
-        var isPack = true
-        document.forEachElement { type, name, payload in
-            if name.isEmpty { contents.append(RecordKey.split(record(type, payload)).document) } else { isPack = false }
-        }
+        let isPack = forEachRecord(in: document) { contents.append(RecordKey.split($0).document) }
         return isPack ? contents : [document.bytes]
     }
 }

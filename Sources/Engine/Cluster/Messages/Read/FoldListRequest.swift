@@ -77,13 +77,20 @@ package struct FoldListAnswer: MessageBody {
     package init(parts: [Part]) { self.parts = parts }
 
     package func append(to writer: inout ByteWriter) {
+        // An output may have a MiB, so it is copied only once.
+        writer.reserve(parts.reduce(0) { if case .page(let answer) = $1 { $0 + answer.output.count + 256 } else { $0 + 1 } })
         for part in parts {
             switch part {
             case .notReached: writer.append(0)
             case .tooLarge: writer.append(1)
             case .page(let answer):
                 writer.append(2)
-                answer.bytes.withView { writer.appendLengthPrefixed($0) }
+                var head = answer
+                head.output = []
+                let headBytes = head.bytes
+                writer.appendVarint(headBytes.count + answer.output.count)
+                writer.append(headBytes)
+                writer.append(answer.output)
             }
         }
     }

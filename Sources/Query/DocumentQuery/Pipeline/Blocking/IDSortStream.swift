@@ -56,8 +56,7 @@ package final class IDSortStream: DocumentStream {
         guard let packs = try await sorted.next(wanted: wanted) else { return nil }
         var documents: [Document] = []
         for pack in packs {
-            pack.forEachElement { type, _, payload in
-                let record = DocumentPack.record(type, payload)
+            _ = DocumentPack.forEachRecord(in: pack) { record in
                 documents.append(sharesBuffers ? pack.embedded(RecordKey.split(record).document) : Document(record: record))
             }
         }
