@@ -180,7 +180,7 @@ extension StorageProxy {
     package func writeTogether(_ parts: [GroupPart], options: UpdateOptions) async -> GroupOutcome {
         guard let source = GroupSource(parts, home: nil, on: node) else { return .aborted(nil) }
         switch await LocalCommit.run(source, as: .whole, options: options, on: node) {
-        case .committed(_, let time): return .committed(at: time)
+        case .committed(_, let time, _): return .committed(at: time)
         case .unknown(let error): return .unknown(error)
         case .conflict, .busy, .blocked, .declined: return .aborted(nil)
         }
@@ -193,7 +193,7 @@ extension StorageProxy {
         options.durable = true
         for attempt in 1...Self.latchWaitsMax {
             switch await LocalCommit.run(source, as: .transaction(age: age, isDeletion: isDeletion), options: options, on: node) {
-            case .committed(_, let time): return .committed(at: time)
+            case .committed(_, let time, _): return .committed(at: time)
             case .unknown(let error): return .unknown(error)
             case .declined: return nil
             case .blocked(let cause): return .aborted(cause)

@@ -28,6 +28,8 @@ protocol CommitSource: AnyObject, Sendable {
 struct CommitFindings: Sendable {
     /// The first position whose condition does not hold.
     var firstFailure: Int = .max
+    /// All such positions of one test, for `LocalCommit.Kind.each`. `add` leaves them out.
+    var failures: [Int] = []
     /// The latest timestamp in the rows that were read.
     var latest: Int64 = 0
     /// Whether a crash could still lose one of those rows.

@@ -27,11 +27,13 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         case whole
         /// The writes before the first whose condition fails.
         case leading
+        /// The writes whose conditions hold, and whose partitions nobody has latched.
+        case each
     }
 
     enum Ending: Sendable {
-        /// So many leading writes are applied. `time` is the last one's timestamp.
-        case committed(count: Int, time: Int64)
+        /// So many leading writes are applied, except those that `Kind.each` has skipped. `time` is the last one's timestamp.
+        case committed(count: Int, time: Int64, skipped: [Int])
         /// A condition does not hold, or an older commit has a latch.
         case conflict
         /// A younger commit has a latch.
@@ -54,6 +56,8 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         let shard: Shard
         var positions: [Int] = []
         var latchedCount: Int = 0
+        /// Those that `Kind.each` has taken out of `positions`.
+        var skipped: [Int] = []
         var findings: CommitFindings = CommitFindings()
         var failure: Ending?
         /// Its rows in the record.
@@ -151,7 +155,11 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         } done: { [self] result in
             if case .success(let findings) = result, accepts(positions, size: findings.size, of: share) {
                 share.findings.add(findings)
-                takeLatches(positions, of: share)
+                if case .each = kind {
+                    latchOrSkip(positions, failures: findings.failures, of: share)
+                } else {
+                    takeLatches(positions, of: share)
+                }
             } else {
                 share.failure = .declined
             }
@@ -195,6 +203,16 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         }
     }
 
+    private func latchOrSkip(_ positions: ArraySlice<Int>, failures: [Int], of share: Share) {
+        let skipped = positions.filter { failures.contains($0) || share.shard.latches.take(source.latch(at: $0), for: holder) != nil }
+        if !skipped.isEmpty {
+            share.positions.replaceSubrange(positions.indices, with: positions.filter { !skipped.contains($0) })
+            share.skipped += skipped
+        }
+        share.latchedCount += positions.count - skipped.count
+        share.findings.firstFailure = .max
+    }
+
     /// No crash may keep the record and lose a row that it depends on. On one shard, the record's own sync can see to that.
     private func syncTested(_ share: Share) {
         guard share.findings.needsSync, isSynced, !node.environment.planted.contains(.commitOnUnsyncedRow),
@@ -212,7 +230,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         for share in shares { findings.add(share.findings) }
         writtenCount = min(source.count, findings.firstFailure)
         let neededCount = if case .leading = kind { 1 } else { source.count }
-        guard writtenCount >= neededCount else { return abort(.conflict) }
+        guard writtenCount >= neededCount, shares.contains(where: { !$0.positions.isEmpty }) else { return abort(.conflict) }
         if let failure = shares.lazy.compactMap(\.failure).first { return abort(failure) }
         // The record and the log's copy of it are in memory at once.
         guard findings.size <= min(StoreOptions.documentMutationSizeMax, node.memory.size / 2) else { return abort(.declined) }
@@ -356,7 +374,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         if completion == nil || source.table(at: 0).collection == nil {
             for keyspace in source.tracked { node.changeRecorder?.noteWrite(in: keyspace.locks.keyspace) }
         }
-        end(.committed(count: writtenCount, time: timestamp(at: writtenCount - 1)))
+        end(.committed(count: writtenCount, time: timestamp(at: writtenCount - 1), skipped: shares.flatMap(\.skipped)))
     }
 
     private func end(_ ending: Ending) {

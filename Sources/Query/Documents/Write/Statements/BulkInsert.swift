@@ -50,7 +50,7 @@ final class BulkInsert: InsertBatch.Source {
         else { return nil }
         let batchMax = isOrdered && collection.history != nil ? operation.proxy.orderedCountMax : DocumentWriter.batchMax
         let countMax = min(batchMax, candidates.count)
-        let rows = InsertBatch(into: collection.table, capacity: countMax, operation.gatedProxy)
+        let rows = InsertBatch(into: collection.table, capacity: countMax)
         var documents: [Document] = []
         documents.reserveCapacity(countMax)
         let idPath = Self.idPath
@@ -88,7 +88,8 @@ final class BulkInsert: InsertBatch.Source {
     func run() async throws(DocumentError) -> [Bool] {
         var options: UpdateOptions = operation.updateOptions
         options.isOrdered = isOrdered && collection.history != nil
-        let outcome = await rows.run(count: try await countIndexable(), from: self, stopsAtExisting: isOrdered, options: options)
+        let count = try await countIndexable()
+        let outcome = await operation.gatedProxy.insert(rows, count: count, from: self, stopsAtExisting: isOrdered, options: options)
         if outcome.mayHaveWritten { operation.noteWrite(to: collection) }
         if let error = outcome.unconfirmed { operation.note(unconfirmed: error) }
         // A batch that is in doubt as a whole keeps its latches, so a repetition could only wait for them.
