@@ -9,47 +9,24 @@ internal import Synchronization
 /// Runs MongoDB's commands on a node.
 ///
 /// One for each node; safe to use from any thread.
-package final class DocumentService: Sendable {
+package final class DocumentService: DocumentRuntime, @unchecked Sendable {  // Owner: as for `DocumentRuntime`.
     /// A command of more bytes runs off the shards from its start.
     private static let largeSize: Int = 1 << 20
 
-    package let node: Node
-    package let settings: DocumentSettings
     package let activity: Activity
-    package let quiesce: Quiesce
     package let cutOffSignal: CutOffSignal = CutOffSignal()
-    package let failPoints: FailPoints?
-    // Parts of the node's environment, which is costly to copy for each request.
-    let clock: any Clock
-    let random: any RandomSource
-    let randomBits: @Sendable () -> UInt64
-    let planted: PlantedBugs
-    let pool: ComputePool
-    let documentMemory: DocumentMemory
+    package let indexMaintenance: IndexMaintenance
     let catalog: Catalog
+    let temporaries: TemporaryCollections
+    let linkedDatabases: LinkedDatabases = LinkedDatabases()
+    let slowQueryLog: SlowQueryLog
+    let writeState: WriteState
     let cursors: CursorRegistry
     let transactions: OpenTransactions
-    let changeFeeds: ChangeFeeds = ChangeFeeds()
-    let releasedClaims: DeferredBatch<RowUpdate<Void>> = DeferredBatch(delay: 1_000_000_000)
-    let cappedQueues: CappedQueues = CappedQueues()
-    let workspace: QueryWorkspace
-    let slowQueries: SlowQueryLog
+    let changeFeeds: ChangeFeeds
     let admission: CommandAdmission
-    let temporaries: TemporaryCollections
-    let reservations: Reservations = Reservations()
-    package let indexMaintenance = IndexMaintenance()
-    /// Differs after each start.
-    let processID: ObjectID
-    private let nextID: Atomic<UInt64>
     private let replicaSetStatus: Mutex<ReplicaSetStatus?>
     let stepDownHandler: Mutex<StepDown?> = Mutex(nil)
-    private let loggedWarnings: Mutex<Set<String>> = Mutex([])
-    /// One bit for each `Difference` that is in the log.
-    let loggedDifferences: Atomic<UInt64> = Atomic(0)
-    let serverTime: ServerTime
-    let recordIDs: RecordIDSource
-    let upsertLocks: UpsertLocks = UpsertLocks()
-    let linkedDatabases: LinkedDatabases = LinkedDatabases()
     /// Nil unless the node is a server.
     let unitLoader: (any UnitLoading)?
 
@@ -59,34 +36,30 @@ package final class DocumentService: Sendable {
         admission: AdmissionControl? = nil,
         unitLoader: (any UnitLoading)? = nil
     ) {
-        self.node = node
+        let clock = node.environment.clock
+        let control = admission ?? AdmissionControl(clock: clock, executors: node.shards.map(\.executor))
         self.unitLoader = unitLoader
-        self.settings = settings
-        failPoints = settings.hasTestCommands ? FailPoints() : nil
         replicaSetStatus = Mutex(settings.replicaSet)
-        (clock, random, planted) = (node.environment.clock, node.environment.random, node.environment.planted)
-        randomBits = { [source = node.environment.random] in source.next() }
-        pool = node.computePool
-        serverTime = ServerTime(node)
-        recordIDs = RecordIDSource(node)
-        documentMemory = DocumentMemory(node.memory)
-        activity = Activity(start: node.environment.clock.monotonicNanoseconds())
+        activity = Activity(start: clock.monotonicNanoseconds())
+        indexMaintenance = IndexMaintenance()
         catalog = Catalog(
             node: node,
             keepsAllHistories: settings.keepsAllHistories,
             keepsInsertionOrder: settings.keepsInsertionOrder
         )
         temporaries = TemporaryCollections(node: node)
-        self.admission = CommandAdmission(node, admission ?? AdmissionControl(clock: clock, executors: node.shards.map(\.executor)))
+        slowQueryLog = SlowQueryLog(settings, clock: clock)
+        writeState = WriteState(node)
         cursors = CursorRegistry(node.environment, timeout: settings.cursorTimeout, budget: node.memory)
-        transactions = OpenTransactions(node.proxy, clock: node.clock, running: self.admission.control.running, cursors: cursors)
-        workspace = QueryWorkspace(node, settings)
-        slowQueries = SlowQueryLog(settings, clock: clock)
-        let firstID: UInt64 = node.environment.random.next() >> 1
-        nextID = Atomic(firstID)
-        let seconds: UInt32 = UInt32(truncatingIfNeeded: node.environment.clock.secondsSinceEpoch())
-        processID = ObjectID(seconds: seconds, rest: firstID)
-        quiesce = Quiesce(processID: node.options.isOnItsOwn ? nil : processID)
+        transactions = OpenTransactions(node.proxy, clock: node.clock, running: control.running, cursors: cursors)
+        changeFeeds = ChangeFeeds()
+        self.admission = CommandAdmission(node, control)
+        let handlers = Handlers(
+            replicaCount: { [catalog] in catalog.replicas(of: $0) },
+            noteWrite: { [changeFeeds] in changeFeeds.noteWrite(in: $0) },
+            wakeMaintenance: { [indexMaintenance] in indexMaintenance.wakeCatalog() }
+        )
+        super.init(node: node, settings: settings, admissionControl: control, handlers: handlers)
         node.changeRecorder = TableChanges(changeFeeds)
         // A weak reference makes each strong one dearer, so a lone node does without.
         guard !node.options.isOnItsOwn else { return }
@@ -103,7 +76,7 @@ package final class DocumentService: Sendable {
     }
 
     /// Deletes the unique values that documents have lost in the last second. Call it once no more commands come.
-    package func finishReleases() async { await releasedClaims.finish(on: node) }
+    package func finishReleases() async { await writeState.releasedClaims.finish(on: node) }
 
     /// Runs a command and returns its reply, which has `ok: 0` for an error.
     ///
@@ -122,7 +95,7 @@ package final class DocumentService: Sendable {
         defer { noteReplyTime(of: request, invocation, readTime: readTime, on: connection) }
         do throws(DocumentError) {
             if admission.hasRateLimits { try await admission.admit(request, on: connection) }
-            let started = try Invocation(request, connection: connection, service: self)
+            let started = try Invocation(request, connection: connection, runtime: self)
             invocation = started
             if let session = started.session { cursors.refresh(session) }
             defer { started.operation.releaseMemory() }
@@ -174,7 +147,9 @@ package final class DocumentService: Sendable {
     }
 
     /// Change streams and tailable cursors do not count, since they never end.
-    package var hasOpenCursors: Bool { cursors.count > changeFeeds.streamCount + cappedQueues.tailCount.load(ordering: .relaxed) }
+    package var hasOpenCursors: Bool {
+        cursors.count > changeFeeds.streamCount + writeState.cappedQueues.tailCount.load(ordering: .relaxed)
+    }
 
     /// Whether a driver will send a command that only this node can answer, for a transaction or a change stream.
     package var hasPinnedClients: Bool { transactions.counts.open > 0 || cursors.expectsStreamCommand }
@@ -199,13 +174,6 @@ package final class DocumentService: Sendable {
         // A change stream that starts at a write's time must have its event.
         let isExact: Bool = time > 0 && invocation?.command.isWrite == true
         connection.replyTime.store(isExact ? time : readTime ?? max(node.clock.now(), time), ordering: .relaxed)
-    }
-
-    /// Logs once that an option has no effect. Replies have no place for warnings that drivers show.
-    ///
-    /// - Parameter text: from a small set, so without anything that a client has written.
-    func warn(_ text: String) {
-        if loggedWarnings.withLock({ $0.insert(text).inserted }) { settings.notice(text) }
     }
 
     /// Nil if the node presents itself as a router.
@@ -241,24 +209,20 @@ package final class DocumentService: Sendable {
 
     package var transactionCounts: TransactionCounts { transactions.counts }
 
-    package var admissionControl: AdmissionControl { admission.control }
-
     /// A sentence for each database that has fewer replicas than a new one would get, since the cluster has grown.
     package var replicationWarnings: [String] { catalog.replicationWarnings }
 
-    /// The first of `count` consecutive new ObjectIds.
-    ///
-    /// After the seconds come 20 bits of microseconds, so that the ids of all nodes ascend, and then a counter with a random start.
-    func newObjectID(count: Int = 1) -> ObjectID {
-        let time = serverTime.ascendingTime()
-        // The counter leaves one bit free for the ids that follow the first.
-        let counter = nextID.wrappingAdd(UInt64(count), ordering: .relaxed).oldValue % (1 << 43)
-        let (seconds, microseconds) = UInt64(clamping: time).quotientAndRemainder(dividingBy: 1_000_000)
-        return ObjectID(seconds: UInt32(truncatingIfNeeded: seconds), rest: microseconds << 44 | counter)
-    }
+    /// Changes `DocumentSettings.slowQueryThreshold`.
+    package func update(slowQueryThreshold: UInt64) { slowQueryLog.threshold.store(slowQueryThreshold, ordering: .relaxed) }
 }
 
-extension DocumentService {
-    /// Whether a write can end without a known outcome, so that it needs a receipt even if its client does not retry.
-    var needsReceipts: Bool { !node.proxy.isAlone }
+extension FailPoints {
+    /// Runs a command unless a fail point stops it. An empty reply means that the connection is to be closed.
+    package func run(_ request: CommandRequest, connection: ConnectionState, on service: DocumentService) async -> Document {
+        await intercept(request, connection: connection, on: service.node) {
+            await service.run(request, connection: connection)
+        } closeCursor: {
+            _ = service.cursors.close($0)
+        }
+    }
 }

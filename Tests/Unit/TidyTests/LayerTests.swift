@@ -9,7 +9,7 @@ import Testing
         let name: String
         /// From the lowest up. The last stands for the files at the module's top.
         let layers: [String]
-        /// This list may only shrink.
+        /// This list may only shrink. The layers above `Cursors` use the whole service.
         let exceptions: Set<String>
     }
 
@@ -25,14 +25,21 @@ import Testing
             "Transactions", "ChangeStreams", "Maintenance", "Admission", "Commands", "",
         ],
         exceptions: [
-            "Request names DocumentService", "Read names DocumentService", "Write names DocumentService",
-            "ChangeStreams names DocumentService", "Maintenance names DocumentService",
+            "Transactions names DocumentService", "ChangeStreams names DocumentService", "Maintenance names DocumentService",
+            "Admission names DocumentService", "Commands names DocumentService",
             "Request names Snapshot", "Request names Transaction", "Cursors names ChangeStream",
         ]
     )
     private static let folderCountMax: Int = 3
     private static let outlines: [Outline] =
         Repository.files.filter { $0.isSwift && ["Node", "ControlPlane", "Documents"].contains($0.target) }.map(Outline.init)
+
+    /// The properties of `Operation` that lead to a part of `DocumentService`, with their types. To use one is to name its type.
+    private static let parts: [(name: String, type: String)] =
+        Repository.files.filter { $0.path.hasSuffix("Documents/Operation+Parts.swift") }.flatMap(\.code).compactMap { line in
+            let words = line.split { $0 == " " || $0 == ":" }
+            return words.first == "var" ? (String(words[1]), String(words[2])) : nil
+        }
 
     /// The types that a file declares, extends and names.
     private struct Outline {
@@ -52,6 +59,10 @@ import Testing
             var own: Set<String> = []
             for line in file.code {
                 let words = line.utf8.split { !Self.isInName($0) }
+                for word in words where module == "Documents" && word.contains(UInt8(ascii: ".")) {
+                    let members = String(Substring(word)).split(separator: ".")
+                    for part in LayerTests.parts where members.contains(part.name[...]) { named.insert(part.type) }
+                }
                 for (index, word) in words.enumerated() where word.first.map({ $0 >= 65 && $0 <= 90 }) == true {
                     let name = String(decoding: word.prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self)
                     let previous = index > 0 ? String(Substring(words[index - 1])) : ""
@@ -100,6 +111,11 @@ import Testing
             #expect(Set(outlines.map(\.layer)) == Set(module.layers))
             #expect(Self.upwardNames(in: outlines, layers: module.layers).symmetricDifference(module.exceptions) == [])
         }
+    }
+
+    @Test func aPartOfTheServiceCountsAsItsType() {
+        let file = SourceFile(path: "Sources/Query/Documents/Request/A.swift", text: "try operation.catalog.source(name)")
+        #expect(Outline(file).named == ["Catalog"])
     }
 
     @Test func noTypeIsScattered() { #expect(Self.scatteredTypes(in: Self.outlines.filter { $0.module != "Documents" }) == [:]) }

@@ -10,8 +10,10 @@ import Testing
     ].map { "Sources/Query/CQL/" + $0 }
 
     /// These ask whether the node is alone, to take a cheaper route or keep fewer receipts. Try `StorageProxy` first.
-    private static let mayAskIfAlone = ["DocumentService", "Read/Scans/TokenScan", "Write/RecordIDSource"]
-        .map { "Sources/Query/Documents/\($0).swift" }
+    private static let mayAskIfAlone = [
+        "DocumentService", "Request/DocumentRuntime", "Read/Scans/TokenScan", "Write/RecordIDSource",
+    ]
+    .map { "Sources/Query/Documents/\($0).swift" }
 
     private static func violations(in file: SourceFile) -> [Violation] {
         guard file.isSwift, file.target == "CQL" || file.target == "Documents" else { return [] }

@@ -20,7 +20,11 @@ struct InsertBurst {
     var isRunning: Bool { lastFlush != nil && !isRead }
 
     /// The default strategy as it is during a burst.
-    static func relaxing(_ settings: CompactionSettings, _ conditions: CompactionConditions, _ files: [SSTableFacts])
+    static func relaxing(
+        _ settings: CompactionSettings,
+        _ conditions: CompactionConditions,
+        _ files: [SSTableFacts]
+    )
         -> CompactionSettings
     {
         var relaxed = settings

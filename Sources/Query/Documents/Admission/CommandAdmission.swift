@@ -76,7 +76,7 @@ final class CommandAdmission: Sendable {
         defer {
             control.running.remove(ticket)
             if Collation.hasBrokenMarks { invocation.service.note(.combiningMarks) }
-            if invocation.command.isWrite { invocation.service.slowQueries.note(write: invocation, start: now) }
+            if invocation.command.isWrite { invocation.service.slowQueryLog.note(write: invocation, start: now) }
         }
         do throws(DocumentError) {
             let reply: Document

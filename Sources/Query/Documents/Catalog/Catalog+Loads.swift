@@ -55,3 +55,15 @@ extension Collection {
         return movingTo == nil ? nil : "the collection is being renamed"
     }
 }
+
+extension Operation {
+    /// Call it between a schema change that fences writes and a scan that must see all earlier ones.
+    ///
+    /// It needs a majority of each range, or every node at a feature level without `paxosSurveys`.
+    ///
+    /// A write that Paxos accepted just before the fence may not be committed yet, nor may the unit of a bulk load be live.
+    func settleWrites(to table: TableSchema) async throws(DocumentError) {
+        try await catalog.endLoad(of: table, for: self)
+        try await DocumentError.translating { () throws(ProxyError) in try await proxy.settleWrites(to: table) }
+    }
+}

@@ -21,7 +21,7 @@ extension Catalog {
                 return .putTable(receipts.changing(options: options))
             }
         }
-        var schema: Schema = operation.service.node.schema
+        var schema: Schema = operation.node.schema
         if schema.table(namespace.database, CollectionTables.receiptsName) == nil, !edits(schema).isEmpty,
             operation.permissions?.privileges.allows(.create, on: namespace.collection, in: namespace.database) != false
         {

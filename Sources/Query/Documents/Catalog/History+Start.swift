@@ -10,8 +10,8 @@ extension History {
     ///
     /// Any number of nodes may do it at once, and again after a failure.
     static func start(_ database: String, _ operation: Operation) async throws(DocumentError) -> History {
-        if let history = operation.service.catalog.history(of: database) { return history }
-        return try await start(database, operation.service.catalog, operation.proxy)
+        if let history = operation.catalog.history(of: database) { return history }
+        return try await start(database, operation.catalog, operation.proxy)
     }
 
     static func start(_ database: String, _ catalog: Catalog, _ proxy: StorageProxy) async throws(DocumentError) -> History {

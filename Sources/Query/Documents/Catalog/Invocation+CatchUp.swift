@@ -22,7 +22,7 @@ extension Invocation {
 
     /// Tools read system collections to diagnose a node, which must work without a majority.
     private func isMissing(_ collection: String) -> Bool {
-        service.node.schema.table(database, collection) == nil && !collection.hasPrefix("system.")
+        runtime.node.schema.table(database, collection) == nil && !collection.hasPrefix("system.")
             && !["local", "config"].contains(database) && !Catalog.isReserved(database)
     }
 }

@@ -1,10 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import DocumentQuery
 internal import Model
 internal import Node
 
 extension Invocation {
+    /// The context of the command's filters and expressions, with its `let`.
+    ///
+    /// - Parameter statement: where `collation` stands, if not in the command itself.
+    func context(for statement: Arguments? = nil) throws(DocumentError) -> QueryContext {
+        var context = operation.context
+        if let collation = try (statement ?? arguments).document("collation"), !collation.isEmpty {
+            context.collator = try Collation.parse(collation)
+        } else {
+            switch try? operation.catalog.source(namespace()) {
+            case .collection(let collection): context.collator = collection.collation
+            case .view(let view): context.collator = view.collation
+            case .table, nil: break
+            }
+        }
+        if let variables = try arguments.document("let") { try context.bind(let: variables) }
+        return context
+    }
+
     /// Changes the schema as `Catalog.change` does, and records that in the audit log.
     @discardableResult
     func changeSchema(
@@ -16,10 +35,10 @@ extension Invocation {
         var resource = subject.asString.map { "\(database).\($0)" } ?? database
         if let source = subject.asString, let target = arguments.value("to")?.asString { resource = "\(source) to \(target)" }
         defer {
-            service.changeFeeds.noteWrite(in: (try? arguments.namespace("to"))?.database ?? database)
-            if !CatalogEvents.unfinished(service.catalog).isEmpty { service.indexMaintenance.wakeCatalog() }
+            runtime.handlers.noteWrite((try? arguments.namespace("to"))?.database ?? database)
+            if !CatalogEvents.unfinished(operation.catalog).isEmpty { runtime.handlers.wakeMaintenance() }
         }
-        return try await service.catalog.change(recording: connection.event(kind, action: action, resource: resource)) {
+        return try await operation.catalog.change(recording: connection.event(kind, action: action, resource: resource)) {
             (schema) throws(DocumentError) in try plan(schema).map(\.keepingLeftover)
         }
     }

@@ -26,7 +26,7 @@ struct ChangeEvents {
 
     /// The history has every image, but only a CQL table, a collection with the option, or one that is gone, shows them.
     private func showsImages(of record: HistoryRecord) -> Bool {
-        let table: TableSchema? = operation.service.node.schema.liveTable(id: record.table)
+        let table: TableSchema? = operation.node.schema.liveTable(id: record.table)
         return record.isRow || table.map { CollectionTables.options(of: $0)[StoredOptions.imagesName] != nil } ?? true
     }
 
@@ -115,7 +115,7 @@ struct ChangeEvents {
         let first: HistoryRecord = entries[entries.startIndex].record
         if let known = current.removeValue(forKey: first.position) { return known }
         // The client need not be allowed to read a collection under its new name.
-        guard let table = operation.service.node.schema.liveTable(id: first.table),
+        guard let table = operation.node.schema.liveTable(id: first.table),
             table.name.utf8.elementsEqual(first.collection.utf8)
         else { return nil }
         let updates: [HistoryRecord] = entries.prefix(Self.lookupCountMax).map(\.record).filter {
@@ -127,7 +127,7 @@ struct ChangeEvents {
         do throws(DocumentError) {
             rows = try await operation.read(leading: ids.map(DocumentRow.key), of: table, at: .quorum, durable: true)
         } catch {
-            guard operation.service.node.schema.liveTable(id: first.table) == nil else { throw error }
+            guard operation.node.schema.liveTable(id: first.table) == nil else { throw error }
             return nil
         }
         // Those of several collections would add up.

@@ -76,7 +76,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
         if stream?.rewind(by: buffer.count) == true {
             buffer = []
         } else if changes == nil, tail == nil, operation.snapshot == nil {
-            operation.service.note(.staleBatches, if: stream is QueryStream ? !buffer.isEmpty : !(stream is ArrayStream))
+            operation.runtime.note(.staleBatches, if: stream is QueryStream ? !buffer.isEmpty : !(stream is ArrayStream))
         }
         if buffer.isEmpty, let known = (stream as? ArrayStream)?.next(wanted: .max) { (buffer, bufferSize) = (known[...], nil) }
         // A slice keeps its whole array. Copying only when half is gone keeps many small batches linear.
@@ -123,7 +123,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     @inline(__always)
     func fill(_ reply: inout DocumentBuilder, count: Int, sizeMax: Int, mayShrink: Bool) async throws(DocumentError) {
         var (added, reserved, lastSize): (Int, Int, Int) = (0, Operation.freeReplySize, 0)
-        let isDefault: Bool = count == .max && mayShrink && operation.service.quiesce.phase == .serving
+        let isDefault: Bool = count == .max && mayShrink && operation.runtime.quiesce.phase == .serving
         while added < count, remaining > 0 {
             guard let document = buffer.first else {
                 // What is read and does not fit would wait in memory for a `getMore` that may never come.

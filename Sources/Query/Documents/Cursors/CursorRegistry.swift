@@ -131,7 +131,7 @@ final class CursorRegistry: Sendable {
         isLast: Bool = false,
         id: () throws(DocumentError) -> Int64
     ) async throws(DocumentError) -> Document {
-        let count: Int = isLast || cursor.operation.service.quiesce.phase == .serving ? count : .max
+        let count: Int = isLast || cursor.operation.runtime.quiesce.phase == .serving ? count : .max
         // A node with little memory sends smaller batches, unless no further one can be asked for.
         let room: Int = min(budget.size / 32, max(budget.available(for: .responses) / 8, Operation.freeReplySize))
         let sizeMax: Int = min(Document.sizeMax, isLast ? .max : room)
@@ -146,7 +146,7 @@ final class CursorRegistry: Sendable {
             try cursor.changes?.requireHeldEvents()
         }
         try cursor.operation.checkDeadline()
-        if cursor.changes != nil { try await cursor.operation.service.quiesce.admitPin(cursor.operation) }
+        if cursor.changes != nil { try await cursor.operation.runtime.quiesce.admitPin(cursor.operation) }
         reply.end(batch)
         if let token = cursor.resumeToken { reply.append("postBatchResumeToken", token) }
         if let progress = cursor.progress { reply.append("progressMicros", progress) }
@@ -253,17 +253,17 @@ final class CursorRegistry: Sendable {
 extension Invocation {
     /// Throws if a `getMore` that waits must end.
     func checkStillWanted(cursor id: Int64) throws(DocumentError) {
-        guard service.cursors.cursor(id) != nil else { throw DocumentError(237, "the cursor was closed while it waited") }
-        guard service.quiesce.phase != .refusingHello else { throw Quiesce.refusal }
+        guard operation.cursorRegistry.cursor(id) != nil else { throw DocumentError(237, "the cursor was closed while it waited") }
+        guard runtime.quiesce.phase != .refusingHello else { throw Quiesce.refusal }
         // A long wait must not outlast the client's permissions.
-        guard connection.requiresLogin, let privileges = connection.privileges(on: service.node) else { return }
+        guard connection.requiresLogin, let privileges = connection.privileges(on: runtime.node) else { return }
         let check: PermissionCheck = PermissionCheck(
             privileges: privileges,
             connection: connection,
-            node: service.node,
+            node: runtime.node,
             command: "getMore"
         )
         try check.requireLogin()
-        try check.requireReading(cursor: id, in: service.cursors)
+        try check.requireReading(cursor: id, in: operation.cursorRegistry)
     }
 }

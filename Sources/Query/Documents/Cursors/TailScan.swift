@@ -63,13 +63,13 @@ final class TailScan: DocumentStream {
         _ = try inOrder.planner(with: [], naturalOrder: collection.naturalOrder).plans()
         (self.collection, self.capped, awaitsData) = (collection, capped, try arguments.bool("awaitData") == true)
         scan = ScanContext(collection.table, filter: query.filter, context: query.context, operation)
-        queue = invocation.service.cappedQueues.queue(of: capped, on: invocation.service.node)
-        invocation.service.cappedQueues.tailCount.add(1, ordering: .relaxed)
+        queue = invocation.operation.writeState.cappedQueues.queue(of: capped, on: invocation.runtime.node)
+        invocation.operation.writeState.cappedQueues.tailCount.add(1, ordering: .relaxed)
     }
 
-    deinit { operation.service.cappedQueues.tailCount.subtract(1, ordering: .relaxed) }
+    deinit { operation.writeState.cappedQueues.tailCount.subtract(1, ordering: .relaxed) }
 
-    private var now: UInt64 { operation.service.clock.monotonicNanoseconds() }
+    private var now: UInt64 { operation.runtime.clock.monotonicNanoseconds() }
 
     /// Prepares for a `getMore`. With `awaitData`, its `maxTimeMS` is how long it waits for a document, and no time limit.
     func begin(_ getMore: Invocation, cursor id: Int64) {
@@ -78,7 +78,7 @@ final class TailScan: DocumentStream {
         pending = nil
         guard awaitsData else { return }
         let end: UInt64 = now + UInt64(getMore.arguments.value("maxTimeMS")?.asExactInt64 ?? 1000) * 1_000_000
-        operation.renewDeadline(operation.service.admissionControl.documentTimeLimit.map { end + $0 })
+        operation.renewDeadline(operation.runtime.admissionControl.documentTimeLimit.map { end + $0 })
         wait = (getMore, id, end)
     }
 
@@ -89,10 +89,10 @@ final class TailScan: DocumentStream {
     func awaitMore() async throws(DocumentError) -> Bool {
         guard let (getMore, cursor, end) = wait else { return false }
         operation.releaseMemory()
-        let poll: UInt64? = operation.service.node.proxy.pollInterval(wanted: Self.pollInterval)
+        let poll: UInt64? = operation.node.proxy.pollInterval(wanted: Self.pollInterval)
         while case let start = now, start < end {
             let timeout: UInt64 = min(end - start, poll ?? Self.checkInterval)
-            await queue.wait(after: headVersion, timeout: timeout, on: operation.service.node.shards[0].executor)
+            await queue.wait(after: headVersion, timeout: timeout, on: operation.node.shards[0].executor)
             getMore.connection.noteWait(now - start)
             try operation.checkDeadline()
             try getMore.checkStillWanted(cursor: cursor)
@@ -148,7 +148,7 @@ final class TailScan: DocumentStream {
     private func currentHead() async throws(DocumentError) -> CappedHead {
         while true {
             try checkCollection()
-            collection = try await operation.service.catalog.tracked(collection)
+            collection = try await operation.catalog.tracked(collection)
             if let head = try await capped.head(operation, at: .quorum) {
                 try await queue.awaitApplied(head, in: collection.namespace.database, operation)
                 headVersion = head.version
@@ -159,7 +159,7 @@ final class TailScan: DocumentStream {
     }
 
     private func checkCollection() throws(DocumentError) {
-        guard (try? operation.service.catalog.collection(collection.namespace))?.capped?.headTable.id != capped.headTable.id else {
+        guard (try? operation.catalog.collection(collection.namespace))?.capped?.headTable.id != capped.headTable.id else {
             return
         }
         throw DocumentError(.queryPlanKilled, "\(collection.namespace) was dropped, renamed or restored; open a new cursor")

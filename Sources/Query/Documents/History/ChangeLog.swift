@@ -49,7 +49,7 @@ struct ChangeLog: Sendable {
     /// Whether starting the history would create a database, which the client may not do.
     func mustAwaitDatabase(_ operation: Operation) -> Bool {
         guard let database, let privileges = operation.permissions?.privileges,
-            !operation.service.node.schema.hasKeyspace(database),
+            !operation.node.schema.hasKeyspace(database),
             operation.proxy.isEnabled(.historyDeltas)
         else { return false }
         return !privileges.allows(.create, on: nil, in: database)
@@ -65,7 +65,7 @@ struct ChangeLog: Sendable {
     ///
     /// - Parameter collections: nil stands for all.
     func mayHaveRecords(of collections: [String?], after time: Int64, _ operation: Operation) async -> Bool {
-        let schema = operation.service.node.schema
+        let schema = operation.node.schema
         guard let database, let history = TrackedKeyspace(database, in: schema)?.history else { return true }
         let keys: [WriteKey] = collections.compactMap { name in
             name.map { schema.table(database, $0).map { .anyWrite(to: $0.id) } } ?? .anyRecord(in: history.id)
@@ -89,7 +89,7 @@ struct ChangeLog: Sendable {
         _ = try await History.start(database ?? History.markDatabase, operation)
         guard database == nil else { return }
         // Those that are created from now on track themselves.
-        let catalog = operation.service.catalog
+        let catalog = operation.catalog
         let names = Self.databases(in: catalog.node.schema)
         // All writes wait meanwhile, so several start at once and share their schema changes. The loop below reports failures.
         await withTaskGroup(of: Bool.self) { [proxy = operation.proxy] group in
@@ -103,7 +103,7 @@ struct ChangeLog: Sendable {
 
     /// Refuses to resume if there is no history, since starting one could not help and would make all writes dearer.
     func requireHistory(from token: ResumeToken, _ operation: Operation) async throws(DocumentError) {
-        let (node, name): (Node, String) = (operation.service.node, database ?? History.markDatabase)
+        let (node, name): (Node, String) = (operation.node, database ?? History.markDatabase)
         guard History(name, in: node.schema) == nil else { return }
         if token.isBeforeDatabase, mustAwaitDatabase(operation) { return }
         try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.catchUpWithMajority() }
@@ -116,11 +116,11 @@ struct ChangeLog: Sendable {
 
     /// Closes a time that no acknowledged write is above, and returns it.
     func closePresent(_ operation: Operation) async throws(DocumentError) -> Int64 {
-        let first: History = try Self.history(of: database ?? History.markDatabase, in: operation.service.node.schema)
+        let first: History = try Self.history(of: database ?? History.markDatabase, in: operation.node.schema)
         let time: Int64 = try await first.closeCurrentTime(operation)
         guard database == nil else { return time }
         // A database that the schema lacks after that close gets only later writes.
-        let schema: Schema = operation.service.node.schema
+        let schema: Schema = operation.node.schema
         for name in Self.databases(in: schema) where TrackedKeyspace(name, in: schema) != nil {
             try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.close(time, in: name) }
         }
@@ -149,7 +149,7 @@ struct ChangeLog: Sendable {
     /// Throws unless they have all records after a position.
     @discardableResult
     func histories(from position: [UInt8], _ operation: Operation) throws(DocumentError) -> [History] {
-        let schema: Schema = operation.service.node.schema
+        let schema: Schema = operation.node.schema
         // A database whose history is being started has nothing to read unless it has collections.
         let names: [String] =
             database.map { [$0] }
@@ -175,7 +175,7 @@ struct ChangeLog: Sendable {
     ) async throws(DocumentError) {
         guard let first = entries.first else { return }
         var records: ArraySlice<HistoryRecord> = entries.prefix(History.imageCountMax).map(\.record)[...]
-        try await history(of: first.database, in: operation.service.node.schema).addImages(to: &records, operation, where: isWanted)
+        try await history(of: first.database, in: operation.node.schema).addImages(to: &records, operation, where: isWanted)
         for (index, record) in zip(entries.indices, records) { entries[index].record = record }
     }
 

@@ -9,7 +9,7 @@ internal import Storage
 extension History {
     /// A time that is at least that of every acknowledged write, and at least the horizon.
     func currentTime(_ operation: Operation) async throws(DocumentError) -> Int64 {
-        operation.service.node.clock.raise(to: horizon)
+        operation.node.clock.raise(to: horizon)
         return try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.currentTime(in: database) }
     }
 
@@ -20,7 +20,7 @@ extension History {
 
     /// Closes a time that no visible write is above and that is at least the horizon, and returns it.
     func closeCurrentTime(_ operation: Operation) async throws(DocumentError) -> Int64 {
-        operation.service.node.clock.raise(to: horizon)
+        operation.node.clock.raise(to: horizon)
         return try await DocumentError.translating { () throws(ProxyError) in try await operation.proxy.closePresent(in: database) }
     }
 

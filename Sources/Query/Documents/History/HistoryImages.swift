@@ -122,12 +122,12 @@ extension History {
 
     /// The rows of leading documents. Those of a collection that is gone are empty, since their records may have all that is needed.
     private func storedRows(_ ids: [[UInt8]], of id: UUID, _ operation: Operation) async throws(DocumentError) -> [DocumentRow] {
-        if let table = operation.service.node.schema.table(id: id) {
+        if let table = operation.node.schema.table(id: id) {
             do throws(DocumentError) {
                 let fragments = try await operation.read(leading: ids.map(DocumentRow.key), of: table, at: .quorum)
                 return try fragments.map { (fragment) throws(DocumentError) in try DocumentRow(fragment) }
             } catch {
-                guard operation.service.node.schema.table(id: id) == nil else { throw error }
+                guard operation.node.schema.table(id: id) == nil else { throw error }
             }
         }
         return [DocumentRow(unversioned: nil)]
@@ -144,7 +144,7 @@ extension History {
                 var chain = try await self.chain(of: rewind, of: table, startingWith: page, operation)
                 if chain.last?.isSelfContained != true, rewind.stored.version != 0, chain.last?.time != rewind.stored.version {
                     // The last write may not be confirmed, and so may lack its record. Or it has only raised the version.
-                    operation.service.node.clock.raise(to: rewind.stored.version)
+                    operation.node.clock.raise(to: rewind.stored.version)
                     try await close(rewind.stored.version, operation)
                     chain = try await self.chain(of: rewind, of: table, startingWith: nil, operation)
                 }

@@ -38,7 +38,7 @@ extension Catalog {
         try await operation.settleWrites(to: fenced)
         if try Collection(fenced, in: schema).history != nil { try await operation.awaitGroups(in: fenced.keyspace) }
         // The client's own operation may read a snapshot, or only one replica.
-        guard try await Self.isEmpty(.collection(Collection(fenced, in: schema)), Operation(operation.service)) else { return }
+        guard try await Self.isEmpty(.collection(Collection(fenced, in: schema)), Operation(operation.runtime)) else { return }
         try await change { schema in
             guard let current = unchanged(schema), current.collection == fence, current.nextIndexID == fenced.nextIndexID
             else { return [] }

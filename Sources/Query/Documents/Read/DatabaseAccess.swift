@@ -18,9 +18,9 @@ struct DatabaseAccess: CollectionAccess {
     private let found: FoundNames = FoundNames()
 
     var database: String { invocation.database }
-    var host: String { invocation.service.settings.process.host }
+    var host: String { invocation.runtime.settings.process.host }
 
-    func warn(_ text: String) { invocation.service.warn(text) }
+    func warn(_ text: String) { invocation.runtime.warn(text) }
 
     func find(in collection: String, filter: Filter) throws(DocumentError) -> any DocumentStream {
         try stream(of: Query(filter, context: context), in: collection)
@@ -57,7 +57,7 @@ struct DatabaseAccess: CollectionAccess {
     private func stream(of query: Query, in collection: String) throws(DocumentError) -> any DocumentStream {
         try invocation.permissions?.require(.read, on: collection, in: database)
         let namespace: Namespace = try Namespace(database: database, collection: collection)
-        let source = try invocation.service.catalog.source(namespace)
+        let source = try invocation.operation.catalog.source(namespace)
         if source != nil {
             found.names.withLock { _ = $0.insert(collection) }
         } else if invocation.operation.snapshot == nil, found.names.withLock({ $0.contains(collection) }) {
@@ -68,9 +68,9 @@ struct DatabaseAccess: CollectionAccess {
         return stream
     }
 
-    func reserveTemporaryName() -> String { invocation.service.temporaries.reserve(for: .out) }
+    func reserveTemporaryName() -> String { invocation.operation.temporaries.reserve(for: .out) }
 
-    func release(temporaryName: String) { invocation.service.temporaries.release(temporaryName) }
+    func release(temporaryName: String) { invocation.operation.temporaries.release(temporaryName) }
 
     func indexStatistics(of name: String) throws(DocumentError) -> [Document] {
         try invocation.permissions?.require(.inspect, on: name, in: database, or: ["indexStats"])
@@ -106,6 +106,6 @@ struct DatabaseAccess: CollectionAccess {
     }
 
     private func source(_ collection: String) throws(DocumentError) -> Catalog.Source? {
-        try invocation.service.catalog.source(try Namespace(database: database, collection: collection))
+        try invocation.operation.catalog.source(try Namespace(database: database, collection: collection))
     }
 }

@@ -139,7 +139,7 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
 
     private func checkTime() throws(DocumentError) -> Bool {
         try operation.checkDeadline()
-        let now: UInt64 = operation.service.clock.monotonicNanoseconds()
+        let now: UInt64 = operation.runtime.clock.monotonicNanoseconds()
         if rowCount == 0 { pageStart = now }
         return now - pageStart < Work.slice
     }

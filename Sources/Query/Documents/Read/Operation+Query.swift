@@ -26,12 +26,12 @@ extension Operation {
     func noteOrder(of query: Query, on collection: Collection) {
         guard connection != nil, query.needsOrder, !collection.hasRecordIDs else { return }
         if collection.capped != nil {
-            if query.sort == nil, snapshot != nil || collection.indexes.count > 1 { service.note(.cappedOrder) }
+            if query.sort == nil, snapshot != nil || collection.indexes.count > 1 { runtime.note(.cappedOrder) }
         } else if query.naturalDirection != nil {
-            service.note(.naturalOrder)
+            runtime.note(.naturalOrder)
         } else if query.sort == nil, query.hint == nil, !isWrite, !query.filter.needsIndex, query.filter.source.field("_id") == nil
         {
-            service.note(.unsortedOrder)
+            runtime.note(.unsortedOrder)
         }
     }
 }

@@ -124,7 +124,7 @@ final class QueryStream: FoldableStream {
         observer?.add(self)
         // The query of a view's source is logged instead.
         if case .view = source { return }
-        operation.service.slowQueries.note(self, of: operation, duration: last - min(start, last))
+        operation.slowQueryLog.note(self, of: operation, duration: last - min(start, last))
     }
 
     /// Whether a document can come again: because it is updated meanwhile, or because the query allows repeats.
@@ -202,7 +202,7 @@ final class QueryStream: FoldableStream {
     /// The rows of a dropped collection stay for its history, so no read of them fails.
     private func checkNotDropped() throws(DocumentError) {
         guard case .collection(let collection) = source, collection.history != nil, view == nil,
-            operation.service.node.schema.table(id: collection.table.id)?.isDroppedCollection == true
+            operation.node.schema.table(id: collection.table.id)?.isDroppedCollection == true
         else { return }
         throw DocumentError(ProxyError.tableDropped)
     }
@@ -244,7 +244,7 @@ final class QueryStream: FoldableStream {
             rejected = expanded.input.rejected
         case nil:
             try namespace?.refuseOplog()
-            if let namespace { try operation.service.catalog.refuseBuckets(namespace) }
+            if let namespace { try operation.catalog.refuseBuckets(namespace) }
             if let namespace { try await operation.snapshot?.noteMissing(namespace, operation) }
             try query.filter.checkMissingCollection()
             input = ArrayStream([])
@@ -348,7 +348,7 @@ final class QueryStream: FoldableStream {
             // A run of ties may come after the first results, when it is too late for another plan.
             plans.removeAll { $0.breaksTies || avoidsSort && !$0.isSorted }
         }
-        guard let number = operation.service.failPoints?.forcedPlan else { return }
+        guard let number = operation.runtime.failPoints?.forcedPlan else { return }
         var all: [QueryPlan] = plans.flatMap(\.variants)
         plans = [all.remove(at: number % all.count)]
         rejected = all.map { RejectedPlan(PlanTrial($0, opener.newScan(), isCount: false), costs: nil) }
@@ -410,7 +410,7 @@ final class QueryStream: FoldableStream {
             let mark: WriteMark? = refreshesSort(of: plan) ? await operation.proxy.writeMark(of: scan.table) : nil
             return sorted(inSnapshot(TokenScan(scan), isSorted: false), for: plan, scan, mark: mark)
         }
-        let shardCount = operation.service.node.shards.count
+        let shardCount = operation.node.shards.count
         let request =
             plan.isBackward
             ? OrderedScan(index: collection.naturalIndexID, isReversed: true)

@@ -25,12 +25,12 @@ struct ReplicaProgram {
     private var context: QueryContext
 
     /// Nil if this node does not understand it.
-    init?(_ bytes: [UInt8], _ service: DocumentService) {
+    init?(_ bytes: [UInt8], _ runtime: DocumentRuntime) {
         guard let fields = bytes.withView({ try? Document(validating: $0) }), fields["v"] == Self.version,
             case .date(let now) = fields["now"]
         else { return nil }
         self.fields = fields
-        operation = Self.pageOperation(service)
+        operation = Self.pageOperation(runtime)
         context = operation.context
         context.now = now
         guard let collation = fields["collation"]?.asDocument else { return }
@@ -38,8 +38,8 @@ struct ReplicaProgram {
         context.collator = collator
     }
 
-    private static func pageOperation(_ service: DocumentService) -> Operation {
-        let operation = Operation(service, timeLimit: 2_000_000_000)
+    private static func pageOperation(_ runtime: DocumentRuntime) -> Operation {
+        let operation = Operation(runtime, timeLimit: 2_000_000_000)
         operation.beginReplicaTurn()
         return operation
     }
@@ -74,7 +74,7 @@ struct ReplicaProgram {
         var parts: [(String, Value)] = [("filter", .document(scan.filter.source)), ("group", fold?.source ?? .null)]
         if let window { parts.append(("window", .document(window.source))) }
         let program: [UInt8] = bytes(context, Document(parts))
-        return program.count <= sizeMax.collection && ReplicaProgram(program, scan.operation.service)?.sink != nil ? program : []
+        return program.count <= sizeMax.collection && ReplicaProgram(program, scan.operation.runtime)?.sink != nil ? program : []
     }
 
     /// Adds what changes from page to page: how many turns one may take, and the source of a `SortCutoff`.
@@ -119,8 +119,8 @@ struct ReplicaProgram {
         return bytes(context, ["filter": .document(filter.source), "keys": keys, "group": group])
     }
 
-    static func foldMaker(_ filter: Filter, _ fold: GroupFold, _ service: DocumentService) -> IndexProgram.FoldMaker {
-        { DocumentSink(filter, fold, share: service.node.shards.count, pageOperation(service)) }
+    static func foldMaker(_ filter: Filter, _ fold: GroupFold, _ runtime: DocumentRuntime) -> IndexProgram.FoldMaker {
+        { DocumentSink(filter, fold, share: runtime.node.shards.count, pageOperation(runtime)) }
     }
 
     func indexProgram(isReversed: Bool) -> IndexProgram {
@@ -129,7 +129,7 @@ struct ReplicaProgram {
         program.grouping = fields["groups"]?.asDocument.flatMap(KeyGroups.init(source:))?.grouping
         guard let parsed else { return program }
         if let fold = parsed.fold {
-            program.makeFold = Self.foldMaker(parsed.filter, fold, operation.service)
+            program.makeFold = Self.foldMaker(parsed.filter, fold, operation.runtime)
             return program
         }
         let filter = StoredFilter(parsed.filter)

@@ -56,7 +56,7 @@ final class ScanContext: Sendable {
         guard operation.snapshot == nil, plan.indexScan?.index.isID != true, plan.onlyKey == nil || plan.nearest != nil else {
             return
         }
-        guard operation.service.node.hasScanSnapshots else { return operation.service.warn(DocumentService.inexactScanWarning) }
+        guard operation.node.hasScanSnapshots else { return operation.runtime.warn(DocumentRuntime.inexactScanWarning) }
         pinned.withLock { $0.isWanted = true }
     }
 
@@ -65,7 +65,7 @@ final class ScanContext: Sendable {
         pinned.withLock { pinned in
             guard pinned.isWanted, pinned.snapshot?.isEnded != false else { return pinned.snapshot }
             if pinned.snapshot != nil { spansBatches.store(true, ordering: .relaxed) }
-            let new = ScanSnapshot(on: operation.service.node)
+            let new = ScanSnapshot(on: operation.node)
             pinned.snapshot = new
             operation.scanSnapshots.withLock { all in
                 if all.count == all.capacity { all.removeAll { $0.isEnded } }
@@ -207,7 +207,7 @@ final class ScanContext: Sendable {
     static func document(in fragment: ByteView) -> Document? { DocumentRow.record(in: fragment).map(Document.init(record:)) }
 }
 
-extension DocumentService {
+extension DocumentRuntime {
     /// Earlier releases keep no snapshots, and their messages cannot tell which documents have moved.
     package static let inexactScanWarning: String =
         "Below feature level 6, a query by an index can miss or repeat a document whose indexed fields change meanwhile; "

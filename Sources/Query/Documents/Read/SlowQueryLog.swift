@@ -65,7 +65,7 @@ final class SlowQueryLog: Sendable {
         query.roleID = invocation.connection.principal.login?.id
         query.keyspace = invocation.database
         query.table = invocation.subject.asString
-        invocation.service.admission.control.slowQueries.record(query)
+        invocation.runtime.admissionControl.slowQueries.record(query)
         guard let omitted = admit() else { return }
         var line =
             "Slow \(invocation.arguments.owner) on \(ExtendedJSON.quoted(summary.table)): "
@@ -85,7 +85,7 @@ final class SlowQueryLog: Sendable {
         let examined: Int = scan.documentsExamined.load(ordering: .relaxed)
         query.rows = (examined, max(examined - scan.matchCount.load(ordering: .relaxed), 0))
         query.rowsReturned = stream.returnedCount
-        operation.service.admission.control.slowQueries.record(query)
+        operation.runtime.admissionControl.slowQueries.record(query)
     }
 
     /// How many lines were left out since the last one; nil if this one is left out too.
@@ -130,9 +130,4 @@ final class SlowQueryLog: Sendable {
         let text: String = ExtendedJSON.text(value)
         return text.utf8.count > shapeLengthMax ? String(decoding: text.utf8.prefix(shapeLengthMax), as: UTF8.self) + "…" : text
     }
-}
-
-extension DocumentService {
-    /// Changes `DocumentSettings.slowQueryThreshold`.
-    package func update(slowQueryThreshold: UInt64) { slowQueries.threshold.store(slowQueryThreshold, ordering: .relaxed) }
 }

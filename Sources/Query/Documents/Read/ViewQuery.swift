@@ -22,7 +22,7 @@ struct ViewQuery {
             // Scores and distances come only from the filter that was parsed.
             var whole: Query = query
             (whole.skip, whole.limit) = (0, query.end)
-            input = QueryStream(whole, on: try operation.service.catalog.source(view.source), named: view.source, operation)
+            input = QueryStream(whole, on: try operation.catalog.source(view.source), named: view.source, operation)
             output = input
             return
         }
@@ -49,7 +49,7 @@ struct ViewQuery {
         let definer: Invocation = try Invocation(unrestrictedIn: view.namespace.database, operation)
         let access: DatabaseAccess = DatabaseAccess(invocation: definer, context: query.context)
         let ownInput: (any DocumentStream)? = try pipeline.ownInput(of: view.source.collection, access: access)
-        let source: Catalog.Source? = ownInput == nil ? try operation.service.catalog.source(view.source) : nil
+        let source: Catalog.Source? = ownInput == nil ? try operation.catalog.source(view.source) : nil
         if case .table(let table) = source, operation.permissions != nil {
             let isRead = pipeline.readsField
             let unread = (table.statics + table.regulars).filter { !isRead(RowDocuments.fieldName(of: $0, in: table)) }

@@ -24,7 +24,7 @@ extension Operation: SystemVariables {
 
     var clusterTime: Value {
         clientReads.withLock { reads in
-            let time = reads.clusterTime ?? Value(clusterTime: service.node.clock.now())
+            let time = reads.clusterTime ?? Value(clusterTime: runtime.node.clock.now())
             reads.clusterTime = time
             return time
         }

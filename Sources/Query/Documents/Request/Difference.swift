@@ -49,7 +49,7 @@ enum Difference: UInt64 {
     }
 }
 
-extension DocumentService {
+extension DocumentRuntime {
     /// Logs a difference once. Later calls are cheap enough for every query.
     func note(_ difference: Difference) { note(difference, if: true) }
 

@@ -12,7 +12,6 @@ internal import Node
 ///
 /// Making one checks the client's permissions, so a command that another one runs is checked too.
 final class Invocation: Sendable {
-    let service: DocumentService
     let connection: ConnectionState
     let command: Command
     let arguments: Arguments
@@ -39,15 +38,15 @@ final class Invocation: Sendable {
     init(
         _ request: CommandRequest,
         connection: ConnectionState,
-        service: DocumentService,
+        runtime: DocumentRuntime,
         outer: Operation? = nil
     ) throws(DocumentError) {
         let first = request.body.first
         let name = first?.name ?? ""
         guard let command = Command.byName[name] else { throw DocumentError(.commandNotFound, "no such command: '\(name)'") }
         let arguments = Arguments(request.body, of: command.names[0])
-        let permissions = connection.privileges(on: service.node).map {
-            PermissionCheck(privileges: $0, connection: connection, node: service.node, command: arguments.owner)
+        let permissions = connection.privileges(on: runtime.node).map {
+            PermissionCheck(privileges: $0, connection: connection, node: runtime.node, command: arguments.owner)
         }
         if command.needs.needsLogin { try permissions?.requireLogin() }
         try Self.refuseUnknownFields(of: request, command, arguments)
@@ -57,10 +56,9 @@ final class Invocation: Sendable {
             throw DocumentError(.unauthorized, "\(name) may only be run against the admin database")
         }
         try Self.checkAPIVersion(arguments)
-        if !service.node.proxy.isEnabled(.illFormedStrings) { try Self.requireUTF8(in: request, on: service.node) }
+        if !runtime.node.proxy.isEnabled(.illFormedStrings) { try Self.requireUTF8(in: request, on: runtime.node) }
         let seenTime: Int64 = try Self.seenTime(arguments)
         clientTime = command.needs.needsLogin ? seenTime : 0
-        self.service = service
         self.connection = connection
         self.command = command
         self.arguments = arguments
@@ -72,17 +70,17 @@ final class Invocation: Sendable {
         let user = permissions?.privileges.principal.login?.id
         session = try arguments.document("lsid").map { (lsid) throws(DocumentError) in try Self.sessionID(lsid, of: user) }
         step = try TransactionStep(command, arguments, session: session)
-        writeConcern = try WriteConcern(arguments, isWrite: command.isWrite, replicas: service.catalog.replicas(of: database))
-        let preference = try ReadPreference(arguments, service)
+        writeConcern = try WriteConcern(arguments, isWrite: command.isWrite, replicas: runtime.handlers.replicaCount(database))
+        let preference = try ReadPreference(arguments, runtime)
         let read = try ReadConcern.level(arguments, preferred: preference.level, inTransaction: step != nil)
         operation = Operation(
-            service,
+            runtime,
             timeLimit: try Self.timeLimit(arguments),
             readLevel: read.level,
             commitLevel: writeConcern.level,
             commitTimeout: writeConcern.timeout,
             isDurable: writeConcern.isDurable || read.isDurable,
-            retry: step == nil ? try Self.retry(command, arguments, session: session, service) : nil,
+            retry: step == nil ? try Self.retry(command, arguments, session: session, runtime) : nil,
             isWrite: command.isWrite,
             bypassesValidation: try arguments.flag("bypassDocumentValidation") == true,
             connection: connection,
@@ -103,13 +101,15 @@ final class Invocation: Sendable {
 
     /// An `aggregate` without arguments that is part of `operation`, and that may read everything in a database.
     init(unrestrictedIn database: String, _ operation: Operation) throws(DocumentError) {
-        (service, connection, command) = (operation.service, ConnectionState(), Command.aggregate)
+        (connection, command) = (ConnectionState(), Command.aggregate)
         arguments = Arguments(Document(), of: command.names[0])
         clientTime = 0
         named = nil
         writeConcern = try WriteConcern(arguments, isWrite: false, replicas: 1)
         (self.database, session, step, self.operation, sequences) = (database, nil, nil, operation, [])
     }
+
+    var runtime: DocumentRuntime { operation.runtime }
 
     /// Checks what the command needs beyond its `Requirement`; nil if nothing is checked.
     var permissions: PermissionCheck? { connection.requiresLogin ? operation.permissions : nil }
@@ -130,7 +130,7 @@ final class Invocation: Sendable {
     /// - Parameter options: where they stand, if not in the command itself.
     func warn(ofIgnored names: [String], in options: Document? = nil) {
         for field in options ?? arguments.body where names.contains(field.name) && field.value.isTruthy {
-            service.warn("\(field.name) of \(arguments.owner) has no effect")
+            runtime.warn("\(field.name) of \(arguments.owner) has no effect")
         }
     }
 
@@ -151,24 +151,6 @@ final class Invocation: Sendable {
         guard let sequence = sequences.first(where: { $0.name == name }) else { return try arguments.documents(name) }
         guard arguments.body.field(name) == nil else { throw DocumentError(.duplicateField, "\(name) was sent twice") }
         return sequence.documents
-    }
-
-    /// The context of the command's filters and expressions, with its `let`.
-    ///
-    /// - Parameter statement: where `collation` stands, if not in the command itself.
-    func context(for statement: Arguments? = nil) throws(DocumentError) -> QueryContext {
-        var context = operation.context
-        if let collation = try (statement ?? arguments).document("collation"), !collation.isEmpty {
-            context.collator = try Collation.parse(collation)
-        } else {
-            switch try? service.catalog.source(namespace()) {
-            case .collection(let collection): context.collator = collection.collation
-            case .view(let view): context.collator = view.collation
-            case .table, nil: break
-            }
-        }
-        if let variables = try arguments.document("let") { try context.bind(let: variables) }
-        return context
     }
 
     private static func refuseUnknownFields(
@@ -225,7 +207,7 @@ final class Invocation: Sendable {
         _ command: Command,
         _ arguments: Arguments,
         session: UUID?,
-        _ service: DocumentService
+        _ runtime: DocumentRuntime
     ) throws(DocumentError) -> RetryID? {
         guard let number = try arguments.count("txnNumber") else { return nil }
         guard let session else { throw DocumentError(.invalidOptions, "txnNumber needs a session: add lsid") }
@@ -238,7 +220,7 @@ final class Invocation: Sendable {
             if ids.allSatisfy({ $0 >= 0 }), Set(ids).count == ids.count {
                 id.statements = RetryID.Statements(ids)
             } else {
-                service.warn("stmtId and stmtIds have no effect unless they are distinct integers from 0 to \(Int32.max)")
+                runtime.warn("stmtId and stmtIds have no effect unless they are distinct integers from 0 to \(Int32.max)")
             }
         }
         return id
@@ -250,6 +232,6 @@ extension Invocation {
     func auditAsAdminCommand(on resource: String? = nil) {
         var event: AuditEvent = connection.event(.adminCommand, action: arguments.owner, resource: resource)
         event.isRepetitive = true
-        service.node.audit.record(event)
+        runtime.node.audit.record(event)
     }
 }

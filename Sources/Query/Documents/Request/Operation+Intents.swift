@@ -19,14 +19,14 @@ extension Operation {
     /// - Parameter ids: partition keys.
     @inline(__always)
     func awaitIntents(on ids: some Sequence<[UInt8]>, in table: TableSchema) async throws(DocumentError) {
-        guard !service.node.intents.isEmpty else { return }
+        guard !runtime.node.intents.isEmpty else { return }
         for id in ids {
             while case let left = intentWaitLeft, left > 0,
-                let holder = service.node.intents.holder(of: id, in: table, besides: retry?.session)
+                let holder = runtime.node.intents.holder(of: id, in: table, besides: retry?.session)
             {
-                let start: UInt64 = service.clock.monotonicNanoseconds()
+                let start: UInt64 = runtime.clock.monotonicNanoseconds()
                 _ = await proxy.awaitEnd(of: holder, timeout: min(left, Self.intentWaitStep))
-                (outer ?? self).intentWaitTime.add(service.clock.monotonicNanoseconds() - start, ordering: .relaxed)
+                (outer ?? self).intentWaitTime.add(runtime.clock.monotonicNanoseconds() - start, ordering: .relaxed)
                 try checkDeadline()
             }
         }
@@ -36,24 +36,24 @@ extension Operation {
     ///
     /// It gives up after half of their lifetime, since their client may be gone, or be waiting for this very command.
     func awaitTransactions(writing scope: String, of namespace: Namespace) async throws(DocumentError) {
-        let end = service.clock.monotonicNanoseconds() + service.settings.transactionLifetime / 2
+        let end = runtime.clock.monotonicNanoseconds() + runtime.settings.transactionLifetime / 2
         var open = await proxy.openTransactions(writing: scope, timeout: Self.peerPatience)
         var attempt = 0
-        while !open.isEmpty, service.clock.monotonicNanoseconds() < end {
+        while !open.isEmpty, runtime.clock.monotonicNanoseconds() < end {
             attempt += 1
             try await backOff(attempt: attempt)
             open.formIntersection(await proxy.openTransactions(writing: scope, timeout: Self.peerPatience))
         }
         guard !open.isEmpty else { return }
         let name = ExtendedJSON.quoted(namespace.description)
-        service.settings.notice(
+        runtime.settings.notice(
             "A change of \(name) has waited in vain for open transactions, which may now fail; "
                 + "end them before create, createIndexes or collMod, or lower document_transaction_lifetime"
         )
     }
 
     private var intentWaitLeft: UInt64 {
-        let limit: UInt64 = service.settings.intentWait
+        let limit: UInt64 = runtime.settings.intentWait
         return limit - min((outer ?? self).intentWaitTime.load(ordering: .relaxed), limit)
     }
 }

@@ -10,7 +10,7 @@ internal import Synchronization
 
 /// What the reads and writes of one command or background job share: consistency levels and a time limit.
 final class Operation: MeteredRequest {
-    let service: DocumentService
+    let runtime: DocumentRuntime
     private let requestedLevel: Consistency
     let commitLevel: Consistency
     /// How many nanoseconds a decided write waits for `commitLevel`; nil if the client has set no limit.
@@ -60,7 +60,7 @@ final class Operation: MeteredRequest {
 
     /// - Parameter timeLimit: in nanoseconds.
     init(
-        _ service: DocumentService,
+        _ runtime: DocumentRuntime,
         timeLimit: UInt64? = nil,
         readLevel: Consistency = .quorum,
         commitLevel: Consistency = .quorum,
@@ -79,7 +79,7 @@ final class Operation: MeteredRequest {
         memory = OperationMemory(isWrite: isWrite)
         self.connection = connection
         self.permissions = permissions
-        self.service = service
+        self.runtime = runtime
         requestedLevel = isWrite ? .quorum : readLevel
         self.commitLevel = commitLevel
         self.commitTimeout = commitTimeout
@@ -87,12 +87,12 @@ final class Operation: MeteredRequest {
         self.retry = retry
         self.bypassesValidation = bypassesValidation
         self.isWrite = isWrite
-        deadline = Atomic(timeLimit.map { service.clock.monotonicNanoseconds() + $0 } ?? .max)
+        deadline = Atomic(timeLimit.map { runtime.clock.monotonicNanoseconds() + $0 } ?? .max)
     }
 
     convenience init(readingAheadOf write: Operation) {
         self.init(
-            write.service,
+            write.runtime,
             isDurable: write.isDurable,
             isWrite: true,
             connection: write.connection,
@@ -103,11 +103,13 @@ final class Operation: MeteredRequest {
 
     deinit { releaseMemory() }
 
-    var environment: Environment { service.node.environment }
+    var node: Node { runtime.node }
+
+    var environment: Environment { node.environment }
 
     var readLevel: Consistency { isRaisedToMajority.load(ordering: .relaxed) ? .quorum : requestedLevel }
 
-    var pool: ComputePool { service.pool }
+    var pool: ComputePool { runtime.pool }
 
     /// The commands of a transaction count as one request, and so does a command with those that it runs.
     var budget: MemoryBudget {
@@ -141,7 +143,7 @@ final class Operation: MeteredRequest {
     /// Also wakes the change streams that may see the write.
     func noteWrite(to collection: Collection) {
         noteWrite()
-        if collection.history != nil { service.changeFeeds.noteWrite(in: collection.namespace.database) }
+        if collection.history != nil { runtime.handlers.noteWrite(collection.namespace.database) }
     }
 
     /// The results of the writes that its `findAndModify` has proposed.
@@ -162,7 +164,7 @@ final class Operation: MeteredRequest {
 
     /// Its waits for replicas end at the operation's deadline.
     var proxy: StorageProxy {
-        var proxy: StorageProxy = service.node.proxy
+        var proxy: StorageProxy = runtime.node.proxy
         proxy.deadline = end
         if readLevel == .one { proxy.preference = replicaPreference }
         return proxy
@@ -174,13 +176,13 @@ final class Operation: MeteredRequest {
     var user: UUID? { permissions?.privileges.principal.login?.id }
 
     /// In milliseconds since 1970.
-    var now: Int64 { service.clock.microsecondsSinceEpoch() / 1000 }
+    var now: Int64 { runtime.clock.microsecondsSinceEpoch() / 1000 }
 
     var context: QueryContext {
-        var context = QueryContext(now: now, random: service.randomBits)
+        var context = QueryContext(now: now, random: runtime.randomBits)
         context.request = self
-        if isWrite { context.clock = service.serverTime }
-        (context.workspace, context.memoryMax) = (self, service.workspace.stageMemory)
+        if isWrite { context.clock = runtime.serverTime }
+        (context.workspace, context.memoryMax) = (self, runtime.workspace.stageMemory)
         return context
     }
 
@@ -188,7 +190,7 @@ final class Operation: MeteredRequest {
     var writeConcernError: DocumentError? { isWrite ? unconfirmed.withLock { $0 } : nil }
 
     func note(unconfirmed error: ProxyError) {
-        let isLate: Bool = service.clock.monotonicNanoseconds() >= deadline.load(ordering: .relaxed)
+        let isLate: Bool = runtime.clock.monotonicNanoseconds() >= deadline.load(ordering: .relaxed)
         let found: DocumentError =
             isLate
             ? DocumentError(.maxTimeMSExpired, "operation exceeded time limit (maxTimeMS); \(error.description)")
@@ -215,19 +217,19 @@ final class Operation: MeteredRequest {
     func checkDeadline() throws(DocumentError) {
         try outer?.checkDeadline()
         if isKilled { throw DocumentError(.interrupted, "the operation was interrupted by killOp or an operator") }
-        if case let limit = defaultDeadline.load(ordering: .relaxed), limit != .max, service.clock.monotonicNanoseconds() >= limit {
+        if case let limit = defaultDeadline.load(ordering: .relaxed), limit != .max, runtime.clock.monotonicNanoseconds() >= limit {
             let advice: String = "allow more with maxTimeMS"
             throw DocumentError(.maxTimeMSExpired, "operation exceeded time limit (document_request_timeout); \(advice)")
         }
         if !isWrite, Task.isCancelled { throw DocumentError(.interrupted, "the operation was interrupted") }
         let deadline = deadline.load(ordering: .relaxed)
-        guard deadline == .max || service.clock.monotonicNanoseconds() < deadline else {
+        guard deadline == .max || runtime.clock.monotonicNanoseconds() < deadline else {
             throw DocumentError(.maxTimeMSExpired, "operation exceeded time limit (maxTimeMS)")
         }
     }
 
     /// A clock in nanoseconds that stands still while its cursor waits for the client.
-    var activeTime: UInt64 { service.clock.monotonicNanoseconds() &- idleTime.load(ordering: .relaxed) }
+    var activeTime: UInt64 { runtime.clock.monotonicNanoseconds() &- idleTime.load(ordering: .relaxed) }
 
     /// How many nanoseconds its cursor has waited for the client.
     var idleDuration: UInt64 { idleTime.load(ordering: .relaxed) }
@@ -240,22 +242,12 @@ final class Operation: MeteredRequest {
 
     /// Waits a random time that grows with the number of failed attempts, up to 0.1 s.
     func backOff(attempt: Int) async throws(DocumentError) {
-        await pause(service.random.next() % min(UInt64(1_000_000) << UInt64(min(attempt, 7)), 100_000_000))
+        await pause(runtime.random.next() % min(UInt64(1_000_000) << UInt64(min(attempt, 7)), 100_000_000))
         try checkDeadline()
-    }
-
-    /// Call it between a schema change that fences writes and a scan that must see all earlier ones.
-    ///
-    /// It needs a majority of each range, or every node at a feature level without `paxosSurveys`.
-    ///
-    /// A write that Paxos accepted just before the fence may not be committed yet, nor may the unit of a bulk load be live.
-    func settleWrites(to table: TableSchema) async throws(DocumentError) {
-        try await service.catalog.endLoad(of: table, for: self)
-        try await DocumentError.translating { () throws(ProxyError) in try await proxy.settleWrites(to: table) }
     }
 
     func pause(_ nanoseconds: UInt64) async {
         // Not a checked one, which would warn each time the simulator stops a node.
-        await service.node.shards[0].executor.pause(nanoseconds: nanoseconds)
+        await runtime.node.shards[0].executor.pause(nanoseconds: nanoseconds)
     }
 }

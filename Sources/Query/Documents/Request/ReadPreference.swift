@@ -13,10 +13,10 @@ struct ReadPreference {
     /// Nil unless a tag set matches a node.
     private(set) var replicas: ReplicaPreference?
 
-    init(_ generic: Arguments, _ service: DocumentService) throws(DocumentError) {
+    init(_ generic: Arguments, _ runtime: DocumentRuntime) throws(DocumentError) {
         guard let preference = try generic.document("$readPreference") else { return }
         if let hedge = preference["hedge"]?.asDocument, hedge["enabled"] != false {
-            service.warn("hedge in a read preference has no effect: a read asks another replica anyway if the first is slow")
+            runtime.warn("hedge in a read preference has no effect: a read asks another replica anyway if the first is slow")
         }
         let mode = preference["mode"]?.asString ?? "primary"
         switch mode {
@@ -27,7 +27,7 @@ struct ReadPreference {
         // How stale one replica is cannot be known, but a quorum never is.
         guard preference["maxStalenessSeconds"]?.asClampedInt64 ?? 0 <= 0 else { return }
         if let tagSets = preference["tags"]?.asArray?.compactMap(\.asDocument), !tagSets.isEmpty {
-            replicas = service.node.proxy.preferring(tagSets.compactMap { Self.location(of: $0, service) })
+            replicas = runtime.node.proxy.preferring(tagSets.compactMap { Self.location(of: $0, runtime) })
             // This mode falls back to the primary, for which a quorum stands.
             if replicas == nil, mode == "secondaryPreferred" { return }
         }
@@ -40,9 +40,9 @@ struct ReadPreference {
     }
 
     /// Nil for a tag set that no node can match.
-    private static func location(of tagSet: Document, _ service: DocumentService) -> ReplicaPreference.Location? {
+    private static func location(of tagSet: Document, _ runtime: DocumentRuntime) -> ReplicaPreference.Location? {
         guard tagSet.allSatisfy({ [dataCenterTag, rackTag].contains($0.name) && $0.type == .string }) else {
-            service.warn("a tag set in a read preference has no effect: nodes have only the tags \(dataCenterTag) and \(rackTag)")
+            runtime.warn("a tag set in a read preference has no effect: nodes have only the tags \(dataCenterTag) and \(rackTag)")
             return nil
         }
         return ReplicaPreference.Location(dataCenter: tagSet[dataCenterTag]?.asString, rack: tagSet[rackTag]?.asString)

@@ -35,7 +35,7 @@ final class CollectionSnapshot {
     private let heldSizeMax: Int
 
     init(_ collection: Collection, at time: Int64, isOfTransaction: Bool, _ operation: Operation) {
-        heldSizeMax = isOfTransaction ? .max : operation.service.workspace.stageMemory / 4
+        heldSizeMax = isOfTransaction ? .max : operation.runtime.workspace.stageMemory / 4
         (namespace, table, self.time) = (collection.namespace, collection.table, time)
         nodeBudget = operation.pool.memory
         writesMemory = MemoryReservation(operation.budget, .stages)
@@ -277,7 +277,7 @@ final class CollectionSnapshot {
     }
 
     private func checkSize(_ operation: Operation) throws(DocumentError) {
-        let sizeMax: Int = operation.service.workspace.stageMemory
+        let sizeMax: Int = operation.runtime.workspace.stageMemory
         guard changes.size <= sizeMax else {
             throw DocumentError(
                 .snapshotTooOld,

@@ -33,7 +33,7 @@ final class DocumentLookup: RowChain, @unchecked Sendable {  // Owner: one shard
     @inline(__always)
     func run(_ operation: Operation) async -> Bool {
         if operation.lookupCount.add(1, ordering: .relaxed).newValue.isMultiple(of: Self.countPerTurn) { await Task.yield() }
-        return await withUnsafeContinuation { operation.service.node.proxy.follow(self, resuming: $0) }
+        return await withUnsafeContinuation { operation.node.proxy.follow(self, resuming: $0) }
     }
 
     func take(_ fragment: ByteView?) -> Bool {

@@ -56,9 +56,11 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
             }
         } else {
             if time == nil {
-                let service = operation.service
-                firstEpoch = service.node.schemaEpoch
-                let linked = service.linkedDatabases.replicas(linkedTo: database, now: service.clock.monotonicNanoseconds())
+                firstEpoch = operation.node.schemaEpoch
+                let linked = operation.linkedDatabases.replicas(
+                    linkedTo: database,
+                    now: operation.runtime.clock.monotonicNanoseconds()
+                )
                 if isOfTransaction, !linked.isEmpty { askedNodes = await operation.proxy.adoptClocks(of: linked) }
             }
             try await move(toPresentOf: history, operation)
@@ -75,11 +77,10 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
         at time: Int64,
         _ operation: Operation
     ) async throws(DocumentError) -> Bool {
-        let service = operation.service
-        guard let first = databases.first, !service.planted.contains(.timeOfFirstDatabase) else { return false }
+        guard let first = databases.first, !operation.runtime.planted.contains(.timeOfFirstDatabase) else { return false }
         let groups = Set(operation.proxy.replicaGroups(of: history.database)).subtracting(operation.proxy.replicaGroups(of: first))
         guard !groups.isEmpty else { return false }
-        service.linkedDatabases.link(groups.joined(), to: first, now: service.clock.monotonicNanoseconds())
+        operation.linkedDatabases.link(groups.joined(), to: first, now: operation.runtime.clock.monotonicNanoseconds())
         if groups.allSatisfy({ 2 * $0.count(where: askedNodes.contains) >= $0.count }) { return false }
         let present = try await history.closeCurrentTime(operation)
         let later = try await history.read(after: History.position(after: time), upTo: present, operation)
@@ -90,10 +91,10 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
     func begin(in database: String, _ operation: Operation) async throws(DocumentError) {
         // A read creates no database, and one that needs no permission starts no history.
         let isPermitted: Bool = operation.permissions?.privileges.hasAnyPermission(in: database) != false
-        if isPermitted, operation.service.node.schema.table(database, CollectionTables.receiptsName) != nil {
+        if isPermitted, operation.node.schema.table(database, CollectionTables.receiptsName) != nil {
             try await include(database, operation)
         } else if !isOfTransaction, time == nil {
-            time = operation.service.node.clock.now()
+            time = operation.node.clock.now()
         }
     }
 
@@ -118,7 +119,7 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
         if !includes(namespace.database) { try await include(namespace.database, operation) }
         let view: CollectionSnapshot = CollectionSnapshot(collection, at: time ?? 0, isOfTransaction: isOfTransaction, operation)
         // A read by key would not notice that another collection has taken the name.
-        if operation.service.node.schemaEpoch != firstEpoch { try await view.checkCatalog(operation) }
+        if operation.node.schemaEpoch != firstEpoch { try await view.checkCatalog(operation) }
         if collections.isEmpty, isOfTransaction { collections.reserveCapacity(6) }
         collections[namespace] = view
         missing.remove(namespace)
@@ -129,9 +130,9 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
     ///
     /// So a transaction can go on in a database whose history starts after its first statement, or whose clocks are ahead.
     private func move(toPresentOf history: History, _ operation: Operation) async throws(DocumentError) {
-        let asks: Bool = !operation.service.planted.contains(.snapshotFromOwnClock)
+        let asks: Bool = !operation.runtime.planted.contains(.snapshotFromOwnClock)
         let present: Int64 = max(
-            asks ? try await history.closeCurrentTime(operation) : operation.service.node.clock.now(),
+            asks ? try await history.closeCurrentTime(operation) : operation.node.clock.now(),
             history.horizon
         )
         if !asks { try await history.close(present, operation) }
@@ -152,7 +153,7 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
             }
             guard view.changes.entries.isEmpty else { throw unavailable }
         }
-        guard missing.allSatisfy({ Catalog.table($0, in: operation.service.node.schema) == nil }) else { throw unavailable }
+        guard missing.allSatisfy({ Catalog.table($0, in: operation.node.schema) == nil }) else { throw unavailable }
         time = present
         for view in collections.values { view.time = present }
     }
@@ -175,7 +176,7 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
 extension History {
     /// The history of a collection's database. Throws unless it has all writes after a snapshot's time.
     init(reachingBackTo time: Int64, for namespace: Namespace, _ operation: Operation) throws(DocumentError) {
-        guard let history = operation.service.catalog.history(of: namespace.database) else {
+        guard let history = operation.catalog.history(of: namespace.database) else {
             throw Snapshot.replaced(namespace)
         }
         guard history.horizon <= time else { throw Snapshot.tooOld(time, history) }
@@ -184,7 +185,7 @@ extension History {
 
     /// Closes a time that no visible write is above, and returns it.
     func closePresent(_ operation: Operation) async throws(DocumentError) -> Int64 {
-        try await operation.service.planted.contains(.overlayWithoutClose) ? currentTime(operation) : closeCurrentTime(operation)
+        try await operation.runtime.planted.contains(.overlayWithoutClose) ? currentTime(operation) : closeCurrentTime(operation)
     }
 
     /// Throws if a collection was dropped or renamed between two closed times.

@@ -30,7 +30,7 @@ final class ProvisionalDefinitions: Sendable {
     /// Records where a transaction's commit will be decided. Throws if some of its definitions were undone or dropped.
     static func prepare(_ transaction: Transaction, home: String, _ operation: Operation) async throws(DocumentError) {
         let now = operation.now
-        try await operation.service.catalog.change { [defined = transaction.defined] (schema) throws(DocumentError) in
+        try await operation.catalog.change { [defined = transaction.defined] (schema) throws(DocumentError) in
             try defined.map { (earlier) throws(DocumentError) in
                 guard let table = schema.liveTable(id: earlier.id), var mark = table.definitionMark, mark == earlier.definitionMark
                 else { throw .writeConflict("another client has dropped or redefined \(earlier.keyspace).\(earlier.name)") }
@@ -43,7 +43,7 @@ final class ProvisionalDefinitions: Sendable {
 
     /// Removes the marks of a transaction that has committed.
     static func confirm(_ id: RetryID, in tables: [TableSchema], _ operation: Operation) async throws(DocumentError) {
-        try await operation.service.catalog.change { schema in
+        try await operation.catalog.change { schema in
             tables.compactMap { schema.liveTable(id: $0.id) }.filter { $0.definitionMark?.transaction == id }
                 .map { .putTable($0.marking(definitions: nil)) }
         }
@@ -67,14 +67,14 @@ final class ProvisionalDefinitions: Sendable {
         } catch {
             guard error.code == .noSuchTransaction else { throw error }
             let name = ExtendedJSON.quoted(table.qualifiedName)
-            operation.service.settings.notice("Check the options and indexes of \(name), which are kept: \(error.shortMessage)")
+            operation.runtime.settings.notice("Check the options and indexes of \(name), which are kept: \(error.shortMessage)")
         }
         try await confirm(mark.transaction, in: [table], operation)
     }
 
     /// A collection that the transaction has made becomes a leftover (`Catalog.countsAsMissing`).
     private static func undo(_ mark: DefinitionMark, of table: TableSchema, _ operation: Operation) async throws(DocumentError) {
-        let catalog = operation.service.catalog
+        let catalog = operation.catalog
         // A capped collection cannot become an ordinary one. With others' documents, it only loses its limits.
         if table.isCapped, mark.ownsOptions, table.keptIndexes.isEmpty { try await catalog.dropIfEmpty(table, operation) }
         let options: Document = table.isCapped ? ["capped": true, "size": .integer(CappedCollection.sizeLimit)] : [:]

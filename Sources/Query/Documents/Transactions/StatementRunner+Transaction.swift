@@ -18,7 +18,7 @@ extension StatementRunner {
                     (document) throws(DocumentError) in
                     guard invalid == nil else { return nil }
                     do throws(DocumentError) {
-                        let stored = try StoredDocument.prepare(document, clock: clock) { operation.service.newObjectID() }
+                        let stored = try StoredDocument.prepare(document, clock: clock) { operation.runtime.newObjectID() }
                         return DocumentChange(inserting: stored, in: namespace, attempt: nil)
                     } catch {
                         try charge(0)

@@ -112,7 +112,7 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
         }
         if buffersByName.updateValue(buffer, forKey: collection.namespace) == nil {
             buffers.append(buffer)
-            operation.service.node.intents.note(intents, writing: collection.namespace.description)
+            operation.node.intents.note(intents, writing: collection.namespace.description)
         }
         try await buffer.update(to: collection, operation)
         return buffer
@@ -145,7 +145,7 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
         guard expectsWriters else { return }
         expectsWriters = false
         // The time that its statement has taken shows how slow the cluster is now.
-        let microseconds: Int64 = 8 * (operation.service.clock.microsecondsSinceEpoch() - startTime)
+        let microseconds: Int64 = 8 * (operation.runtime.clock.microsecondsSinceEpoch() - startTime)
         await operation.pause(UInt64(min(max(microseconds, 10_000), 250_000)) * 1000)
     }
 

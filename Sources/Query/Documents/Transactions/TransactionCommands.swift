@@ -84,10 +84,10 @@ enum TransactionCommands {
             case .aborted:
                 throw .writeConflict(
                     "a document, unique value or index has changed since the transaction's snapshot; a plain write waits at most "
-                        + "\(operation.service.settings.intentWait / 1_000_000) ms for a transaction (document_transaction_wait)"
+                        + "\(operation.runtime.settings.intentWait / 1_000_000) ms for a transaction (document_transaction_wait)"
                 )
             // The simulator plants this bug, to prove that its checks notice a breach of invariant 2.
-            case .unknown where operation.service.planted.contains(.conflictWithoutReceipt): throw .writeConflict("it timed out")
+            case .unknown where operation.runtime.planted.contains(.conflictWithoutReceipt): throw .writeConflict("it timed out")
             case .unknown(let error):
                 // It is not thrown here, since `catch` records an abort.
                 registry.end(transaction, .inDoubt(home: home, started: transaction.startTime / 1000))
@@ -119,7 +119,7 @@ enum TransactionCommands {
         }
         // Without a token, any database may be the home. A node that has not heard of that one would report an abort.
         do throws(ProxyError) { try await operation.proxy.catchUpWithMajority() } catch { throw unknown(error) }
-        let schema: Schema = operation.service.node.schema
+        let schema: Schema = operation.node.schema
         var doubt: ProxyError?
         for home in schema.keyspaceNames where TrackedKeyspace(home, in: schema) != nil {
             switch await operation.proxy.outcome(of: id.groupID, home: home) {
@@ -160,7 +160,7 @@ enum TransactionCommands {
         case .unknown(let error): throw unknown(error)
         case .aborted: break
         }
-        guard TrackedKeyspace(home, in: operation.service.node.schema) != nil else {
+        guard TrackedKeyspace(home, in: operation.node.schema) != nil else {
             throw forgotten(id, because: "the database \(ExtendedJSON.quoted(home)) is gone")
         }
         guard !mayHaveExpired(started: started, operation) else { throw forgotten(id) }

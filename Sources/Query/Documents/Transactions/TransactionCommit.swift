@@ -33,7 +33,7 @@ struct TransactionCommit {
     init(_ transaction: Transaction, _ operation: Operation) {
         self.transaction = transaction
         self.operation = operation
-        now = operation.service.clock.microsecondsSinceEpoch()
+        now = operation.runtime.clock.microsecondsSinceEpoch()
         groupID = transaction.id.groupID
         details = ["lsid": .document(transaction.lsid), "txnNumber": .int64(transaction.id.number)]
     }
@@ -55,12 +55,12 @@ struct TransactionCommit {
             _ = try await History.start(table.keyspace, operation)
             try await ProvisionalDefinitions.prepare(transaction, home: home, operation)
             // A group without parts would leave no outcome. No encoded `_id` starts with 0xFF.
-            let row = RowKey(operation.service.node.schema.table(id: table.id) ?? table, DocumentRow.key([0xFF] + groupID))
+            let row = RowKey(operation.node.schema.table(id: table.id) ?? table, DocumentRow.key([0xFF] + groupID))
             parts.append(GroupPart(rows: [row], mutation: []) { _ in true })
         }
         for buffer in transaction.buffers where !buffer.stored.isEmpty {
             // This throws if the collection has changed in a way that the statements have not checked.
-            try await buffer.update(to: try? operation.service.catalog.collection(buffer.view.namespace), operation)
+            try await buffer.update(to: try? operation.catalog.collection(buffer.view.namespace), operation)
             if !buffer.gained.isEmpty { parts += try await claimParts(of: buffer) }
         }
         try await appendDocumentParts(to: &parts)
@@ -85,7 +85,7 @@ struct TransactionCommit {
         // A collection that an aborted transaction has left behind is in use now.
         if transaction.buffers.contains(where: { $0.collection.table.hasLeftoverMark }) {
             let written = transaction.buffers.filter { !$0.stored.isEmpty }.map(\.collection.table)
-            await operation.service.catalog.keep(leftovers: written.filter(\.hasLeftoverMark))
+            await operation.catalog.keep(leftovers: written.filter(\.hasLeftoverMark))
         }
         for buffer in transaction.buffers { operation.service.changeFeeds.noteWrite(in: buffer.collection.namespace.database) }
         for buffer in transaction.buffers where !buffer.lost.isEmpty {
@@ -121,7 +121,7 @@ struct TransactionCommit {
         try charge(64 + ((row.document?.size ?? 0) + (after?.size ?? 0)) / 16)
         let collection = buffer.collection
         let revisions = try buffer.log.revisions(of: id, from: row.document, to: after, in: collection)
-        if buffer.log.isMerged(id), collection.history?.keepsDeltas == true { operation.service.note(.mergedEvents) }
+        if buffer.log.isMerged(id), collection.history?.keepsDeltas == true { operation.runtime.note(.mergedEvents) }
         guard !revisions.isEmpty else { return nil }
         let key = DocumentRow.key(id)
         mutation.removeAll()
@@ -130,7 +130,7 @@ struct TransactionCommit {
         } else {
             mutation.delete(row, at: key, in: collection)
         }
-        let wallTime = operation.service.node.recordedWallTime
+        let wallTime = operation.node.recordedWallTime
         for (index, revision) in revisions {
             let group = (groupID, index)
             mutation.record(revision, details: details, group: group, wallTime: wallTime, besides: key, in: collection)

@@ -51,7 +51,7 @@ final class TransactionWriter {
     /// Nil if the collection does not exist and is not to be created.
     @inline(__always)
     init?(_ namespace: Namespace, creates: Bool, _ transaction: Transaction, _ operation: Operation) async throws(DocumentError) {
-        var buffer = transaction.recentBuffer(for: namespace, epoch: operation.service.node.schemaEpoch)
+        var buffer = transaction.recentBuffer(for: namespace, epoch: operation.node.schemaEpoch)
         if buffer == nil { buffer = try await Self.buffer(for: namespace, creates: creates, transaction, operation) }
         guard let buffer else { return nil }
         self.transaction = transaction
@@ -65,7 +65,7 @@ final class TransactionWriter {
         _ transaction: Transaction,
         _ operation: Operation
     ) async throws(DocumentError) -> WriteBuffer? {
-        let (catalog, snapshot): (Catalog, Snapshot) = (operation.service.catalog, transaction.snapshot)
+        let (catalog, snapshot): (Catalog, Snapshot) = (operation.catalog, transaction.snapshot)
         // This brings the node's catalog up to the snapshot's time.
         if !snapshot.includes(namespace.database) { try await snapshot.begin(in: namespace.database, operation) }
         var found = try catalog.collection(namespace)
@@ -77,7 +77,7 @@ final class TransactionWriter {
             }
             // Starting the history creates the database, so what forbids the collection must be found before.
             try operation.permissions?.require(.create, on: namespace)
-            let schema: Schema = operation.service.node.schema
+            let schema: Schema = operation.node.schema
             if Catalog.table(namespace, in: schema) == nil { _ = try catalog.creating(namespace, in: schema) }
             transaction.created.insert(namespace)
         }
@@ -215,7 +215,7 @@ final class TransactionWriter {
         }
         guard total.count == 0, let update = statement.upsert else { return total }
         let new: Document = try await operation.run { () throws(DocumentError) in
-            try update.upserted(from: statement.query.filter) { operation.service.newObjectID() }
+            try update.upserted(from: statement.query.filter) { operation.runtime.newObjectID() }
         }
         let insert: DocumentChange = try validating(statement.change(DocumentRow.id(of: new), in: namespace) { new })
         return try await apply(insert, to: buffer.view.read(insert.id, operation))
@@ -301,9 +301,9 @@ final class TransactionWriter {
         var stored: DocumentRow? = row.stored
         // Nobody waits for a document that does not exist, so the other nodes need not hear of an insert.
         let isAnnounced: Bool = row.document != nil
-        let intents: WriteIntents = operation.service.node.intents
+        let intents: WriteIntents = operation.node.intents
         while let other = intents.take(id, in: buffer.collection.table, for: transaction.intents, isAnnounced: isAnnounced) {
-            let now: UInt64 = operation.service.clock.monotonicNanoseconds()
+            let now: UInt64 = operation.runtime.clock.monotonicNanoseconds()
             let end: UInt64 = waitEnd ?? now + (transaction.mayRestart ? Self.firstStatementPatience : 0)
             waitEnd = end
             guard await operation.proxy.awaitEnd(of: other, timeout: end - min(now, end)) else { throw writtenByAnother }
@@ -360,7 +360,7 @@ final class TransactionWriter {
             return
         }
         if let row = claim.row,
-            operation.service.node.intents.take(row.key, in: row.table, for: transaction.intents, isAnnounced: false) != nil
+            operation.node.intents.take(row.key, in: row.table, for: transaction.intents, isAnnounced: false) != nil
         {
             throw writtenByAnother
         }

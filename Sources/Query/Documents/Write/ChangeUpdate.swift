@@ -74,7 +74,7 @@ struct ChangeUpdate: Sendable {
             self.operation = operation
         }
 
-        var planted: PlantedBugs { operation.service.planted }
+        var planted: PlantedBugs { operation.runtime.planted }
 
         /// The gate of an update without a plan.
         func admits(rowsOf size: Int) -> Bool { size <= ChangeUpdate.decidedSizeMax && operation.admits(rowsOf: size) }
@@ -265,7 +265,7 @@ struct ChangeUpdate: Sendable {
         }
         // The guard of an upsert covers only the table that it has queried, and only for a while (`UpsertGuard`).
         if let table = target.change.lockedTable, table != target.collection.table.id { return .stopped }
-        if let expiry = target.change.expiry, target.operation.service.node.wallTime >= expiry {
+        if let expiry = target.change.expiry, target.operation.node.wallTime >= expiry {
             throw DocumentError(.exceededTimeLimit, "the upsert's query began over two hours ago; send it again")
         }
         if let plan, plan.version == row.version || target.planted.contains(.skipDocumentCondition) {
@@ -316,7 +316,7 @@ struct ChangeUpdate: Sendable {
             mutation.delete(row, at: key, in: collection)
         }
         if let revision {
-            let now: Int64 = target.operation.service.node.recordedWallTime
+            let now: Int64 = target.operation.node.recordedWallTime
             mutation.record(revision, position: placement?.position, group: group, wallTime: now, besides: key, in: collection)
             if let evictionIndex, let group, let document = new {
                 let eviction = Revision(deleting: document, in: collection)

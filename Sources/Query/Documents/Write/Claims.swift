@@ -44,7 +44,7 @@ struct Claims {
     /// of that owner are left out.
     func take(_ requests: [Request]) async throws(DocumentError) -> [DocumentError?] {
         var errors = [DocumentError?](repeating: nil, count: requests.count)
-        guard !operation.service.planted.contains(.skipUniqueClaim) else { return errors }
+        guard !operation.runtime.planted.contains(.skipUniqueClaim) else { return errors }
         var failed: Set<[UInt8]> = []
         for start in stride(from: 0, to: requests.count, by: Self.batchMax) {
             if start > 0 { try operation.checkDeadline() }
@@ -154,13 +154,13 @@ struct Claims {
     ///
     /// Nobody waits for it: a claim that stays is found stale by the next document that wants the term.
     func release(_ requests: [Request]) {
-        let service: DocumentService = operation.service
-        service.releasedClaims.add(requests.compactMap(Self.releasing), on: service.node) { all in
+        let (runtime, catalog) = (operation.runtime, operation.catalog)
+        operation.writeState.releasedClaims.add(requests.compactMap(Self.releasing), on: runtime.node) { all in
             // Otherwise a power loss could bring a document back without its claim.
-            do { try await service.catalog.syncWrites() } catch { return }
+            do { try await catalog.syncWrites() } catch { return }
             for (_, updates) in Dictionary(grouping: all, by: \.row.table.keyspace).sorted(by: { $0.key < $1.key }) {
                 for start in stride(from: 0, to: updates.count, by: Self.batchMax) {
-                    _ = try? await Operation(service, isWrite: true).perform(Array(updates[start...].prefix(Self.batchMax)))
+                    _ = try? await Operation(runtime, isWrite: true).perform(Array(updates[start...].prefix(Self.batchMax)))
                 }
             }
         }

@@ -36,14 +36,14 @@ extension DocumentValidator {
     private func report(_ document: Document, _ operation: Operation) throws(DocumentError) {
         // A test that `Work` has stopped says nothing of the document.
         try charge(document: document)
-        let isLogged: Bool = logs && takeLogTurn(now: operation.service.clock.monotonicNanoseconds())
+        let isLogged: Bool = logs && takeLogTurn(now: operation.runtime.clock.monotonicNanoseconds())
         guard refuses || isLogged else { return }
         let details: Value = .document(ValidationFailure(context: context(operation)).details(of: source, on: document))
         let id: Value = document["_id"] ?? .null
         if isLogged {
             let name: String = ExtendedJSON.quoted(namespace.description)
             let reason: String = String(ExtendedJSON.text(details).unicodeScalars.prefix(1000))
-            operation.service.settings.notice("Document \(ExtendedJSON.excerpt(id)) of \(name) fails validation: \(reason)")
+            operation.runtime.settings.notice("Document \(ExtendedJSON.excerpt(id)) of \(name) fails validation: \(reason)")
         }
         guard refuses else { return }
         let info: Value = ["failingDocumentId": id, "details": details]

@@ -70,7 +70,7 @@ final class DocumentWriter {
             try operation.checkDeadline()
             let batch = try await applyBatch(changes[outcomes.count...].prefix(size), isOrdered: isOrdered)
             if isOrdered, let failed = batch.firstIndex(where: { $0.error != nil }) {
-                if batch[failed...].contains(where: \.isDone) { operation.service.note(.writesAfterError) }
+                if batch[failed...].contains(where: \.isDone) { operation.runtime.note(.writesAfterError) }
                 if batch[failed].error?.endsCommand == false, !changes[outcomes.count + failed].isTentative {
                     try await skip(changes[(outcomes.count + batch.count)...])
                 }
@@ -113,7 +113,7 @@ final class DocumentWriter {
             changes = try validator.validating(changes, for: operation)
         }
         let proxy = operation.proxy
-        let now = operation.service.node.wallTime
+        let now = operation.node.wallTime
         var parts: [GroupPart] = pin.map { [$0] } ?? []
         var plans: [PlannedChange] = []
         var size = 0
@@ -170,7 +170,7 @@ final class DocumentWriter {
         let sizeMax: Int = options.isOrdered ? StorageProxy.orderedSizeMax : Self.batchSizeMax
         var updates = batch(of: options.isOrdered ? changes.prefix(operation.proxy.orderedCountMax) : changes)
         let (isUnique, isInsert) = (!collection.uniqueIndexes.isEmpty, changes[changes.startIndex].isInsert)
-        let planted = operation.service.planted
+        let planted = operation.runtime.planted
         let needsPlan = updates.count > 1 ? isOrdered || isUnique || !isInsert : isUnique && isInsert
         // Earlier releases do not renew the tombstone that makes such a claim stale.
         let mayGuess: Bool = needsPlan && updates.count == 1 && operation.proxy.isEnabled(.guessedInserts)
@@ -258,7 +258,7 @@ final class DocumentWriter {
             guard item.isInsert == items.first?.isInsert ?? item.isInsert else { break }
             items.append(item)
         }
-        let queue: CappedQueue = operation.service.cappedQueues.queue(of: capped, on: operation.service.node)
+        let queue: CappedQueue = operation.writeState.cappedQueues.queue(of: capped, on: operation.node)
         guard !items.isEmpty, try await queue.commit(items, to: collection, operation) else { return [] }
         operation.noteWrite()
         return items.map { .done($0.plan.result) }
@@ -300,7 +300,7 @@ final class DocumentWriter {
             if updates[index].isRepeat {
                 if updates[index].change.isInsert { continue }
                 guard let known = predicted?[updates[index].key] else { return updates.removeSubrange(index...) }
-                let seed: Int64 = operation.service.node.wallTime + Int64(index)
+                let seed: Int64 = operation.node.wallTime + Int64(index)
                 guard let verdict = try? updates[index].evaluate(DocumentRow(unversioned: known), receipt: nil, seed: seed) else {
                     guard isOrdered else { continue }
                     return updates.removeSubrange((index + 1)...)
@@ -388,9 +388,9 @@ final class DocumentWriter {
     @inline(__always)
     private func writeWithClaims(_ updates: [ChangeUpdate], _ options: UpdateOptions) async throws(DocumentError) -> [Outcome]? {
         let proxy = operation.proxy
-        guard proxy.writesTogether, updates.contains(where: \.needsClaims), !operation.service.planted.contains(.skipUniqueClaim)
+        guard proxy.writesTogether, updates.contains(where: \.needsClaims), !operation.runtime.planted.contains(.skipUniqueClaim)
         else { return nil }
-        let now = operation.service.node.wallTime
+        let now = operation.node.wallTime
         var parts: [GroupPart] = []
         parts.reserveCapacity(2 * updates.count)
         var size = 0
@@ -505,7 +505,7 @@ final class DocumentWriter {
             }
         }
         if options.isOrdered, outcomes.drop(while: { $0 != nil }).contains(where: { $0?.isDone == true }) {
-            operation.service.note(.eventsOutOfOrder)
+            operation.runtime.note(.eventsOutOfOrder)
         }
         if let stale { throw DocumentError(.queryPlanKilled, stale.description) }
         if refusedSize > 0 { try await operation.waitForTurn(size: refusedSize) }
@@ -515,7 +515,7 @@ final class DocumentWriter {
     ///
     /// Other nodes may have a newer one for a moment.
     private func refresh() async throws(DocumentError) {
-        guard let current = try operation.service.catalog.collection(collection.namespace) else {
+        guard let current = try operation.catalog.collection(collection.namespace) else {
             throw DocumentError(.queryPlanKilled, "\(collection.namespace) was dropped or renamed during the write")
         }
         collection = current
@@ -525,7 +525,7 @@ final class DocumentWriter {
     private func makeWritable() async throws(DocumentError) {
         // Whoever has changed the collection during a bulk load waits for this writer.
         guard load == nil || collection.table.load != load else { return }
-        collection = try await operation.service.catalog.makeWritable(collection, for: operation)
+        collection = try await operation.catalog.makeWritable(collection, for: operation)
     }
 }
 

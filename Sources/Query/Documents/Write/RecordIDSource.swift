@@ -45,7 +45,7 @@ final class RecordIDSource: Sendable {
         let next: Int64 = reserve(1, in: collection)
         guard let last = newest.first?.recordID, last >= next else { return }
         let offset: Int64 = min(last - (next - collection.recordIDOffset), Self.offsetMax - Self.clockMargin) + Self.clockMargin
-        try await operation.service.catalog.change { [id = collection.table.id] schema in
+        try await operation.catalog.change { [id = collection.table.id] schema in
             guard let table = schema.liveTable(id: id), table.recordIDOffset < offset else { return [] }
             return [.putTable(table.changing(recordIDOffset: offset))]
         }
@@ -56,6 +56,6 @@ extension DocumentChange {
     /// Takes the next place in the insertion order, unless it has one or cannot need one.
     mutating func reserveRecordID(in collection: Collection, _ operation: Operation) {
         guard collection.keepsInsertionOrder, recordID == nil, !isDeletion else { return }
-        recordID = operation.service.recordIDs.reserve(1, in: collection)
+        recordID = operation.writeState.recordIDs.reserve(1, in: collection)
     }
 }

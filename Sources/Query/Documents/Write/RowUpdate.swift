@@ -71,8 +71,8 @@ extension ProxyError {
 extension Operation {
     /// An id for writes that only this node repeats; nil on a lone node, where no outcome stays open.
     func newInternalRetry() -> RetryID? {
-        guard service.needsReceipts else { return nil }
-        return RetryID(session: UUID(random: service.random.next(), service.random.next()), number: Attempt.internalNumber)
+        guard runtime.needsReceipts else { return nil }
+        return RetryID(session: UUID(random: runtime.random.next(), runtime.random.next()), number: Attempt.internalNumber)
     }
 
     /// For writes of documents.

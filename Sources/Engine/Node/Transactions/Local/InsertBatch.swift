@@ -131,7 +131,13 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
     /// Any row means that a key is not new, so a large one is not worth a copy.
     package func admits(rowsOf size: Int) -> Bool { false }
 
-    fileprivate func commit(count: Int, _ source: any Source, as kind: LocalCommit.Kind, _ options: UpdateOptions, on node: Node) async -> Outcome {
+    fileprivate func commit(
+        count: Int,
+        _ source: any Source,
+        as kind: LocalCommit.Kind,
+        _ options: UpdateOptions,
+        on node: Node
+    ) async -> Outcome {
         var outcome = Outcome(count: 0)
         guard count > 0 else { return outcome }
         switch await LocalCommit.run(Rows(count, of: self, from: source, in: node.schema), as: kind, options: options, on: node) {
@@ -151,7 +157,12 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
         return absentCount >= max(count / 8, Self.countMin) ? absentCount : 0
     }
 
-    fileprivate func compareAndSet(count: Int, _ source: any Source, _ options: UpdateOptions, _ proxy: StorageProxy) async -> Outcome {
+    fileprivate func compareAndSet(
+        count: Int,
+        _ source: any Source,
+        _ options: UpdateOptions,
+        _ proxy: StorageProxy
+    ) async -> Outcome {
         guard count > 0 else { return Outcome(count: 0) }
         var receiptKey = ByteWriter(capacity: 128)
         let updates: [CompareAndSet<StorageProxy.Boxed>] = (0..<count).map { position in

@@ -204,7 +204,9 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
     }
 
     private func latchOrSkip(_ positions: ArraySlice<Int>, failures: [Int], of share: Share) {
-        let skipped = positions.filter { failures.contains($0) || share.shard.latches.take(source.latch(at: $0), for: holder) != nil }
+        let skipped = positions.filter {
+            failures.contains($0) || share.shard.latches.take(source.latch(at: $0), for: holder) != nil
+        }
         if !skipped.isEmpty {
             share.positions.replaceSubrange(positions.indices, with: positions.filter { !skipped.contains($0) })
             share.skipped += skipped

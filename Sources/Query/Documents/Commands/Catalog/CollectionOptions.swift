@@ -154,7 +154,7 @@ extension View {
         try check(stages, context: context)
         // Earlier releases could not read the view.
         if !operation.proxy.isEnabled(.encryptedSchemas), EncryptionKeywords.occur(inStages: ["pipeline": .array(stages)]) {
-            throw DocumentError(.failedToParse, ClusterFeature.encryptedSchemas.refusal(at: operation.service.node.featureLevel))
+            throw DocumentError(.failedToParse, ClusterFeature.encryptedSchemas.refusal(at: operation.node.featureLevel))
         }
         var options: DocumentBuilder = DocumentBuilder()
         options.append("viewOn", .string(source))

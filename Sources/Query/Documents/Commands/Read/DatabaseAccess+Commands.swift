@@ -32,7 +32,7 @@ extension DatabaseAccess {
         return try Invocation(
             CommandRequest(body: body.finish()),
             connection: isInternal ? ConnectionState(client: invocation.connection.client) : invocation.connection,
-            service: invocation.service,
+            runtime: invocation.service,
             // What cleans up must also run after the deadline.
             outer: isWrite ? invocation.operation : nil
         )

@@ -24,7 +24,7 @@ enum Explain {
         let inner = try Invocation(
             CommandRequest(body: body.finish()),
             connection: invocation.connection,
-            service: invocation.service,
+            runtime: invocation.service,
             outer: invocation.operation
         )
         do throws(DocumentError) {

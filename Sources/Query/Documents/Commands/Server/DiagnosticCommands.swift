@@ -69,7 +69,7 @@ enum DiagnosticCommands {
     private static func profile(_ invocation: Invocation) throws(DocumentError) -> Document {
         let arguments: Arguments = invocation.arguments
         let level: Int = try arguments.require("profile", arguments.integer("profile"))
-        let threshold: Int = Int(invocation.service.slowQueries.threshold.load(ordering: .relaxed) / 1_000_000)
+        let threshold: Int = Int(invocation.service.slowQueryLog.threshold.load(ordering: .relaxed) / 1_000_000)
         let changes: [(isAsked: Bool, name: String)] = [
             (level > 0, "level \(level)"), (try arguments.integer("slowms") ?? threshold != threshold, "changing slowms"),
             (arguments.value("sampleRate").map { $0.asDouble != 1 } ?? false, "sampleRate"),

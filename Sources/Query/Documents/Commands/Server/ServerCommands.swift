@@ -75,7 +75,7 @@ enum ServerCommands {
         }
         reply.append("maxBsonObjectSize", .integer(Document.sizeMax))
         // Drivers split bulk writes at this size. Larger messages are still accepted.
-        let share = (invocation.operation.service.node.options.memory ?? .max) / 32
+        let share = (invocation.operation.node.options.memory ?? .max) / 32
         reply.append("maxMessageSizeBytes", .integer(min(48_000_000, max(Document.sizeMax + (64 << 10), share))))
         reply.append("maxWriteBatchSize", 100_000)
         reply.append("localTime", invocation.currentDate)

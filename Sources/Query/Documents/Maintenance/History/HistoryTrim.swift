@@ -194,7 +194,7 @@ final class HistoryTrim: Sendable {
 
     /// Whether a database has no collection, and no write that a change stream could still ask for.
     private static func isUnused(_ history: History, upTo now: Int64, _ operation: Operation) async throws(DocumentError) -> Bool {
-        let schema: Schema = operation.service.node.schema
+        let schema: Schema = operation.node.schema
         // A stream over all databases would not notice that this one is gone.
         let start: Int64 = min(history.horizon, History(History.markDatabase, in: schema)?.horizon ?? .max)
         guard history.database != History.markDatabase, start >= history.table.hiddenTime,

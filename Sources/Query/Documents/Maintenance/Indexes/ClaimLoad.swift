@@ -57,7 +57,7 @@ final class ClaimLoad {
     /// Nil if the claims' replicas take no files now.
     init?(_ index: Collection.Index, _ operation: Operation) {
         guard let table = index.claims, let loader = operation.service.unitLoader, loader.obstacle(into: table) == nil,
-            !operation.service.planted.contains(.skipUniqueClaim)
+            !operation.runtime.planted.contains(.skipUniqueClaim)
         else { return nil }
         (self.index, self.table, self.loader, self.operation) = (index, table, loader, operation)
     }
@@ -70,7 +70,7 @@ final class ClaimLoad {
         sortCount += 1
         let context = operation.context
         // A merge of temporary files holds some of them twice.
-        let input = Input(scan, sizeMax: max(operation.service.workspace.spareDisk, context.memoryMax) / 2)
+        let input = Input(scan, sizeMax: max(operation.runtime.workspace.spareDisk, context.memoryMax) / 2)
         let sorted = KeySortStream("the build of a unique index", input, context: context) { [self] in request(in: $0).claim.key }
         let unitSizeMax = loader.unitSize / 2
         let memory = MemoryLease("the build of a unique index", context)

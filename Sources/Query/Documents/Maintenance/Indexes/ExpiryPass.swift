@@ -49,7 +49,7 @@ final class ExpiryPass {
     func takeTurn() async throws(DocumentError) -> Bool {
         try operation.checkDeadline()
         defer { operation.releaseMemory() }
-        guard Self.has(index, in: table, on: operation.service.node), let page = try await nextPage() else { return false }
+        guard Self.has(index, in: table, on: operation.node), let page = try await nextPage() else { return false }
         var changes: [DocumentChange] = []
         for found in page.rows {
             let row = try DocumentRow(found.fragment, knownVersion: nil)
@@ -83,7 +83,7 @@ final class ExpiryPass {
 
     /// The scan's copy may be out of date, so the write decides again.
     private func deletion(of document: Document) -> DocumentChange {
-        let (node, table, index, expired, surelyExpired) = (operation.service.node, table, index, expired, surelyExpired)
+        let (node, table, index, expired, surelyExpired) = (operation.node, table, index, expired, surelyExpired)
         return DocumentChange(id: DocumentRow.id(of: document), isDeletion: true) { (current) throws(DocumentError) in
             guard Self.has(index, in: table, on: node), let current,
                 try (current == document ? expired : surelyExpired).matches(current),

@@ -28,14 +28,14 @@ struct IndexBuild {
         let trustsMarks: Bool = operation.proxy.isEnabled(.pendingIndexes)
         do throws(DocumentError) {
             // Its unit may have been checked without the indexes.
-            if !pending.isEmpty { try await operation.service.catalog.endLoad(of: collection.table, for: operation) }
+            if !pending.isEmpty { try await operation.catalog.endLoad(of: collection.table, for: operation) }
             try await checkDocuments(pending.map(\.definition), onlyLarge: false)
             for index in usable { try await UniqueIndexBuild(index: index, collection: collection, operation: operation).run() }
             // Naming an index that exists must not fail because one node is down.
             for index in usable { try await waitForPostings(of: index, at: new.contains(index.schema.id) ? level : .quorum) }
             try await confirm(pending: pending, checked: usable)
         } catch {
-            let isPlanted: Bool = operation.service.planted.contains(.dropAcknowledgedIndex)
+            let isPlanted: Bool = operation.runtime.planted.contains(.dropAcknowledgedIndex)
             // If this fails too, `IndexMaintenance` checks a unique index again, and any other is complete in time.
             _ = try? await remove(new) { isPlanted || $0.isPending && (trustsMarks || $0.claims == nil || !$0.isUniquenessChecked) }
             throw error.code == .queryPlanKilled ? Self.aborted(collection.namespace) : error
@@ -50,7 +50,7 @@ struct IndexBuild {
     func confirm(pending: [Collection.Index], checked: [Collection.Index]) async throws(DocumentError) {
         let unique: [Collection.Index] = checked.filter { $0.definition.isUnique && !$0.isUniquenessChecked }
         guard !pending.isEmpty || !unique.isEmpty else { return }
-        try await operation.service.catalog.change { [collection] (schema) throws(DocumentError) in
+        try await operation.catalog.change { [collection] (schema) throws(DocumentError) in
             guard let table = schema.liveTable(id: collection.table.id),
                 (pending + unique).allSatisfy({ index in table.indexes.contains { $0.id == index.schema.id } })
             else { throw Self.aborted(collection.namespace) }
@@ -72,7 +72,7 @@ struct IndexBuild {
         guard !ids.isEmpty else { return false }
         let id: UUID = collection.table.id
         let isRemoved: Collected<Bool> = Collected(false)
-        try await operation.service.catalog.change { (schema) throws(DocumentError) in
+        try await operation.catalog.change { (schema) throws(DocumentError) in
             isRemoved.change { $0 = false }
             guard let table = schema.liveTable(id: id) else { return [] }
             let indexes = try Collection(table, in: schema).indexes.filter { ids.contains($0.schema.id) && isUnconfirmed($0) }
@@ -126,7 +126,7 @@ struct IndexBuild {
     }
 
     private func waitForPostings(of index: Collection.Index, at level: Consistency) async throws(DocumentError) {
-        let (node, probe) = (operation.service.node, OrderedScan(index: index.schema.id, ranges: []))
+        let (node, probe) = (operation.node, OrderedScan(index: index.schema.id, ranges: []))
         for attempt in 0... {
             guard let table = node.schema.liveTable(id: collection.table.id),
                 table.indexes.contains(where: { $0.id == probe.index })

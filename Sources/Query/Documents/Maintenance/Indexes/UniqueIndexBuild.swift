@@ -32,7 +32,7 @@ struct UniqueIndexBuild {
     func claimAll(onDuplicate: (DocumentError) throws(DocumentError) -> Void) async throws(DocumentError) {
         guard !index.isOutdated else { throw .awaitingRebuild(index, collection) }
         try await operation.settleWrites(to: collection.table)
-        let catalog = operation.service.catalog
+        let catalog = operation.catalog
         let isBroken = catalog.node.schema.liveTable(id: collection.table.id)?.hasBrokenLoad == true
         // A document that only one replica has would spread later, without its claims.
         var scan = TermScan(index, of: collection.table, at: isBroken ? .all : .quorum, operation)

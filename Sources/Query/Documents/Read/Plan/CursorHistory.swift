@@ -20,7 +20,7 @@ final class CursorHistory {
     init(_ scan: ScanContext) {
         self.scan = scan
         lease = MemoryLease("the keys that a cursor has met", scan.context ?? scan.operation.context)
-        seed = scan.operation.service.random.next()
+        seed = scan.operation.runtime.random.next()
         batch = scan.operation.batchID
     }
 

@@ -17,7 +17,7 @@ final class GivenRows {
 
     init(_ scan: ScanContext) {
         context = scan.context ?? scan.operation.context
-        seed = scan.operation.service.random.next()
+        seed = scan.operation.runtime.random.next()
     }
 
     /// A cheap `insert` for a scan that will hardly need it. It keeps only the first rows.

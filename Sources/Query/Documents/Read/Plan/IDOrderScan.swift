@@ -99,7 +99,7 @@ final class IDOrderScan: DocumentStream {
 
     /// Negative if stages hold over half of their budget, well before idle cursors are evicted for it.
     private var spareMemory: Int {
-        let budget = scan.operation.service.node.memory
+        let budget = scan.operation.node.memory
         return (budget.available(for: .stages) - budget.limit(of: .stages) / 2) / 2
     }
 
@@ -172,7 +172,7 @@ final class IDOrderScan: DocumentStream {
                 return
             }
         } else if !usesWindows {
-            let disk = context.allowsDiskUse ? scan.operation.service.workspace.spareDisk : 0
+            let disk = context.allowsDiskUse ? scan.operation.runtime.workspace.spareDisk : 0
             guard size <= Double(max(context.memoryMax, disk)) else { return }
             if size > Double(context.memoryMax) { context.memoryMax = min(context.memoryMax, Self.sortMemoryMax) }
         }
@@ -186,7 +186,7 @@ final class IDOrderScan: DocumentStream {
     /// - Parameter fills: how many times all matches would fill the sort's memory.
     private func windowEnd(fills: Double) async -> [UInt8]? {
         // Tokens are hashes, so any page is a fair sample. The index meets an error again.
-        let wanted = 256 / scan.operation.service.node.shards.count + 1
+        let wanted = 256 / scan.operation.node.shards.count + 1
         guard let sample = try? await TokenScan(newScan()).next(wanted: wanted), !sample.isEmpty else { return nil }
         let ids = sample.map(key).filter { lastKey.lexicographicallyPrecedes($0) }
         let partCount = Int((fills * Double(ids.count) / Double(sample.count)).rounded(.up))

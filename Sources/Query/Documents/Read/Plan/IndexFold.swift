@@ -36,7 +36,7 @@ struct IndexFold {
     /// Gives the trial all its partial groups, if the fold succeeds. Its keys must have been estimated.
     func run() async throws(DocumentError) {
         let scan: ScanContext = trial.scan
-        guard keyCounts.contains(trial.keyCount / Double(scan.operation.service.node.shards.count)) else { return }
+        guard keyCounts.contains(trial.keyCount / Double(scan.operation.node.shards.count)) else { return }
         scan.useSnapshots(for: trial.plan)
         let isProven: Bool = access.provesFilter && access.keyFilter == nil
         let filter: Filter = isProven ? try Filter(Document(), context: opener.query.context) : scan.filter
@@ -49,7 +49,7 @@ struct IndexFold {
         }
         request.termTest = access.keyFilter?.termTest(isReversed: access.isReversed)
         request.bytesMax = scan.operation.pageSize
-        let makeFold: IndexProgram.FoldMaker = ReplicaProgram.foldMaker(filter, fold, scan.operation.service)
+        let makeFold: IndexProgram.FoldMaker = ReplicaProgram.foldMaker(filter, fold, scan.operation.runtime)
         guard case .page(let page) = try await scan.read(request, makeFold: makeFold), page.next == nil else { return }
         // A partial group can be nested too deeply to be decoded.
         guard let outputs = try? page.folds.map({ try DocumentSink.Output($0, sharesBuffer: fold.isDistinct) }) else { return }

@@ -13,10 +13,10 @@ internal import Storage
 /// So each page disregards the terms behind its position, and the repeats are dropped here.
 final class MultikeyProgress {
     private let given: GivenRows
-    private let service: DocumentService
+    private let runtime: DocumentRuntime
     private let hasSeries: Bool
     /// Nil while the cluster's feature level is too low for an `OrderedScan.series`. Few scans need it, and a draw is a system call.
-    private lazy var series: UInt64? = hasSeries ? service.random.next() : nil
+    private lazy var series: UInt64? = hasSeries ? runtime.random.next() : nil
     /// Tells of writes between two batches, if there is no series.
     private let history: CursorHistory?
     private var isMultikey: Bool
@@ -30,7 +30,7 @@ final class MultikeyProgress {
             if request.ranges.count == 1, let row = page.rows.first, Self.isOnlyKey(of: row, in: request.ranges[0]) { return nil }
         }
         given = shared ?? GivenRows(scan)
-        service = scan.operation.service
+        runtime = scan.operation.runtime
         hasSeries = scan.operation.proxy.isEnabled(.scanSeries)
         history = hasSeries ? nil : CursorHistory(scan)
         isMultikey = page.multikeyFields != 0 || request.seen != nil || shared != nil

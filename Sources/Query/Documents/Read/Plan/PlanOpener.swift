@@ -37,7 +37,7 @@ struct PlanOpener {
         return plan.collectionScan(keepsOrder: query.isOrdered)
     }
 
-    var maySpill: Bool { query.context.allowsDiskUse && operation.service.workspace.canSpill }
+    var maySpill: Bool { query.context.allowsDiskUse && operation.runtime.workspace.canSpill }
 
     /// For any plan but a scan of the collection. It has read nothing yet.
     @inline(__always)

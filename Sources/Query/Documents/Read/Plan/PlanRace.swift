@@ -104,7 +104,7 @@ struct PlanRace {
         if let index = trial.stream as? IndexStream, !costs.isEmpty, isNew || trial !== trials[leader] {
             // The leader's first page should do if the estimate is right, and cost little more if it is wrong.
             let keyCount: Double = trial === trials[leader] ? 2 * costs[leader] : trials[leader].spent / 8
-            index.limitPage(to: Int(min(max(keyCount / Double(opener.operation.service.node.shards.count), 32), 2048)))
+            index.limitPage(to: Int(min(max(keyCount / Double(opener.operation.node.shards.count), 32), 2048)))
         }
         return isNew ? try await trial.stream?.start(wanted: wanted) : nil
     }

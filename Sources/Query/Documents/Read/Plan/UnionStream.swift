@@ -70,7 +70,7 @@ final class UnionStream: PlanStream {
     init(_ streams: [any PlanStream], order: ResultOrder?, isMerge: Bool, _ scan: ScanContext, _ context: QueryContext) {
         empty = streams.enumerated().map { Branch(number: $0, $1) }.reversed()
         (self.order, self.isMerge, self.scan) = (order, isMerge, scan)
-        (lease, seed) = (MemoryLease("the union of index scans", context), scan.operation.service.random.next())
+        (lease, seed) = (MemoryLease("the union of index scans", context), scan.operation.runtime.random.next())
         isRandom = scan.filter.isRandom
         for case let stream as IndexStream in streams { stream.share = streams.count }
     }

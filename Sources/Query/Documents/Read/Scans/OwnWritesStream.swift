@@ -34,7 +34,7 @@ final class OwnWritesStream: DocumentStream {
     private var heldSize: Int = 0 {
         didSet { operation.notePending(heldSize - oldValue) }
     }
-    private lazy var seed: UInt64 = operation.service.random.next()
+    private lazy var seed: UInt64 = operation.runtime.random.next()
     private lazy var lease: MemoryLease = MemoryLease("the cursor of a transaction", query.context)
 
     /// Nil if the query gives its result at once. As in MongoDB, that holds for a sort without an index too.

@@ -28,7 +28,7 @@ final class SampleScan: DocumentStream {
         // The margins are for the error of `total`, and three standard deviations.
         let mean: Double = 1.1 * Double(size) + 3 * Double(size).squareRoot() + 4
         let bound: UInt64 = UInt64(1.1 * mean + 3 * mean.squareRoot() + 2)
-        let random: any RandomSource = scan.operation.service.random
+        let random: any RandomSource = scan.operation.runtime.random
         for attempt in 0..<Self.attemptCountMax {
             let windows: [TokenRange] = Self.windows(min(Int(mean) / 2, Self.windowCountMax), share: mean / Double(total), random)
             let probe: TokenScan = TokenScan(scan, ranges: windows)

@@ -50,7 +50,7 @@ final class SnapshotStream: DocumentStream {
     ) {
         (self.input, self.plan, self.isOrdered, self.query) = (input, plan, isOrdered, query)
         (self.collection, self.view, self.scan) = (collection, view, scan)
-        (seed, lease) = (scan.operation.service.random.next(), MemoryLease("the snapshot read", query.context))
+        (seed, lease) = (scan.operation.runtime.random.next(), MemoryLease("the snapshot read", query.context))
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
@@ -87,7 +87,7 @@ final class SnapshotStream: DocumentStream {
         let found: [(id: [UInt8], document: Document)] = try await operation.compactMap(page, size: \.size) {
             (DocumentRow.id(of: $0), $0)
         }
-        if !isUnchanged, !operation.service.planted.contains(.scanWithoutOverlay) {
+        if !isUnchanged, !operation.runtime.planted.contains(.scanWithoutOverlay) {
             try await view.findChanges(
                 of: decidingPaths(isLast: isLast),
                 among: found.map(\.id).filter { !isWritten($0) },

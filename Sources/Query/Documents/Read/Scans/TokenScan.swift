@@ -65,7 +65,7 @@ final class TokenScan: DocumentStream {
     ///   - ranges: the tokens to read, if not all.
     ///   - window: the `_id`s to keep for an `IDSortStream`, which then gets packs. Ask `appliesWindows` first.
     init(_ scan: ScanContext, fold: GroupFold? = nil, ranges: [TokenRange]? = nil, window: IDWindow? = nil) {
-        let node: Node = scan.operation.service.node
+        let node: Node = scan.operation.node
         self.scan = scan
         self.fold = fold
         self.window = window
@@ -127,15 +127,15 @@ final class TokenScan: DocumentStream {
     private func runOnReplicas() async throws(DocumentError) -> [Document] {
         let operation: Operation = scan.operation
         let ranges: [KeyBounds] = Array(exchange(&waiting, with: []))
-        let start: UInt64 = operation.service.clock.monotonicNanoseconds()
+        let start: UInt64 = operation.runtime.clock.monotonicNanoseconds()
         let isUpgraded: Bool = operation.proxy.isEnabled(.replicaScans)
         let sent: [UInt8] = isUpgraded ? ReplicaProgram.page(of: program, turnCount: turnCount, cutoff: sort?.cutoff) : program
-        var query = FoldQuery(scan.table, at: scan.level, program: sent, now: operation.service.clock.secondsSinceEpoch())
+        var query = FoldQuery(scan.table, at: scan.level, program: sent, now: operation.runtime.clock.secondsSinceEpoch())
         if fold == nil { query.bytesMax = min(operation.pageSize, query.bytesMax) }
         let results: [FoldedRange]? = await withUnsafeContinuation { continuation in
             operation.proxy.fold(ranges, query) { continuation.resume(returning: $0) }
         }
-        let isSlow: Bool = operation.service.clock.monotonicNanoseconds() - start > Self.roundTimeMax
+        let isSlow: Bool = operation.runtime.clock.monotonicNanoseconds() - start > Self.roundTimeMax
         // Long pages may be the reason why a replica was late.
         if results == nil, turnCount == 1 { program = [] }
         var documents: [Document] = []

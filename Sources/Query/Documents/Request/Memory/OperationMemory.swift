@@ -57,16 +57,16 @@ extension Operation: LargeRowGate {
             }
     }
 
-    var hasTurn: Bool { outer?.hasTurn ?? memory.reserved.withLock { $0.share }.map(service.documentMemory.hasTurn) ?? false }
+    var hasTurn: Bool { outer?.hasTurn ?? memory.reserved.withLock { $0.share }.map(runtime.documentMemory.hasTurn) ?? false }
 
     private var waitsForReaders: Bool {
-        memory.returnsDocuments.load(ordering: .relaxed) && service.node.answerSpace.isFull() && !hasTurn
+        memory.returnsDocuments.load(ordering: .relaxed) && runtime.node.answerSpace.isFull() && !hasTurn
     }
 
     func admits(rowsOf size: Int) -> Bool { !isSpeculative && takeTurn(for: size, waits: false) }
 
     private func takeTurn(for size: Int, waits: Bool) -> Bool {
-        guard !waitsForReaders, service.documentMemory.takeTurn(for: size, share, waits: waits) else { return false }
+        guard !waitsForReaders, runtime.documentMemory.takeTurn(for: size, share, waits: waits) else { return false }
         memory.hasHadTurn.store(true, ordering: .relaxed)
         return true
     }
@@ -74,16 +74,16 @@ extension Operation: LargeRowGate {
     /// Returns once the operation may hold documents of `size` bytes, which lasts until `releaseMemory`.
     func waitForTurn(size: Int) async throws(DocumentError) {
         guard !isSpeculative else { throw DocumentError(.exceededMemoryLimit, "a read ahead met a document of \(size) bytes") }
-        let turns: DocumentMemory = service.documentMemory
+        let turns: DocumentMemory = runtime.documentMemory
         var (endedCount, withoutProgress, withoutReaders): (Int, UInt64, UInt64) = (turns.progress.endedCount, 0, 0)
         defer { turns.stepAside(share) }
         while !takeTurn(for: size, waits: true) {
             let isHeldByReaders: Bool = waitsForReaders
             if isHeldByReaders { turns.stepAside(share) }
-            let start: UInt64 = service.clock.monotonicNanoseconds()
+            let start: UInt64 = runtime.clock.monotonicNanoseconds()
             await pause(Self.pollInterval * UInt64(min(1 + turns.progress.lineLength / 8, 25)))
             try checkDeadline()
-            let time: UInt64 = service.clock.monotonicNanoseconds() - start
+            let time: UInt64 = runtime.clock.monotonicNanoseconds() - start
             if isHeldByReaders { withoutReaders += time } else { withoutProgress += time }
             if case let count = turns.progress.endedCount, count != endedCount { (endedCount, withoutProgress) = (count, 0) }
             guard max(withoutProgress, withoutReaders) >= Self.patience, !memory.hasHadTurn.load(ordering: .relaxed) else {
@@ -131,7 +131,7 @@ extension Operation: LargeRowGate {
     func releaseMemory() {
         let reserved: OperationMemory.Reserved = memory.reserved.withLock { exchange(&$0, with: OperationMemory.Reserved()) }
         memory.pageSize.store(0, ordering: .relaxed)
-        if let share = reserved.share { service.documentMemory.release(share) }
+        if let share = reserved.share { runtime.documentMemory.release(share) }
     }
 }
 
@@ -142,13 +142,13 @@ extension Operation {
 
     /// The bytes at which the next page of a scan should end.
     var pageSize: Int {
-        let free: Int = service.documentMemory.freeSize
+        let free: Int = runtime.documentMemory.freeSize
         return max(min(max(memory.pageSize.load(ordering: .relaxed), free), memory.batchRoom.load(ordering: .relaxed)), 64 << 10)
     }
 
     /// Lets the next page be larger if this one was full and the budget has room.
     func notePage(size: Int) {
-        let current: Int = max(memory.pageSize.load(ordering: .relaxed), service.documentMemory.freeSize)
+        let current: Int = max(memory.pageSize.load(ordering: .relaxed), runtime.documentMemory.freeSize)
         guard size >= current / 2, current < Self.pageSizeMax else { return }
         let larger: Int = min(4 * current, Self.pageSizeMax)
         if mayHold(2 * larger) { memory.pageSize.store(larger, ordering: .relaxed) }
@@ -156,7 +156,7 @@ extension Operation {
 
     /// Whether it may keep `size` bytes of documents that it could also take in smaller parts.
     func mayHold(_ size: Int) -> Bool {
-        size <= 2 * service.documentMemory.freeSize || service.documentMemory.readAhead(size, share)
+        size <= 2 * runtime.documentMemory.freeSize || runtime.documentMemory.readAhead(size, share)
     }
 }
 
@@ -179,7 +179,7 @@ extension Operation {
     /// Whether a reply that could end now may grow to `size` bytes.
     func mayGrowReply(to size: Int) -> Bool {
         let reply: MemoryReservation = replyMemory
-        return !service.node.answerSpace.isFull(reserve: reply.size - size) && reply.resize(to: size)
+        return !runtime.node.answerSpace.isFull(reserve: reply.size - size) && reply.resize(to: size)
     }
 
     /// Reserves memory for a reply that cannot be smaller.
@@ -207,13 +207,13 @@ extension DocumentBuilder {
 
 /// Counts what the operation's stages take of the node's workspace.
 extension Operation: Workspace {
-    var canSpill: Bool { service.workspace.canSpill }
+    var canSpill: Bool { runtime.workspace.canSpill }
 
     func noteReserved(_ count: Int) { memory.stageSize.add(count, ordering: .relaxed) }
 
     func notePending(_ count: Int) { memory.pendingSize.add(count, ordering: .relaxed) }
 
-    func makeFile() throws(DocumentError) -> any SpillFile { try service.workspace.makeFile() }
+    func makeFile() throws(DocumentError) -> any SpillFile { try runtime.workspace.makeFile() }
 
-    func cleanUp(_ job: @escaping @Sendable () -> Void) { service.workspace.cleanUp(job) }
+    func cleanUp(_ job: @escaping @Sendable () -> Void) { runtime.workspace.cleanUp(job) }
 }

@@ -32,7 +32,7 @@ package final class FailPoints: Sendable {
 
     static let command: Command = Command("configureFailPoint", needs: .manageNode, fields: ["mode", "data"], isAdminOnly: true) {
         (invocation) throws(DocumentError) in
-        guard let points = invocation.service.failPoints else {
+        guard let points = invocation.runtime.failPoints else {
             throw DocumentError(.commandNotFound, "no such command: 'configureFailPoint'; it needs document_test_commands")
         }
         try points.configure(invocation)
@@ -52,23 +52,29 @@ package final class FailPoints: Sendable {
     /// The number of the plan that queries must take, modulo the count of theirs.
     var forcedPlan: Int? { plan.withLock { $0 } }
 
-    /// Runs a command unless a fail point stops it. An empty reply means that the connection is to be closed.
-    package func run(_ request: CommandRequest, connection: ConnectionState, on service: DocumentService) async -> Document {
+    /// Calls `run` unless a fail point stops the command.
+    func intercept(
+        _ request: CommandRequest,
+        connection: ConnectionState,
+        on node: Node,
+        run: () async -> Document,
+        closeCursor: (Int64) -> Void
+    ) async -> Document {
         guard let command = Command.byName[request.body.first?.name ?? ""], command !== Self.command,
             let (name, fault) = take(command, application: application(request, connection))
-        else { return await service.run(request, connection: connection) }
+        else { return await run() }
         if fault.delay > 0 {
-            await service.node.shards[0].executor.pause(nanoseconds: fault.delay)
+            await node.shards[0].executor.pause(nanoseconds: fault.delay)
         }
         guard !fault.closesConnection else { return Document() }
         var reply: Document
         if let code = fault.code {
             if name == .failGetMoreAfterCursorCheckout, case .int64(let id) = request.body["getMore"] {
-                _ = service.cursors.close(id)
+                closeCursor(id)
             }
             reply = Document.joined(["ok": 0.0], DocumentError(code, "failed by the fail point \(name.rawValue)").fields)
         } else {
-            reply = await service.run(request, connection: connection)
+            reply = await run()
             guard let error = fault.concernError, reply["ok"] == 1.0, reply["writeConcernError"] == nil else { return reply }
             reply = Document.joined(reply, ["writeConcernError": .document(error)])
         }

@@ -20,7 +20,7 @@ struct CappedCommitter {
     private static let patience: UInt64 = 30_000_000_000
 
     private let queue: CappedQueue
-    private let service: DocumentService
+    private let runtime: DocumentRuntime
     private let headTable: TableSchema
     /// As the latest requests know it.
     private var collection: Collection
@@ -28,17 +28,17 @@ struct CappedCommitter {
     /// How many groups in a row have been aborted.
     private var lossCount: Int = 0
 
-    init(_ queue: CappedQueue, of collection: Collection, _ capped: CappedCollection, _ service: DocumentService) {
-        (self.queue, self.service, self.collection, headTable) = (queue, service, collection, capped.headTable)
+    init(_ queue: CappedQueue, of collection: Collection, _ capped: CappedCollection, _ runtime: DocumentRuntime) {
+        (self.queue, self.runtime, self.collection, headTable) = (queue, runtime, collection, capped.headTable)
     }
 
-    private var now: UInt64 { service.clock.monotonicNanoseconds() }
+    private var now: UInt64 { runtime.clock.monotonicNanoseconds() }
     private var database: String { collection.namespace.database }
 
     mutating func run() async {
         // A turn is passed on by a group, also if no request is left for it.
         while ticket != nil || !queue.stopIfIdle() {
-            let operation: Operation = Operation(service, isWrite: true)
+            let operation: Operation = Operation(runtime, isWrite: true)
             var requests: [Request]?
             do throws(DocumentError) {
                 if lossCount > 1 { try await operation.backOff(attempt: lossCount) }
@@ -95,7 +95,7 @@ struct CappedCommitter {
     private static func issued(in row: DocumentRow) -> Int64 { row.document?["issued"]?.asExactInt64 ?? 0 }
 
     private func takeTicket(after served: Int64, _ operation: Operation) async throws(DocumentError) -> Int64 {
-        let host: Value = .binary(subtype: 4, service.node.hostID.bytes)
+        let host: Value = .binary(subtype: 4, runtime.node.hostID.bytes)
         // Deletions need their turns on a full disk too.
         let update: RowUpdate<Int64> = RowUpdate(row: RowKey(headTable, CappedHead.ticketKey), isDeletion: true) { row, _ in
             // The update may be repeated, and a ticket that nobody holds would cost the others a timeout.
@@ -142,7 +142,7 @@ struct CappedCommitter {
         }
         (ticket, lossCount) = (nil, 0)
         queue.noteApplied(upTo: time)
-        service.changeFeeds.noteWrite(in: database)
+        runtime.handlers.noteWrite(database)
         Claims(collection: collection, operation: operation).release(group.lostClaims)
         guard !group.requests.isEmpty else { return queue.putBack(requests) }
         for request in requests {
@@ -154,7 +154,7 @@ struct CappedCommitter {
     /// The time of the commit; nil if the group has met another write.
     private func commit(_ group: CappedGroup, options: UpdateOptions, _ operation: Operation) async throws(DocumentError) -> Int64?
     {
-        let (id, age): ([UInt8], Int64) = (service.catalog.newID().bytes, service.clock.microsecondsSinceEpoch())
+        let (id, age): ([UInt8], Int64) = (operation.catalog.newID().bytes, runtime.clock.microsecondsSinceEpoch())
         let parts: [GroupPart] = try await group.parts(id: id, now: age)
         guard !group.requests.contains(where: { $0.isStale.load(ordering: .relaxed) }) else { return nil }
         let all: [GroupPart] = [group.head.part(in: headTable, now: age)] + parts

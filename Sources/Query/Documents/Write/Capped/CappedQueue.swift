@@ -49,7 +49,7 @@ final class CappedQueue: Sendable {
             _ continuation: UnsafeContinuation<Result<Bool, DocumentError>, Never>
         ) {
             (self.items, self.collection, self.operation, self.continuation) = (items, collection, operation, continuation)
-            start = operation.service.clock.monotonicNanoseconds()
+            start = operation.runtime.clock.monotonicNanoseconds()
         }
 
         /// Inserts evict documents, which other changes of their group could then not write.
@@ -88,9 +88,9 @@ final class CappedQueue: Sendable {
                 return exchange(&state.isCommitting, with: true)
             }
             guard !isRunning, let capped = collection.capped else { return }
-            let service: DocumentService = operation.service
-            Task(executorPreference: service.node.shards[0].executor) { [self] in
-                var committer: CappedCommitter = CappedCommitter(self, of: collection, capped, service)
+            let runtime: DocumentRuntime = operation.runtime
+            Task(executorPreference: runtime.node.shards[0].executor) { [self] in
+                var committer: CappedCommitter = CappedCommitter(self, of: collection, capped, runtime)
                 await committer.run()
             }
         }

@@ -57,7 +57,7 @@ final class BulkInsert: InsertBatch.Source {
         let series = collection.timeSeries
         var id = ByteWriter(capacity: 64)
         var key = ByteWriter(capacity: 128)
-        var room: Int = min(Self.sizeMax, operation.service.node.options.writeSizeMax / 2)
+        var room: Int = min(Self.sizeMax, operation.node.options.writeSizeMax / 2)
         for document in candidates.prefix(countMax) {
             guard let document, series?.hasTime(document) != false else { break }
             id.removeAll()
@@ -89,7 +89,13 @@ final class BulkInsert: InsertBatch.Source {
         var options: UpdateOptions = operation.updateOptions
         options.isOrdered = isOrdered && collection.history != nil
         let count = try await countIndexable()
-        let outcome = await operation.gatedProxy.insert(rows, count: count, from: self, stopsAtExisting: isOrdered, options: options)
+        let outcome = await operation.gatedProxy.insert(
+            rows,
+            count: count,
+            from: self,
+            stopsAtExisting: isOrdered,
+            options: options
+        )
         if outcome.mayHaveWritten { operation.noteWrite(to: collection) }
         if let error = outcome.unconfirmed { operation.note(unconfirmed: error) }
         // A batch that is in doubt as a whole keeps its latches, so a repetition could only wait for them.
@@ -155,7 +161,7 @@ final class BulkInsert: InsertBatch.Source {
             }
         }
         guard collection.history != nil else { return mutation.bytes }
-        let now: Int64 = operation.service.node.recordedWallTime
+        let now: Int64 = operation.node.recordedWallTime
         for position in positions {
             mutation.timestamp = timestamp(position)
             // Only a record of version 1 has the document.

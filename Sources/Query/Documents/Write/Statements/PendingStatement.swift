@@ -50,7 +50,7 @@ final class PendingStatement {
         if matches.isEmpty, !ending.isFailure, let update = statement.upsert {
             do throws(DocumentError) {
                 let new: Document = try await operation.run { () throws(DocumentError) in
-                    try update.upserted(from: statement.query.filter) { operation.service.newObjectID() }
+                    try update.upserted(from: statement.query.filter) { operation.runtime.newObjectID() }
                 }
                 changes = [statement.change(DocumentRow.id(of: new), in: namespace) { new }]
                 inserted = new

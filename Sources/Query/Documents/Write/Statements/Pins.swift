@@ -89,7 +89,7 @@ final class Pins {
         pinned.generation = 1
         let row = Self.row(attempt, collection)
         let pin = Self.document(attempt, generation: pinned.generation, id: id)
-        var mutation = RowMutation(timestamp: operation.service.node.wallTime)
+        var mutation = RowMutation(timestamp: operation.node.wallTime)
         mutation.put(pin, at: row.key, in: row.table, lifetime: Attempt.lifetime)
         var part = GroupPart(rows: [row], mutation: mutation.bytes) { [number = attempt.id.number] fragments in
             guard let stored = try? DocumentRow(fragments[0]) else { return false }
@@ -105,7 +105,7 @@ final class Pins {
     func ending(with result: StatementRunner.Outcome, in collection: Collection) -> RowUpdate<StatementRunner.Outcome?> {
         assert(generation > 0, "a statement pins before it leaves its receipt")
         let receipt: Receipt? =
-            operation.service.planted.contains(.allowLateAttempt) ? nil : Receipt(number: attempt.id.number, result: result)
+            operation.runtime.planted.contains(.allowLateAttempt) ? nil : Receipt(number: attempt.id.number, result: result)
         return leaving(receipt, giving: result, generation: generation, at: noDocument, in: collection)
     }
 

@@ -51,7 +51,7 @@ final class QueueHead {
         (self.pending, self.collection, self.operation, lostCount) = (pending, collection, operation, pending.lostCount)
     }
 
-    private var reservations: Reservations { operation.service.reservations }
+    private var reservations: Reservations { operation.writeState.reservations }
     private var queue: Queue { reservations.queues.withLock { $0[collection.table.id] } ?? Queue() }
 
     /// Returns one match, or none if there is none. Call `release` after the write.
@@ -99,7 +99,7 @@ final class QueueHead {
         guard queue.spread > 0 || lostCount > 0, !operation.proxy.otherOwners.isEmpty else { return 0 }
         let shared: Int = min(queue.spread, 2 * Self.spreadStep * queue.reserved.count)
         let spread: Int = min(max(shared, Self.spreadStep * lostCount), Self.spreadMax)
-        return Int(operation.service.random.next() % UInt64(spread + 1))
+        return Int(operation.runtime.random.next() % UInt64(spread + 1))
     }
 
     /// False if another statement is taking the document out of this one's matches.

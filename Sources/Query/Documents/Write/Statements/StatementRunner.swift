@@ -18,11 +18,11 @@ struct StatementRunner {
     /// The position of the first statement in its command.
     var firstPosition = 0
 
-    private var catalog: Catalog { operation.service.catalog }
+    private var catalog: Catalog { operation.catalog }
 
     func insert(_ documents: [Document], keepsEmptyTimestamps: Bool = false) async throws(DocumentError) -> [Outcome] {
         if let transaction = operation.transaction {
-            return try await insert(documents, clock: keepsEmptyTimestamps ? nil : operation.service.serverTime, in: transaction)
+            return try await insert(documents, clock: keepsEmptyTimestamps ? nil : operation.runtime.serverTime, in: transaction)
         }
         try catalog.requireReceipts(of: namespace.database, for: operation)
         var collection: Collection
@@ -33,12 +33,12 @@ struct StatementRunner {
         }
         // An id takes two readings of the clock, which cost less than to search a batch.
         let mayNeedIDs = documents.count > 1 || documents.first?.field("_id") == nil
-        var first = mayNeedIDs ? operation.service.newObjectID(count: documents.count) : ObjectID(seconds: 0, rest: 0)
+        var first = mayNeedIDs ? operation.runtime.newObjectID(count: documents.count) : ObjectID(seconds: 0, rest: 0)
         // A retry must give its documents the same ids.
         if let attempt = attempt(0), documents.contains(where: { $0.field("_id") == nil }) {
             first = try await Pins(attempt, operation).firstID(proposing: first, in: collection)
         }
-        let clock = keepsEmptyTimestamps ? nil : operation.service.serverTime
+        let clock = keepsEmptyTimestamps ? nil : operation.runtime.serverTime
         let metaField = collection.timeSeries?.metaField
         func stored(_ position: Int) throws(DocumentError) -> Document {
             let document = try StoredDocument.prepare(documents[position], clock: clock) {
@@ -49,7 +49,7 @@ struct StatementRunner {
         let retry: RetryID? = operation.retry ?? operation.newInternalRetry()
         // Documents that a bulk insert leaves out are written later, and must keep their places.
         let needsRecordIDs = collection.isPlaceholder ? catalog.keepsInsertionOrder : collection.keepsInsertionOrder
-        let firstRecordID = needsRecordIDs ? operation.service.recordIDs.reserve(documents.count, in: collection) : nil
+        let firstRecordID = needsRecordIDs ? operation.writeState.recordIDs.reserve(documents.count, in: collection) : nil
         func change(_ position: Int) throws(DocumentError) -> DocumentChange {
             var change = DocumentChange(
                 inserting: try stored(position),
@@ -115,7 +115,7 @@ struct StatementRunner {
     /// A placeholder, if the collection is missing and another attempt of this insert may have left receipts before it went.
     private func formerReceipts() throws(DocumentError) -> Collection? {
         guard operation.leavesInsertReceipts, try catalog.collection(namespace) == nil else { return nil }
-        let schema: Schema = operation.service.node.schema
+        let schema: Schema = operation.node.schema
         guard let receipts = schema.table(namespace.database, CollectionTables.receiptsName) else { return nil }
         return try Collection(receipts, in: schema)
     }
@@ -260,9 +260,9 @@ struct StatementRunner {
             return nil
         }
         guard let update = statement.upsert else { return statement.change(id, in: namespace) }
-        let service = operation.service
+        let runtime = operation.runtime
         return statement.change(id, in: namespace) { () throws(DocumentError) in
-            try update.upserted(from: statement.query.filter) { service.newObjectID() }
+            try update.upserted(from: statement.query.filter) { runtime.newObjectID() }
         }
     }
 

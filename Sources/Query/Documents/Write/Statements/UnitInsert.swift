@@ -72,8 +72,8 @@ final class UnitInsert {
     ///   - repeatedCount: how many leading documents an earlier load may have stored. Such a one is no duplicate of itself.
     ///   - errorsMax: it ends before a document that could be one error too many.
     func run(_ documents: [Document], repeatedCount: Int, errorsMax: Int) async throws(DocumentError) {
-        let lock = LoadLock(of: ticket.load, in: collection, on: operation.service.node)
-        let holder = Int64(truncatingIfNeeded: operation.service.random.next() | 1)
+        let lock = LoadLock(of: ticket.load, in: collection, on: operation.node)
+        let holder = Int64(truncatingIfNeeded: operation.runtime.random.next() | 1)
         guard let (timestamp, state) = try await lock.take(as: holder, with: ticket) else { return obstacle = Self.interference }
         highestID = state.highestID
         let renewals = lock.keep(as: holder)
@@ -141,7 +141,7 @@ final class UnitInsert {
     }
 
     private func prepare(_ document: Document) throws(DocumentError) -> Document {
-        try StoredDocument.prepare(document) { operation.service.newObjectID() }
+        try StoredDocument.prepare(document) { operation.runtime.newObjectID() }
     }
 
     /// Takes the leading candidates, as far as their rows are read. Returns false at the one with which the command ends.
@@ -179,7 +179,7 @@ final class UnitInsert {
     // MARK: Writing
 
     private func write(at timestamp: Int64) async throws(DocumentError) {
-        let firstRecordID = collection.keepsInsertionOrder ? operation.service.recordIDs.reserve(count, in: collection) : nil
+        let firstRecordID = collection.keepsInsertionOrder ? operation.writeState.recordIDs.reserve(count, in: collection) : nil
         var positions = entries.indices.filter { entries[$0].route == .file }
         var isLoaded = false
         if size >= Self.fileSizeMin || hasRepeats {

@@ -45,10 +45,10 @@ struct UpsertGuard {
     init(_ collection: Collection, _ operation: Operation) {
         self.collection = collection
         self.operation = operation
-        start = (operation.service.upsertLocks.now, operation.service.node.wallTime)
+        start = (operation.writeState.upsertLocks.now, operation.node.wallTime)
     }
 
-    private var usesClaims: Bool { operation.service.needsReceipts && operation.proxy.isEnabled(.upsertLocks) }
+    private var usesClaims: Bool { operation.runtime.needsReceipts && operation.proxy.isEnabled(.upsertLocks) }
 
     /// Locks the filters of a round's inserts, and returns the statements before the first one that another upsert has overtaken.
     mutating func admit(_ round: [PendingStatement]) async throws(DocumentError) -> [PendingStatement] {
@@ -58,7 +58,7 @@ struct UpsertGuard {
             [self] (position) throws(DocumentError) in try key(of: round[position]).map { (position: position, key: $0) }
         }
         guard !locks.isEmpty else { return round }
-        let local = operation.service.upsertLocks
+        let local = operation.writeState.upsertLocks
         let table = collection.table
         // The statements of a round are independent, so those with the same key share its lock. One that may not share asks for the
         // key again and is refused, which ends the round before it.
@@ -210,7 +210,7 @@ struct UpsertGuard {
     /// - Parameter isInDoubt: whether an insert may appear that queries do not see yet.
     mutating func release(isInDoubt: Bool = false) {
         guard !held.isEmpty else { return }
-        operation.service.upsertLocks.unlock(held.map(\.key), doubting: isInDoubt && !usesClaims ? collection.table.id : nil)
+        operation.writeState.upsertLocks.unlock(held.map(\.key), doubting: isInDoubt && !usesClaims ? collection.table.id : nil)
         held = []
     }
 
