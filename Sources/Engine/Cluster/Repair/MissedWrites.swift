@@ -21,7 +21,7 @@ package struct MissedWrites: Sendable {
         package func covers(_ later: Report) -> Bool { last == later.last && since <= later.since }
     }
 
-    /// In calls of `tick`. A node that hears no gossip for so long has opened gaps by itself.
+    /// In calls of `tick`. A node that hears no gossip for so long has opened absences by itself.
     private static let lifetime: Int = 60
     /// Gossip has little room, so more reports are merged into one about all nodes.
     private static let reportsMax: Int = 4

@@ -8,7 +8,7 @@ package struct GroupHeader: Hashable, Sendable {
     /// Also the partition key of its home, where its outcome is decided.
     package let id: [UInt8]
     /// The keyspace of its home.
-    package let home: String
+    package let homeKeyspace: String
     package let coordinator: NodeID
     /// When the commit began, on the coordinator's wall clock.
     package let start: Int64
@@ -17,8 +17,10 @@ package struct GroupHeader: Hashable, Sendable {
     /// A node at this metadata epoch knows all its tables, so one that it lacks was dropped.
     package let epoch: UInt64
 
-    package init(id: [UInt8], home: String, coordinator: NodeID, start: Int64, age: Int64, epoch: UInt64) {
-        (self.id, self.home, self.coordinator, self.start, self.age, self.epoch) = (id, home, coordinator, start, age, epoch)
+    package init(id: [UInt8], homeKeyspace: String, coordinator: NodeID, start: Int64, age: Int64, epoch: UInt64) {
+        (self.id, self.homeKeyspace, self.coordinator, self.start, self.age, self.epoch) = (
+            id, homeKeyspace, coordinator, start, age, epoch
+        )
     }
 
     func isOlder(than other: GroupHeader) -> Bool { age == other.age ? id.lexicographicallyPrecedes(other.id) : age < other.age }
@@ -91,8 +93,8 @@ extension LockRecord: MessageBody {
 extension GroupHeader: MessageBody {
     package func append(to writer: inout ByteWriter) {
         id.withView { writer.appendLengthPrefixed($0) }
-        writer.appendVarint(home.utf8.count)
-        writer.append(utf8: home)
+        writer.appendVarint(homeKeyspace.utf8.count)
+        writer.append(utf8: homeKeyspace)
         writer.appendUUID(coordinator.uuid)
         writer.appendBigEndian(start)
         writer.appendBigEndian(age)
@@ -101,7 +103,7 @@ extension GroupHeader: MessageBody {
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
         id = try reader.readLengthPrefixed().array
-        home = String(decoding: try reader.readLengthPrefixed().buffer, as: UTF8.self)
+        homeKeyspace = String(decoding: try reader.readLengthPrefixed().buffer, as: UTF8.self)
         coordinator = NodeID(try reader.readUUID())
         start = try reader.readBigEndian()
         age = try reader.readBigEndian()

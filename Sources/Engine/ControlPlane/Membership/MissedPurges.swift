@@ -104,7 +104,9 @@ extension ClusterMember {
         var start = absences.purges.own
         for peer in peers {
             var since = max(absences.absences.lastHeard[peer] ?? 0, absences.startedAt)
-            if let gap = absences.absences.gaps[peer], gap.end > absences.purges.own { since = min(since, gap.missedSince) }
+            if let absence = absences.absences.byPeer[peer], absence.end > absences.purges.own {
+                since = min(since, absence.missedSince)
+            }
             if let hint = hints.oldestHints(for: peer).first { since = min(since, hint.since * 1_000_000) }
             start = min(start, since - Self.partitionSkew)
         }
@@ -142,7 +144,7 @@ extension ClusterMember {
     private func prevails(inPartitionAt time: Int64) -> Bool {
         let peers = coordinator.view.replicaPeers
         let far = peers.filter { peer in
-            absences.absences.gaps[peer].map { $0.missedSince - Self.partitionSkew <= time && time < $0.end } == true
+            absences.absences.byPeer[peer].map { $0.missedSince - Self.partitionSkew <= time && time < $0.end } == true
         }
         let near = peers.filter { !far.contains($0) } + [id]
         // A suspended process may have noticed no partition.

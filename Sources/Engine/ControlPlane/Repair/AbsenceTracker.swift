@@ -10,21 +10,21 @@ internal import Storage
 /// Keeps tombstones beyond their grace period while a replica may have missed them.
 ///
 /// If a replica is down during a deletion, and the others purge the tombstone, its next repair brings the row back. So this tracker
-/// records a *gap* for each peer that may have missed writes: one that was down or silent, had a failing disk, or was reported by a
-/// coordinator. The gap is *open* until the peer is back. From the gaps it derives each table's *hold*: the ranges that are not
+/// records an *absence* for each peer that may have missed writes: one that was down or silent, had a failing disk, or was reported by a
+/// coordinator. The absence is *open* until the peer is back. From the absences it derives each table's *hold*: the ranges that are not
 /// repaired since. The shards get that as a *horizon*, the time from which they must keep tombstones.
 /// Only tables with `purging.heedsAbsences` obey it. The others purge at once, after repairs, or never.
 ///
-/// `observe` opens and ends gaps as gossip arrives, `note` records repairs, and `tick` forgets the gaps that are repaired.
+/// `observe` opens and ends absences as gossip arrives, `note` records repairs, and `tick` forgets the absences that are repaired.
 ///
 /// Invariants:
-/// 1. A gap starts no later than the deletions that its peer may have missed. These have their times from their coordinators'
-///    clocks. So a gap is widened to those that arrive around it, and to all times if the clocks disagree.
+/// 1. An absence starts no later than the deletions that its peer may have missed. These have their times from their coordinators'
+///    clocks. So an absence is widened to those that arrive around it, and to all times if the clocks disagree.
 /// 2. While any peer counts as present, horizons end at most `heartbeatAgeMax` from now. So purges stop by themselves if a peer
 ///    falls silent, or this tracker stops running.
-/// 3. Gossip never removes a gap or delays its start. A gap is forgotten only when its peer has left the cluster, or is back and
+/// 3. Gossip never removes an absence or delays its start. An absence is forgotten only when its peer has left the cluster, or is back and
 ///    no table holds a range for it.
-/// 4. A start opens a gap for each known peer, at its last saved heartbeat. So an old `AbsenceFile` only keeps more tombstones.
+/// 4. A start opens an absence for each known peer, at its last saved heartbeat. So an old `AbsenceFile` only keeps more tombstones.
 ///
 /// Times are microseconds since 1970, except that horizons are in seconds, as tombstones' times are.
 final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's control executor.
@@ -33,14 +33,14 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         var horizon: PurgeHorizon = PurgeHorizon(.max)
         /// The earliest time of `horizon`.
         var earliest: Int64 = .max
-        /// The end of the last gap, in microseconds.
+        /// The end of the last absence, in microseconds.
         var end: Int64 = .max
         var peers: Set<NodeID> = []
         /// The ranges whose replicas are all back, with the time from which they are held, and how long a replica was away.
         var repairable: [(part: ReplicatedRange, start: Int64, duration: Int64)] = []
     }
 
-    /// What is known of the peers that count as present, which are those without an open gap.
+    /// What is known of the peers that count as present, which are those without an open absence.
     private enum Contact {
         case noPeers
         /// All their heartbeats are younger than `heartbeatAgeMax`.
@@ -58,21 +58,21 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     private static let second: Int64 = 1_000_000
     /// A longer silence is an absence even if gossip has not noticed it, as when this process was suspended.
     ///
-    /// It exceeds the 20 s that gossip takes, so it opens no needless gaps. Until then, invariant 2 protects the tombstones.
+    /// It exceeds the 20 s that gossip takes, so it opens no needless absences. Until then, invariant 2 protects the tombstones.
     private static let silenceMax: Int64 = 30 * second
     /// A peer whose heartbeat is younger counts as present now.
     ///
     /// These are three rounds of gossip, since heartbeats may come through other nodes. A later one only delays purges.
     private static let heartbeatAgeMax: Int64 = 3 * second
-    /// Changed gaps are saved by the next tick. This interval only bounds the needless holds after a crash (invariant 4).
+    /// Changed absences are saved by the next tick. This interval only bounds the needless holds after a crash (invariant 4).
     private static let saveInterval: Int64 = 600 * second
     /// While clocks differ by more, the time of a deletion does not tell whether a peer has missed it.
     ///
-    /// A smaller difference is covered by the minute of `Absences.margin` before a gap, and by `returnMargin` after it.
+    /// A smaller difference is covered by the minute of `Absences.margin` before an absence, and by `returnMargin` after it.
     private static let skewMax: Int64 = 2 * second
     /// A skew and an absence may have overlapped if they are noticed within this time of each other.
     ///
-    /// It is twice `silenceMax`, so skews and arrivals from the start of a silence are still known when its gap opens.
+    /// It is twice `silenceMax`, so skews and arrivals from the start of a silence are still known when its absence opens.
     private static let skewMemory: Int64 = 60 * second
     /// Other coordinators may notice a peer's return this much later, by their clocks, and send it no writes until then.
     ///
@@ -88,7 +88,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     /// When a run that tracked absences last heard of a peer. Nil in a new data folder, and in one of an earlier release.
     @MemberOwned private(set) var trackedUntil: Int64?
     @MemberOwned private var heartbeats: [NodeID: (generation: UInt64, count: UInt64)] = [:]
-    /// Each node's last announcement that it has lost rows, so that one loss opens gaps only once.
+    /// Each node's last announcement that it has lost rows, so that one loss opens absences only once.
     @MemberOwned private var knownLosses: [NodeID: String] = [:]
     /// By table id; computed on demand.
     @MemberOwned private var holds: [UUID: Hold] = [:]
@@ -101,14 +101,14 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     /// When the clocks last disagreed, on the monotonic clock.
     @MemberOwned private var skewedAt: Int64?
     let verifier: HoldVerifier = HoldVerifier()
-    /// Set while no peer has a gap: all replicated tables of this schema then have this one horizon.
+    /// Set while no peer has an absence: all replicated tables of this schema then have this one horizon.
     @MemberOwned private var common: (schema: Schema, view: ClusterView, horizon: PurgeHorizon)?
     /// The earliest time of the deletions that have arrived in each of the last seconds of the monotonic clock.
     @MemberOwned private var arrivals: [Int64: Int64] = [:]
     /// Whether the last tick has announced a failing disk as a loss of rows.
     @MemberOwned private var isDiskLoss: Bool = false
     @MemberOwned private var missedWrites: MissedWrites = MissedWrites()
-    /// What each coordinator gossiped last, so that no report opens a gap again after its repair.
+    /// What each coordinator gossiped last, so that no report opens an absence again after its repair.
     @MemberOwned private var knownMisses: [NodeID: [MissedWrites.Report]] = [:]
 
     init(_ node: Node, notice: (String) -> Void) {
@@ -128,7 +128,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         guard member.identity != nil else { return }
         if member.isStopped { checkClocks(member) }
         var saved = absences
-        // A peer may be down unnoticed. The next start opens a gap for each anyway.
+        // A peer may be down unnoticed. The next start opens an absence for each anyway.
         if let start = arrivals.values.min() ?? (isSkewed(member) ? member.wallTime : nil) {
             saved.adopt(start: start, of: Array(saved.lastHeard.keys), now: member.wallTime)
             _ = saved.repairs.backdate(to: start, through: .max)
@@ -154,12 +154,12 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         }
         let hasNewPeers = absences.lastHeard.count > before.lastHeard.count || placementEpoch != view.placementEpoch
         // This node may now share ranges with a peer whose absence only others have seen, or still remember.
-        if hasNewPeers, let start = earliestGapOfPeers(member) { absences.adopt(start: start, of: peers, now: now) }
+        if hasNewPeers, let start = earliestAbsenceOfPeers(member) { absences.adopt(start: start, of: peers, now: now) }
         assert(
-            before.gaps.allSatisfy { peer, old in absences.gaps[peer].map { $0.start <= old.start } == true },
-            "invariant 3: gossip has removed a gap, or delayed its start"
+            before.byPeer.allSatisfy { peer, old in absences.byPeer[peer].map { $0.start <= old.start } == true },
+            "invariant 3: gossip has removed an absence, or delayed its start"
         )
-        guard hasNewPeers || absences.gaps != before.gaps else { return }
+        guard hasNewPeers || absences.byPeer != before.byPeer else { return }
         coverArrivals(member)
         placementEpoch = view.placementEpoch
         holds = [:]
@@ -171,7 +171,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         let reports = MissedWrites.reports(in: member.gossip.gossiper.state(of: coordinator)?[.missedWrites] ?? "")
         let known = exchange(&knownMisses[coordinator], with: reports.isEmpty ? nil : reports) ?? []
         for report in reports {
-            // Only a repair after the gap's end counts, so that end must not come from a slow clock.
+            // Only a repair after the absence's end counts, so that end must not come from a slow clock.
             let end = isSkewed(member) ? member.wallTime : min(report.last, member.wallTime)
             for peer in peers where report.concerns(peer) && !known.contains(where: { $0.concerns(peer) && $0.covers(report) }) {
                 absences.noteMissedWrites(of: peer, since: report.since, until: end)
@@ -190,13 +190,13 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         if !missed.isEmpty { observe(member) }
     }
 
-    /// The earliest start of an unrepaired gap that any peer announces.
-    private func earliestGapOfPeers(_ member: any AbsenceContext) -> Int64? {
+    /// The earliest start of an unrepaired absence that any peer announces.
+    private func earliestAbsenceOfPeers(_ member: any AbsenceContext) -> Int64? {
         member.coordinator.view.replicaPeers.compactMap { Int64(member.gossip.gossiper.state(of: $0)?[.unrepairedSince] ?? "") }
-            .min().map { $0 == Absences.Gap.undated ? $0 : max($0, 0) }
+            .min().map { $0 == Absences.Absence.undated ? $0 : max($0, 0) }
     }
 
-    /// Widens the gaps to the deletions that arrive around them, since a coordinator's clock may be wrong without anyone noticing.
+    /// Widens the absences to the deletions that arrive around them, since a coordinator's clock may be wrong without anyone noticing.
     private func coverArrivals(_ member: any MemberContext) {
         let times = member.node.absenceFile.takeArrivals(of: member.node.shards)
         let now = member.wallTime
@@ -219,7 +219,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     private func checkClocks(_ member: any AbsenceContext) {
         coverArrivals(member)
         if member.clocks.skew > Self.skewMax { skewedAt = member.now }
-        guard isSkewed(member) || earliestGapOfPeers(member) == Absences.Gap.undated else { return }
+        guard isSkewed(member) || earliestAbsenceOfPeers(member) == Absences.Absence.undated else { return }
         absences.noteClockSkew(since: member.wallTime - Self.skewMemory)
     }
 
@@ -231,7 +231,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         let isReachable = member.coordinator.peers.isReachable(peer)
         if let heard = absences.lastHeard[peer], now - heard > Self.silenceMax { absences.noteAway(peer, startedAt: startedAt) }
         if let state = member.gossip.gossiper.state(of: peer),
-            isReachable || state.isShutdown && absences.gaps[peer]?.isOpen != true
+            isReachable || state.isShutdown && absences.byPeer[peer]?.isOpen != true
         {
             let last = heartbeats.updateValue((state.generation, state.heartbeat), forKey: peer)
             if let last, last.generation != state.generation { absences.noteAway(peer, startedAt: startedAt) }
@@ -254,30 +254,30 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         announceDisk(member)
         announceMissedWrites(member)
         let now = member.wallTime
-        let gaps = absences.gaps
+        let known = absences.byPeer
         absences.keepOnly(Set(member.coordinator.view.replicaPeers), now: now)
         checkClocks(member)
-        if absences.repairs.forgetFuture(now: now) || gaps != absences.gaps { holds = [:] }
+        if absences.repairs.forgetFuture(now: now) || known != absences.byPeer { holds = [:] }
         // A node that lags behind the metadata may not know all tables that need a repair.
         let isCurrent = member.membership.isReady && member.adoption.ofOthers.values.allSatisfy { $0 <= member.adoption.epoch }
         noteNewTables(member, isCurrent: isCurrent)
         tellShards(member)
-        if isCurrent, !gaps.isEmpty { absences.close(except: holds.values.reduce(into: []) { $0.formUnion($1.peers) }) }
+        if isCurrent, !known.isEmpty { absences.close(except: holds.values.reduce(into: []) { $0.formUnion($1.peers) }) }
         assert(
-            holds.values.allSatisfy { $0.peers.allSatisfy { absences.gaps[$0] != nil } },
-            "invariant 3: a gap is forgotten although a table still needs its repair"
+            holds.values.allSatisfy { $0.peers.allSatisfy { absences.byPeer[$0] != nil } },
+            "invariant 3: an absence is forgotten although a table still needs its repair"
         )
-        if absences.gaps.isEmpty, !isDiskLoss {
+        if absences.byPeer.isEmpty, !isDiskLoss {
             member.gossip.say(.lostRowsAt, "")
             try? lostRows.take()?.noteRepaired()
         }
         staleRanges.tick(member)
-        if !member.settings.repairsBySchedule, !absences.gaps.isEmpty { verifier.tick(member) }
+        if !member.settings.repairsBySchedule, !absences.byPeer.isEmpty { verifier.tick(member) }
         if member.coordinator.view.isEnabled(.droppedHintRepairs) {
-            droppedHints.tick(member, hasAbsences: !absences.gaps.isEmpty)
+            droppedHints.tick(member, hasAbsences: !absences.byPeer.isEmpty)
         }
-        member.gossip.say(.unrepairedSince, absences.gaps.values.map(\.start).min().map { String($0) } ?? "")
-        if gaps != absences.gaps || isSaveDue(now: now) { save(member) }
+        member.gossip.say(.unrepairedSince, absences.byPeer.values.map(\.start).min().map { String($0) } ?? "")
+        if known != absences.byPeer || isSaveDue(now: now) { save(member) }
     }
 
     private func isSaveDue(now: Int64) -> Bool {
@@ -295,14 +295,14 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         guard exchange(&isDiskLoss, with: isFailing && !hasKey) || isDiskLoss else { return }
         let time = String(member.wallTime)
         member.gossip.say(.lostRowsAt, time)
-        // This node opens its own gaps afterwards, because saving them could hang.
+        // This node opens its own absences afterwards, because saving them could hang.
         if isDiskLoss { knownLosses[member.id] = time } else { observe(member) }
     }
 
     /// A table that is created while all peers are present needs no repair for earlier absences.
     private func noteNewTables(_ member: any AbsenceContext, isCurrent: Bool) {
         let earlier = tablesWithAllPresent.take()
-        guard isCurrent, let end = absences.gaps.values.map(\.end).max(), end < .max else { return }
+        guard isCurrent, let end = absences.byPeer.values.map(\.end).max(), end < .max else { return }
         let tables = Set(member.node.schema.tables.map(\.id))
         tablesWithAllPresent = tables
         guard earlier != tables else { return }
@@ -313,7 +313,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
 
     /// All replicas of a range have what a repair has compared.
     func note(_ proof: RepairMessage, _ member: any MemberContext) {
-        guard !absences.gaps.isEmpty, let table = member.node.schema.table(storageID: proof.storageID) else { return }
+        guard !absences.byPeer.isEmpty, let table = member.node.schema.table(storageID: proof.storageID) else { return }
         // A repair under a fast clock must not count for later absences.
         absences.repairs.succeeded(table.id, proof.range, begun: min(proof.begun, member.wallTime))
         holds[table.id] = nil
@@ -335,7 +335,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
     }
 
     private func contact(with peers: [NodeID], now: Int64) -> Contact {
-        let present = peers.filter { absences.gaps[$0]?.isOpen != true }
+        let present = peers.filter { absences.byPeer[$0]?.isOpen != true }
         // A peer that was never heard may have missed every deletion.
         guard let oldest = present.map({ absences.lastHeard[$0] ?? 0 }).min() else { return .noPeers }
         return now - oldest < Self.heartbeatAgeMax ? .fresh(oldestHeartbeat: oldest) : .silent(oldestHeartbeat: oldest)
@@ -343,7 +343,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
 
     /// The time from which tombstones are kept for absences that nobody has noticed yet (invariant 2), in seconds since 1970.
     ///
-    /// It assumes that a peer with a fresh heartbeat has every deletion, unless a report has opened a gap for it.
+    /// It assumes that a peer with a fresh heartbeat has every deletion, unless a report has opened an absence for it.
     private func purgeLimit(_ contact: Contact, now: Int64) -> Int64 {
         switch contact {
         case .noPeers: return .max
@@ -357,7 +357,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
 
     /// Gives the shards the horizons of some tables, or of all.
     ///
-    /// A table's *presence* is the span after its last gap, in which all replicas were up. Files whose tombstones all lie in it
+    /// A table's *presence* is the span after its last absence, in which all replicas were up. Files whose tombstones all lie in it
     /// need not wait for the repair.
     private func tellShards(of tables: [TableSchema]? = nil, _ member: any MemberContext) {
         let view = member.coordinator.view
@@ -371,8 +371,8 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         let schema = member.node.schema
         var tables = tables
         let last = common.take()
-        // Without gaps, the shards move one horizon for all tables, and only the changed tables need a visit.
-        if tables == nil, absences.gaps.isEmpty, limit < .max {
+        // Without absences, the shards move one horizon for all tables, and only the changed tables need a visit.
+        if tables == nil, absences.byPeer.isEmpty, limit < .max {
             let horizon = PurgeHorizon(.max).limited(to: limit)
             common = (schema, view, horizon)
             holds = [:]
@@ -392,7 +392,7 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
             let isInGrace = hold.earliest >= table.purging.graceHorizon(now: now / Self.second)
             horizons[table.storageID] = (isInGrace ? PurgeHorizon(hold.earliest) : hold.horizon).limited(to: limit)
             let back = hold.end < .max ? (hold.end + Self.returnMargin) / Self.second : .max
-            if back < limit, hold.earliest > Absences.Gap.undated / Self.second { presences[table.storageID] = back..<limit }
+            if back < limit, hold.earliest > Absences.Absence.undated / Self.second { presences[table.storageID] = back..<limit }
         }
         // Shards keep each newly arrived deletion until the horizons account for it, and are released from that here.
         let unconfirmed: Int64 =
@@ -423,19 +423,19 @@ final class AbsenceTracker: @unchecked Sendable {  // Owner: the member's contro
         shared: inout [ReplicationStrategy: Hold]
     ) -> Hold {
         var hold = Hold()
-        guard !absences.gaps.isEmpty else { return hold }
+        guard !absences.byPeer.isEmpty else { return hold }
         // Without replicas, no repair can run.
-        if map.ranges[0].replicas.natural.isEmpty { return Hold(horizon: .never, earliest: .min, peers: Set(absences.gaps.keys)) }
+        if map.ranges[0].replicas.natural.isEmpty { return Hold(horizon: .never, earliest: .min, peers: Set(absences.byPeer.keys)) }
         let isShared = absences.repairs.proven(table.id, in: .all).isEmpty && map.ranges[0].replicas.joint.isEmpty
         if isShared, let known = shared[map.strategy] { return known }
         for part in map.ranges where part.replicas.natural.contains(local) || part.replicas.pending.contains(local) {
             let unrepaired = absences.unrepaired(part, of: table.id)
-            guard let start = unrepaired.map(\.gap.start).min(), let end = unrepaired.map(\.gap.end).max() else { continue }
+            guard let start = unrepaired.map(\.absence.start).min(), let end = unrepaired.map(\.absence.end).max() else { continue }
             hold.horizon.append(part.range, start / Self.second)
             hold.earliest = min(hold.earliest, start / Self.second)
             hold.end = hold.peers.isEmpty ? end : max(hold.end, end)
             hold.peers.formUnion(unrepaired.map(\.peer))
-            let away = unrepaired.map { max($0.gap.start, $0.gap.awaySince ?? .min) }.min() ?? start
+            let away = unrepaired.map { max($0.absence.start, $0.absence.awaySince ?? .min) }.min() ?? start
             if end < .max { hold.repairable.append((part, start, end - away)) }
         }
         if isShared { shared[map.strategy] = hold }

@@ -25,7 +25,7 @@ final class HoldVerifier: @unchecked Sendable {  // Owner: the member's control 
     /// By table id.
     @MemberOwned private var comparedAt: [UUID: Int64] = [:]
 
-    /// Call it once a second while there are gaps.
+    /// Call it once a second while there are absences.
     func tick(_ member: any RepairStartContext) {
         if state == .idle { return state = .waiting(until: member.now + Self.checkInterval) }
         guard case .waiting(let due) = state, member.now >= due else { return }

@@ -214,7 +214,7 @@ final class StaleRanges: @unchecked Sendable {  // Owner: the member's control e
                 }
                 guard isMerged else { return read(shard, run, finish) }
                 let merge = ShardMerge(run, of: request.storageID, node.shardMap, hasConditions: false, nil)
-                MergedRead(merge, on: node, home: shard, mayBorrow: false, read: read).start(finish)
+                MergedRead(merge, on: node, originShard: shard, mayBorrow: false, read: read).start(finish)
             }
         }
         return try result.get()

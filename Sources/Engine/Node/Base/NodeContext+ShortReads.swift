@@ -10,18 +10,18 @@ extension NodeContext {
     ///
     /// - Parameter read: gets the shard's place in `targets`. It may use only the shard's store, and not its commit log.
     func readBriefly(on targets: [Shard], _ read: @escaping @Sendable (Int) -> Void) {
-        let home = currentShard
+        let originShard = currentShard
         // A bit for each place. The caller would have no time for more of them anyway.
         var idle: UInt64 = 0
         for place in targets.indices {
-            if home != nil, place < UInt64.bitWidth, targets[place].executor.isIdle {
+            if originShard != nil, place < UInt64.bitWidth, targets[place].executor.isIdle {
                 idle |= 1 << place
             } else {
                 targets[place].executor.execute { read(place) }
             }
         }
-        guard let home, idle != 0 else { return }
-        home.executor.execute { [idle, clock = environment.clock] in
+        guard let originShard, idle != 0 else { return }
+        originShard.executor.execute { [idle, clock = environment.clock] in
             let end = clock.monotonicNanoseconds() + Self.borrowTimeMax
             for place in targets.indices where idle >> place & 1 == 1 {
                 let executor = targets[place].executor

@@ -72,7 +72,7 @@ extension StorageProxy {
         at level: Consistency,
         completion: @escaping WriteCompletion
     ) {
-        IncrementTrip(increments, to: target, at: level, on: node, home: nil, completion: completion).start()
+        IncrementTrip(increments, to: target, at: level, on: node, originShard: nil, completion: completion).start()
     }
 
     /// Adds increments of one partition for a caller on a shard, where a lone node answers if that takes no extra hop.
@@ -81,12 +81,12 @@ extension StorageProxy {
         token: Token,
         in keyspace: String,
         at level: Consistency,
-        from home: Shard,
+        from originShard: Shard,
         completion: @escaping WriteCompletion
     ) {
         // The partition's shard finds out whether the keyspace has other replicas.
         let target = WriteTarget(shard: node.shardMap.shard(of: token), keyspace: keyspace, token: token)
-        IncrementTrip(increments, to: target, at: level, on: node, home: home.index, completion: completion).start()
+        IncrementTrip(increments, to: target, at: level, on: node, originShard: originShard.index, completion: completion).start()
     }
 
     /// Writes a mutation to other nodes' own copies of a system table.

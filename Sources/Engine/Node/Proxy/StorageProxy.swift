@@ -105,7 +105,7 @@ package struct StorageProxy: Sendable {
         batch.start(on: node, keyAt: { updates[$0].partition }) { indices, shard, batch in
             let run: ShardUpdates = ShardUpdates(updates, options: options, batch: batch, shard: shard, proxy: self)
             run.order = order
-            run.home = caller == shard.index ? nil : caller
+            run.originShard = caller == shard.index ? nil : caller
             run.start(indices[...])
         }
     }

@@ -21,18 +21,18 @@ extension ReplicaService {
     func readMerged(
         _ request: ReadRequest,
         _ terms: RequestTerms,
-        on home: Shard,
+        on originShard: Shard,
         _ occupancy: ShardOccupancy?,
         done: @escaping @Sendable (Result<ReadAnswer, RequestFailure>) -> Void
     ) {
-        guard let table = home.store.table(storageID: request.storageID) else {
+        guard let table = originShard.store.table(storageID: request.storageID) else {
             return done(.failure(.unknownTable(request.storageID)))
         }
         let hasConditions = !request.conditions.isEmpty
         let run = hasConditions ? ReplicaRead.Run(request) : plainRun(for: request, of: table.schema)
         let merge = ShardMerge(run, of: request.storageID, node.shardMap, hasConditions: hasConditions, occupancy)
         let usesLog = request.storageID == PaxosStore.table.storageID || request.storageID == OpenWriteStore.table.storageID
-        let read = MergedRead(merge, on: node, home: home, mayBorrow: !usesLog) { [self] shard, run, finish in
+        let read = MergedRead(merge, on: node, originShard: originShard, mayBorrow: !usesLog) { [self] shard, run, finish in
             readPart(run, of: request, terms, on: shard, done: finish)
         }
         read.start { [self] result in
@@ -110,33 +110,33 @@ extension ReplicaService {
 }
 
 /// Runs the visits of a `ShardMerge` on their shards.
-package final class MergedRead: @unchecked Sendable {  // Owner: the executor of `home`.
+package final class MergedRead: @unchecked Sendable {  // Owner: the executor of `originShard`.
     package typealias Completion = @Sendable (Result<ReplicaRead.Result, RequestFailure>) -> Void
     /// Reads a run in a turn of a shard.
     package typealias Reader = @Sendable (Shard, ReplicaRead.Run, @escaping Completion) -> Void
 
     private let merge: ShardMerge
     private let node: NodeContext
-    private let home: Shard
+    private let originShard: Shard
     private let mayBorrow: Bool
     private let read: Reader
 
     /// - Parameter mayBorrow: whether `read` leaves the commit log alone, and so may run in a borrowed turn.
-    package init(_ merge: ShardMerge, on node: NodeContext, home: Shard, mayBorrow: Bool, read: @escaping Reader) {
+    package init(_ merge: ShardMerge, on node: NodeContext, originShard: Shard, mayBorrow: Bool, read: @escaping Reader) {
         self.merge = merge
         self.node = node
-        self.home = home
+        self.originShard = originShard
         self.mayBorrow = mayBorrow
         self.read = read
     }
 
-    /// Call it on the executor of `home`, where `done` is called too.
+    /// Call it on the executor of `originShard`, where `done` is called too.
     package func start(_ done: @escaping Completion) {
         let visits = merge.nextVisits()
         guard !visits.isEmpty else { return done(.success(merge.finish())) }
         let results = Collected<[ReplicaRead.Result?]>(visits.map { _ in nil })
         let gate = Countdown<RequestFailure>(visits.count) { [self] failure in
-            home.executor.execute { [self] in
+            originShard.executor.execute { [self] in
                 if let failure { return done(.failure(failure)) }
                 for case (let visit, let result?) in zip(visits, results.value) { merge.take(result, of: visit) }
                 start(done)
@@ -153,7 +153,7 @@ package final class MergedRead: @unchecked Sendable {  // Owner: the executor of
                 }
             }
         }
-        if shards.count == 1, shards[0] === home { return run(0) }
+        if shards.count == 1, shards[0] === originShard { return run(0) }
         guard !mayBorrow else { return node.readBriefly(on: shards, run) }
         for place in shards.indices { shards[place].executor.execute { run(place) } }
     }

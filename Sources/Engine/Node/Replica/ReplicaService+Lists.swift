@@ -19,11 +19,11 @@ extension ReplicaService {
             return done(.failure(.unknownTable(list.read.storageID)))
         }
         guard node.shardMap.isInterleaved, !list.read.isReversed, list.read.rowsMax > 1 || !list.read.conditions.isEmpty else {
-            return start(NodeListRead(list, terms, self, home: node.currentShard, nil, done))
+            return start(NodeListRead(list, terms, self, originShard: node.currentShard, nil, done))
         }
-        let home = node.currentShard
+        let originShard = node.currentShard
         probe(list.items.map { list.ranges[$0.position] }, for: list.read, terms) { [self] occupancy in
-            start(NodeListRead(list, terms, self, home: home, occupancy, done))
+            start(NodeListRead(list, terms, self, originShard: originShard, occupancy, done))
         }
     }
 
@@ -50,7 +50,7 @@ private final class NodeListRead: Sendable {
     /// The shard of each item.
     let owners: [Int]
     let occupancy: ShardOccupancy?
-    private let home: Shard
+    private let originShard: Shard
     private let done: Completion
     private let byteCount: Atomic<Int> = Atomic(0)
     private let state: Mutex<(answer: ReadListAnswer, finishedCount: Int)>
@@ -59,7 +59,7 @@ private final class NodeListRead: Sendable {
         _ list: ReadListRequest,
         _ terms: RequestTerms,
         _ service: ReplicaService,
-        home: Shard?,
+        originShard: Shard?,
         _ occupancy: ShardOccupancy?,
         _ done: @escaping Completion
     ) {
@@ -69,7 +69,7 @@ private final class NodeListRead: Sendable {
         self.service = service
         self.done = done
         owners = list.items.map { node.shardMap.shard(of: list.ranges.token(at: $0.position)) }
-        self.home = home ?? node.shards[0]
+        self.originShard = originShard ?? node.shards[0]
         self.occupancy = occupancy
         var answer = ReadListAnswer(count: list.items.count, expectedSize: 320 * list.items.count { !$0.wantsDigest })
         if let occupancy { answer.usage = occupancy.usage }
@@ -92,7 +92,7 @@ private final class NodeListRead: Sendable {
             return state.finishedCount == owners.count
         }
         guard isLast else { return }
-        home.executor.execute { [self] in
+        originShard.executor.execute { [self] in
             // The fence is checked last, since rows may have moved while the shards were reading.
             if let failure = service.staleness(of: terms) { return done(.failure(failure)) }
             done(.success(state.withLock { $0.answer }))

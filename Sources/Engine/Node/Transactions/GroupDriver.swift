@@ -40,22 +40,22 @@ extension StorageProxy {
     ///
     /// - Parameters:
     ///   - id: must never be committed again, whatever the outcome.
-    ///   - home: the tracked keyspace in which the outcome is decided.
+    ///   - homeKeyspace: the tracked keyspace in which the outcome is decided.
     ///   - age: when its transaction began. An older group waits for the locks of a younger one.
     ///   - isDeletion: whether it only deletes users' data, and so may use `disk_reserve`.
     package func commit(
         _ parts: [GroupPart],
         id: [UInt8],
-        home: String,
+        homeKeyspace: String,
         age: Int64,
         isDeletion: Bool = false,
         options: UpdateOptions
     ) async -> GroupOutcome {
         guard !parts.isEmpty else { return .committed(at: node.clock.now()) }
-        if isAlone, let outcome = await commitLocally(parts, id: id, home: home, age: age, isDeletion: isDeletion) {
+        if isAlone, let outcome = await commitLocally(parts, id: id, homeKeyspace: homeKeyspace, age: age, isDeletion: isDeletion) {
             return outcome
         }
-        var driver: GroupDriver = GroupDriver(header(id: id, home: home, age: age), self)
+        var driver: GroupDriver = GroupDriver(header(id: id, homeKeyspace: homeKeyspace, age: age), self)
         driver.options = options
         driver.isDeletion = isDeletion
         driver.partitions = parts.map(\.partition)
@@ -64,16 +64,23 @@ extension StorageProxy {
     }
 
     /// The outcome of a group, through any node. It completes a committed group, and aborts one that is not decided.
-    package func outcome(of id: [UInt8], home: String) async -> GroupOutcome {
+    package func outcome(of id: [UInt8], homeKeyspace: String) async -> GroupOutcome {
         // If the group's own commit outlasts the wait, its latch of the home leaves the outcome unknown.
-        try? await awaitLatches(in: home, failsInDoubt: false)
-        var driver: GroupDriver = GroupDriver(header(id: id, home: home, age: 0), self)
+        try? await awaitLatches(in: homeKeyspace, failsInDoubt: false)
+        var driver: GroupDriver = GroupDriver(header(id: id, homeKeyspace: homeKeyspace, age: 0), self)
         return await driver.run(GroupMachine(resolving: []))
     }
 
-    private func header(id: [UInt8], home: String, age: Int64) -> GroupHeader {
+    private func header(id: [UInt8], homeKeyspace: String, age: Int64) -> GroupHeader {
         let (start, epoch): (Int64, UInt64) = (node.environment.clock.microsecondsSinceEpoch(), node.coordinator?.view.epoch ?? 0)
-        return GroupHeader(id: id, home: home, coordinator: NodeID(node.hostID), start: start, age: age, epoch: epoch)
+        return GroupHeader(
+            id: id,
+            homeKeyspace: homeKeyspace,
+            coordinator: NodeID(node.hostID),
+            start: start,
+            age: age,
+            epoch: epoch
+        )
     }
 
     /// Waits for a random time that grows with the number of attempts, up to 50 ms.
@@ -212,10 +219,10 @@ struct GroupDriver: Sendable {
         }
         var byKeyspace: [String: [Update]] = [:]
         for var driver in drivers {
-            guard let tracked = TrackedKeyspace(driver.group.home, in: node.schema) else { continue }
+            guard let tracked = TrackedKeyspace(driver.group.homeKeyspace, in: node.schema) else { continue }
             var update: Update = driver.update(.finish, of: tracked.locks, in: tracked)
             update.followUp = driver.followUp(.finish, of: update, in: tracked)
-            byKeyspace[driver.group.home, default: []].append(update)
+            byKeyspace[driver.group.homeKeyspace, default: []].append(update)
         }
         for (_, updates) in byKeyspace.sorted(by: { $0.key < $1.key }) {
             _ = await node.proxy.compareAndSet(updates)
@@ -223,7 +230,7 @@ struct GroupDriver: Sendable {
     }
 
     private func table(of step: GroupStep, in schema: Schema) -> TableSchema? {
-        guard let partition = step.partition else { return TrackedKeyspace(group.home, in: schema)?.locks }
+        guard let partition = step.partition else { return TrackedKeyspace(group.homeKeyspace, in: schema)?.locks }
         return schema.table(storageID: partition.storageID)
     }
 
@@ -250,7 +257,7 @@ struct GroupDriver: Sendable {
             var options = options
             // The home holds back only the closes of its own keyspace.
             if case .lock = steps[0] {
-                options.areLocksOfLargeGroup = isLarge && call.keyspace == group.home && node.isEnabled(.largeGroups)
+                options.areLocksOfLargeGroup = isLarge && call.keyspace == group.homeKeyspace && node.isEnabled(.largeGroups)
             }
             for (index, outcome) in zip(call.indices, await proxy.compareAndSet(call.updates, options: options)) {
                 switch outcome {

@@ -187,8 +187,9 @@ extension StorageProxy {
     }
 
     /// `commit` on a lone node; nil if nothing was written, and the group needs locks.
-    func commitLocally(_ parts: [GroupPart], id: [UInt8], home: String, age: Int64, isDeletion: Bool) async -> GroupOutcome? {
-        guard let source = GroupSource(parts, home: (id, home), on: node) else { return nil }
+    func commitLocally(_ parts: [GroupPart], id: [UInt8], homeKeyspace: String, age: Int64, isDeletion: Bool) async -> GroupOutcome?
+    {
+        guard let source = GroupSource(parts, home: (id, homeKeyspace), on: node) else { return nil }
         var options = UpdateOptions()
         options.durable = true
         for attempt in 1...Self.latchWaitsMax {

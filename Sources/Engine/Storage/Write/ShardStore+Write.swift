@@ -8,15 +8,15 @@ extension ShardStore {
     /// Writes a mutation (`MutationWriter`), which backpressure may delay.
     ///
     /// `completion` runs on the executor when the write is refused, or is logged as the sync mode requires.
-    /// After a success it may instead run on `home`, the shard that waits for the write.
-    package func write(_ mutation: ByteView, for home: Int? = nil, completion: @escaping @Sendable (WriteError?) -> Void) {
+    /// After a success it may instead run on `originShard`, the shard that waits for the write.
+    package func write(_ mutation: ByteView, for originShard: Int? = nil, completion: @escaping @Sendable (WriteError?) -> Void) {
         if let refusal = refusal(bySizeOf: mutation) { return completion(refusal) }
-        if !holdUp(mutation, completion) { admit(mutation, for: home, completion: completion) }
+        if !holdUp(mutation, completion) { admit(mutation, for: originShard, completion: completion) }
     }
 
     /// Writes a mutation that follows from a read of the same turn, so backpressure must not delay it. Check `hasRoom` first.
     ///
-    /// With `usesReserve`, it may take the disk's reserve. A write for a `home` must have the default `timing`.
+    /// With `usesReserve`, it may take the disk's reserve. A write for a `originShard` must have the default `timing`.
     /// `copy` is an unsynced mutation of any shard, for tables without views. It joins the log record, so that no crash keeps this
     /// write without it.
     package func writeInThisTurn(
@@ -24,12 +24,12 @@ extension ShardStore {
         usesReserve: Bool = false,
         copy: [UInt8] = [],
         _ changes: ViewChanges? = nil,
-        for home: Int? = nil,
+        for originShard: Int? = nil,
         timing: WriteTiming = .prompt,
         completion: @escaping @Sendable (WriteError?) -> Void
     ) {
         if let refusal = refusal(bySizeOf: mutation) { return completion(refusal) }
-        admit(mutation, changes, usesReserve: usesReserve, copy: copy, for: home, timing: timing, completion: completion)
+        admit(mutation, changes, usesReserve: usesReserve, copy: copy, for: originShard, timing: timing, completion: completion)
     }
 
     /// Refuses a mutation that is too large, or for which no flush will make room.
@@ -64,7 +64,7 @@ extension ShardStore {
         withViews: Bool = false,
         usesReserve: Bool = false,
         copy: [UInt8] = [],
-        for home: Int? = nil,
+        for originShard: Int? = nil,
         timing: WriteTiming = .prompt,
         completion: @escaping @Sendable (WriteError?) -> Void
     ) {
@@ -99,25 +99,25 @@ extension ShardStore {
         let isUnawaited: Bool = if case .unsynced = timing { true } else { isOfBatch && ShardStore.isDeletion(mutation) }
         let measured = isUnawaited ? nil : beginWrite(to: timed ?? tables.last)
         // What is to be done here afterwards can't be done there.
-        let home = isOfBatch || log.options.sync != .group ? nil : home
-        let ended = measuring(home == nil ? measured : nil, isOfBatch ? whenKept(completion) : completion)
+        let originShard = isOfBatch || log.options.sync != .group ? nil : originShard
+        let ended = measuring(originShard == nil ? measured : nil, isOfBatch ? whenKept(completion) : completion)
         var waiter: CommitLogWaiter? = if case .prompt = timing, !isUnawaited { .write(ended) } else { nil }
         let position: CommitLogPosition
         do throws(CommitLogError) {
             if !shared.pending.isEmpty { try logPendingParts(to: log) }
             let isOversize = mutation.count + copy.count > log.payloadMax && isOfDocuments(mutation)
             if copy.isEmpty {
-                position = try log.append(mutation, for: &waiter, on: home, isOversize: isOversize)
+                position = try log.append(mutation, for: &waiter, on: originShard, isOversize: isOversize)
             } else {
                 position = try (copy + mutation.buffer).withView { (record) throws(CommitLogError) in
-                    try log.append(record, for: &waiter, on: home, isOversize: isOversize)
+                    try log.append(record, for: &waiter, on: originShard, isOversize: isOversize)
                 }
                 lastCopy = position
             }
         } catch {
             return completion(.commitLog(error))
         }
-        if home != nil, let measured { watch(measured, in: log) }
+        if originShard != nil, let measured { watch(measured, in: log) }
         loggedBytes &+= mutation.count
         if case .unhurried = timing { log.awaitLast(isHurried: false, completion) }
         if case .hiddenUntilDurable(let interim) = timing {

@@ -22,7 +22,7 @@ final class Outbox {
         func end() { while let job = jobs.popFirst() { job.run() } }
     }
 
-    private let home: Inbox
+    private let origin: Inbox
     /// How long a round waits for a busy loop, in nanoseconds. It may take twice that.
     private let patience: UInt64
     /// One for each loop that has had a job. The search goes through `destinations`, which counts no references.
@@ -36,8 +36,8 @@ final class Outbox {
     private var lateRounds: [Round] = []
     private var checkTimer: LoopTimer?
 
-    init(home: Inbox, patience: UInt64) {
-        self.home = home
+    init(origin: Inbox, patience: UInt64) {
+        self.origin = origin
         self.patience = patience
     }
 
@@ -71,7 +71,7 @@ final class Outbox {
             let batch = batches[index]
             if let round {
                 round.pendingBatchCount += 1
-                batch.jobs.append(.ordered { [home] in Scheduler.post(.ordered(round.noteReturn), to: home) })
+                batch.jobs.append(.ordered { [origin] in Scheduler.post(.ordered(round.noteReturn), to: origin) })
             }
             guard !batch.inbox.post(draining: &batch.jobs) else { continue }
             // The loop has stopped. Freeing a job may post another, so the queue is not in use meanwhile.

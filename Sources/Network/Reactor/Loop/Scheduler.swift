@@ -54,7 +54,7 @@ final class Scheduler {
         self.clock = clock
         poller = try Poller()
         inbox = Inbox(wakeDescriptor: poller.wakeDescriptor)
-        outbox = Outbox(home: inbox, patience: patience)
+        outbox = Outbox(origin: inbox, patience: patience)
     }
 
     // MARK: The thread

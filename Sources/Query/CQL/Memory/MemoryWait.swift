@@ -59,8 +59,8 @@ final class MemoryWait: @unchecked Sendable {  // Owner: the running attempt.
 
     private func run(_ origin: StatementOrigin) {
         switch request {
-        case .prepared(let id, let metadataID, let parameters, let home):
-            home.processor.execute(id, resultMetadataID: metadataID, parameters, origin) { self.end($0) }
+        case .prepared(let id, let metadataID, let parameters, let originShard):
+            originShard.processor.execute(id, resultMetadataID: metadataID, parameters, origin) { self.end($0) }
         case .other(let body): body(origin) { self.end($0) }
         }
     }

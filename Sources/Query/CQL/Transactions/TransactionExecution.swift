@@ -164,7 +164,7 @@ struct TransactionExecution: Sendable {
         defer { withExtendedLifetime(reservation) {} }
         guard !isOver else { return nil }
         let parts: [GroupPart] = targets.indices.map { targets[$0].part(after: states[$0], writing: evaluated.mutations[$0]) }
-        return try await commit(parts, home: targets[0].table.keyspace, evaluated.outcome)
+        return try await commit(parts, homeKeyspace: targets[0].table.keyspace, evaluated.outcome)
     }
 
     /// A timestamp with which all of a mutation takes effect. It throws if there is none.
@@ -191,13 +191,23 @@ struct TransactionExecution: Sendable {
         return timestamp
     }
 
-    private func commit(_ parts: [GroupPart], home: String, _ outcome: StatementOutcome) async throws(CQLError) -> StatementOutcome?
-    {
+    private func commit(
+        _ parts: [GroupPart],
+        homeKeyspace: String,
+        _ outcome: StatementOutcome
+    ) async throws(CQLError) -> StatementOutcome? {
         let random: any RandomSource = processor.node.environment.random
         let id: [UInt8] = UUID(random: random.next(), random.next()).bytes
         let isDeletion = body.writes.allSatisfy { $0.isDeletion(processor) }
         let options = UpdateOptions(tracked: body.consistency)
-        switch await proxy.commit(parts, id: id, home: home, age: seniority.age, isDeletion: isDeletion, options: options) {
+        switch await proxy.commit(
+            parts,
+            id: id,
+            homeKeyspace: homeKeyspace,
+            age: seniority.age,
+            isDeletion: isDeletion,
+            options: options
+        ) {
         case .committed: return outcome
         case .aborted(nil): return nil
         case .aborted(let error?): return try retry(after: error)

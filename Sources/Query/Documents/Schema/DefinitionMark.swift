@@ -15,13 +15,14 @@ struct DefinitionMark: Equatable, Sendable {
     /// When the commit began, in milliseconds since 1970.
     var commitTime: Int64 = 0
     /// The database that decides the outcome; nil before the commit.
-    var home: String?
+    var homeDatabase: String?
 
     /// The name under which the transactions that define a collection are listed, apart from those that write its documents.
     static func scope(of namespace: String) -> String { "$" + namespace }
 
     var text: String {
-        "\(transaction.session) \(transaction.number) \(firstIndex) \(ownsOptions) \(commitTime)" + (home.map { " " + $0 } ?? "")
+        "\(transaction.session) \(transaction.number) \(firstIndex) \(ownsOptions) \(commitTime)"
+            + (homeDatabase.map { " " + $0 } ?? "")
     }
 }
 
@@ -36,8 +37,14 @@ extension TableSchema {
             let ownsOptions = Bool(parts[3]), let time = Int64(parts[4])
         else { return nil }
         let id = RetryID(session: session, number: number)
-        let home = parts.dropFirst(5).first
-        return DefinitionMark(transaction: id, firstIndex: firstIndex, ownsOptions: ownsOptions, commitTime: time, home: home)
+        let homeDatabase = parts.dropFirst(5).first
+        return DefinitionMark(
+            transaction: id,
+            firstIndex: firstIndex,
+            ownsOptions: ownsOptions,
+            commitTime: time,
+            homeDatabase: homeDatabase
+        )
     }
 
     var hasLeftoverMark: Bool { options.extensions[Self.leftoverKey] != nil }

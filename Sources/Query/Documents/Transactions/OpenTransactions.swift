@@ -49,7 +49,7 @@ final class OpenTransactions: Sendable {
         case aborted(String)
         /// Its commit has failed, and only its home, the first database that it wrote, knows the outcome.
         /// The time is in milliseconds since 1970.
-        case inDoubt(home: String, started: Int64)
+        case inDoubt(homeDatabase: String, started: Int64)
 
         /// The error of a command that needs the transaction to be open.
         func refusal(of id: RetryID) -> DocumentError {

@@ -28,14 +28,14 @@ final class ProvisionalDefinitions: Sendable {
     }
 
     /// Records where a transaction's commit will be decided. Throws if some of its definitions were undone or dropped.
-    static func prepare(_ transaction: Transaction, home: String, _ operation: Operation) async throws(DocumentError) {
+    static func prepare(_ transaction: Transaction, homeDatabase: String, _ operation: Operation) async throws(DocumentError) {
         let now = operation.now
         try await operation.catalog.change { [defined = transaction.defined] (schema) throws(DocumentError) in
             try defined.map { (earlier) throws(DocumentError) in
                 guard let table = schema.liveTable(id: earlier.id), var mark = table.definitionMark, mark == earlier.definitionMark
                 else { throw .writeConflict("another client has dropped or redefined \(earlier.keyspace).\(earlier.name)") }
                 mark.commitTime = now
-                mark.home = home
+                mark.homeDatabase = homeDatabase
                 return .putTable(table.marking(definitions: mark))
             }
         }
@@ -60,9 +60,14 @@ final class ProvisionalDefinitions: Sendable {
     /// Confirms the definitions of a transaction that has committed. Otherwise it undoes them, and the transaction cannot commit.
     static func settle(_ table: TableSchema, _ operation: Operation) async throws(DocumentError) {
         guard let mark = table.definitionMark else { return }
-        guard let home = mark.home else { return try await undo(mark, of: table, operation) }
+        guard let homeDatabase = mark.homeDatabase else { return try await undo(mark, of: table, operation) }
         do throws(DocumentError) {
-            let ending = try await TransactionCommands.outcome(of: mark.transaction, in: home, started: mark.commitTime, operation)
+            let ending = try await TransactionCommands.outcome(
+                of: mark.transaction,
+                in: homeDatabase,
+                started: mark.commitTime,
+                operation
+            )
             guard case .committed = ending else { return try await undo(mark, of: table, operation) }
         } catch {
             guard error.code == .noSuchTransaction else { throw error }

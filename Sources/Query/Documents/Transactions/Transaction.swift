@@ -79,7 +79,7 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
     }
 
     /// The database in which its outcome is decided; nil until it writes.
-    var home: String? { written.first?.buffer.view.namespace.database }
+    var homeDatabase: String? { written.first?.buffer.view.namespace.database }
 
     /// How many partitions its commit writes.
     var partitionCount: Int { written.count + claimCount }
@@ -91,7 +91,7 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
 
     /// Drivers send the latest one with a commit or an abort, so that another node can find the outcome.
     var recoveryToken: Document {
-        if token == nil, let home { token = ["database": .string(home), "started": .date(startTime / 1000)] }
+        if token == nil, let homeDatabase { token = ["database": .string(homeDatabase), "started": .date(startTime / 1000)] }
         return token ?? Document()
     }
 

@@ -66,7 +66,7 @@ enum TransactionCommands {
         assert(registry.isActive(transaction), "a commit has its transaction's turn")
         defer { assert(registry.transaction(of: transaction.id.session) !== transaction, "a commit ends its transaction") }
         // Without a home it has only read, and there is nothing to decide.
-        guard let home = transaction.home ?? transaction.defined.first?.keyspace else {
+        guard let homeDatabase = transaction.homeDatabase ?? transaction.defined.first?.keyspace else {
             registry.end(transaction, .committed(at: transaction.snapshot.time))
             return .committed(at: transaction.snapshot.time)
         }
@@ -76,7 +76,7 @@ enum TransactionCommands {
             if let buffer = transaction.buffers.first(where: { !$0.stored.isEmpty && $0.collection.history == nil }) {
                 throw .writeConflict("the history of \(buffer.view.namespace) was turned off")
             }
-            switch try await TransactionCommit(transaction, operation).run(in: home) {
+            switch try await TransactionCommit(transaction, operation).run(in: homeDatabase) {
             case .committed(let time):
                 registry.end(transaction, .committed(at: time))
                 return .committed(at: time)
@@ -90,7 +90,7 @@ enum TransactionCommands {
             case .unknown where operation.runtime.planted.contains(.conflictWithoutReceipt): throw .writeConflict("it timed out")
             case .unknown(let error):
                 // It is not thrown here, since `catch` records an abort.
-                registry.end(transaction, .inDoubt(home: home, started: transaction.startTime / 1000))
+                registry.end(transaction, .inDoubt(homeDatabase: homeDatabase, started: transaction.startTime / 1000))
                 failure = unknown(error)
             }
         } catch {
@@ -106,23 +106,23 @@ enum TransactionCommands {
 
     /// Replaces a doubt by the outcome that the home knows now.
     private static func resolve(_ ending: Ending, of id: RetryID, _ operation: Operation) async throws(DocumentError) -> Ending {
-        guard case .inDoubt(let home, let started) = ending else { return ending }
-        return try await outcome(of: id, in: home, started: started, operation)
+        guard case .inDoubt(let homeDatabase, let started) = ending else { return ending }
+        return try await outcome(of: id, in: homeDatabase, started: started, operation)
     }
 
     /// Finds the outcome of a transaction that another node has run, or this one before a restart.
     private static func recover(_ id: RetryID, token: Arguments, _ invocation: Invocation) async throws(DocumentError) -> Ending {
         let operation = invocation.operation
-        if let home = try token.string("database") {
+        if let homeDatabase = try token.string("database") {
             let started: Int64? = if case .date(let time) = token.value("started") { time } else { nil }
-            return try await outcome(of: id, in: home, started: started, operation)
+            return try await outcome(of: id, in: homeDatabase, started: started, operation)
         }
         // Without a token, any database may be the home. A node that has not heard of that one would report an abort.
         do throws(ProxyError) { try await operation.proxy.catchUpWithMajority() } catch { throw unknown(error) }
         let schema: Schema = operation.node.schema
         var doubt: ProxyError?
-        for home in schema.keyspaceNames where TrackedKeyspace(home, in: schema) != nil {
-            switch await operation.proxy.outcome(of: id.groupID, home: home) {
+        for homeDatabase in schema.keyspaceNames where TrackedKeyspace(homeDatabase, in: schema) != nil {
+            switch await operation.proxy.outcome(of: id.groupID, homeKeyspace: homeDatabase) {
             case .committed(let time): return .committed(at: time)
             case .unknown(let error): doubt = error
             case .aborted: break
@@ -151,17 +151,17 @@ enum TransactionCommands {
     /// - Parameter started: in milliseconds since 1970.
     static func outcome(
         of id: RetryID,
-        in home: String,
+        in homeDatabase: String,
         started: Int64?,
         _ operation: Operation
     ) async throws(DocumentError) -> Ending {
-        switch await operation.proxy.outcome(of: id.groupID, home: home) {
+        switch await operation.proxy.outcome(of: id.groupID, homeKeyspace: homeDatabase) {
         case .committed(let time): return .committed(at: time)
         case .unknown(let error): throw unknown(error)
         case .aborted: break
         }
-        guard TrackedKeyspace(home, in: operation.node.schema) != nil else {
-            throw forgotten(id, because: "the database \(ExtendedJSON.quoted(home)) is gone")
+        guard TrackedKeyspace(homeDatabase, in: operation.node.schema) != nil else {
+            throw forgotten(id, because: "the database \(ExtendedJSON.quoted(homeDatabase)) is gone")
         }
         guard !mayHaveExpired(started: started, operation) else { throw forgotten(id) }
         return .aborted("no node has committed it")

@@ -40,8 +40,8 @@ struct TransactionCommit {
 
     /// Throws only if nothing was or will be written.
     ///
-    /// - Parameter home: the database that stores the outcome, for a client that has to ask again.
-    func run(in home: String) async throws(DocumentError) -> GroupOutcome {
+    /// - Parameter homeDatabase: the database that stores the outcome, for a client that has to ask again.
+    func run(in homeDatabase: String) async throws(DocumentError) -> GroupOutcome {
         assert(transaction.written.count == transaction.buffers.reduce(0) { $0 + $1.stored.count }, "a document is listed once")
         assert(transaction.claimCount == transaction.buffers.reduce(0) { $0 + $1.gained.count }, "a unique value is gained once")
         // A mutation has the new document, and history rows with at most the old and the new.
@@ -53,7 +53,7 @@ struct TransactionCommit {
         // The collections and indexes that it has created exist already, and stay only if its outcome is a commit.
         if let table = transaction.defined.first {
             _ = try await History.start(table.keyspace, operation)
-            try await ProvisionalDefinitions.prepare(transaction, home: home, operation)
+            try await ProvisionalDefinitions.prepare(transaction, homeDatabase: homeDatabase, operation)
             // A group without parts would leave no outcome. No encoded `_id` starts with 0xFF.
             let row = RowKey(operation.node.schema.table(id: table.id) ?? table, DocumentRow.key([0xFF] + groupID))
             parts.append(GroupPart(rows: [row], mutation: []) { _ in true })
@@ -67,7 +67,7 @@ struct TransactionCommit {
         let outcome: GroupOutcome = await operation.proxy.commit(
             parts,
             id: groupID,
-            home: home,
+            homeKeyspace: homeDatabase,
             age: transaction.startTime,
             isDeletion: transaction.written.allSatisfy { buffer, id in buffer.view.writes.entries[id]?.document == nil },
             options: operation.updateOptions

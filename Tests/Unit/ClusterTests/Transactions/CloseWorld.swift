@@ -100,7 +100,7 @@ struct CloseWorld: ExplorableWorld {
     private static let firstVersion: UInt8 = 50
     private static let nodes: [NodeID] = (0..<3).map { NodeID(UUID(high: 0, low: $0)) }
     private static let partition: TablePartition = TablePartition(nodes[0].uuid, [])
-    private static let group: GroupHeader = GroupHeader(id: [], home: "", coordinator: nodes[0], start: 0, age: 0, epoch: 0)
+    private static let group: GroupHeader = GroupHeader(id: [], homeKeyspace: "", coordinator: nodes[0], start: 0, age: 0, epoch: 0)
     /// Stands in a read for the deletion of the lock.
     private static let lockDeletion: [UInt8] = [9, 0]
 

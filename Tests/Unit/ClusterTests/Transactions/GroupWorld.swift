@@ -219,7 +219,7 @@ struct GroupWorld: ExplorableWorld {
     private func rule(_ step: GroupStep, of group: Int, in index: Int, timestamp: Int64) -> GroupRules.Result {
         let header: GroupHeader = GroupHeader(
             id: [UInt8(group)],
-            home: "",
+            homeKeyspace: "",
             coordinator: NodeID(Self.table),
             start: 0,
             age: Int64(group),

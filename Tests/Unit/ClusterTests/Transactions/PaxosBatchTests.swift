@@ -42,7 +42,14 @@ import Testing
     }
 
     @Test func theMutationOfALockIsFoundInPlace() throws {
-        let group = GroupHeader(id: [1, 2], home: "café", coordinator: NodeID(UUID(high: 1, low: 2)), start: 3, age: 4, epoch: 500)
+        let group = GroupHeader(
+            id: [1, 2],
+            homeKeyspace: "café",
+            coordinator: NodeID(UUID(high: 1, low: 2)),
+            start: 3,
+            age: 4,
+            epoch: 500
+        )
         let lock = LockRecord.part(group, mutation: [7, 8, 9])
         #expect(try LockRecord(decoding: lock.bytes) == lock)
         #expect(try lock.bytes.withView { try LockRecord.mutation(in: $0)?.array } == [7, 8, 9])

@@ -36,7 +36,7 @@ import Testing
         if isAbsence { try cluster.restart(1) } else { cluster.members[1].member.noteLostRows() }
         cluster.run(seconds: 30)
         #expect(doneCount(cluster) > 0)
-        #expect(cluster.members.allSatisfy { $0.member.absences.absences.gaps.isEmpty })
+        #expect(cluster.members.allSatisfy { $0.member.absences.absences.byPeer.isEmpty })
     }
 
     @Test func aTableIsRepairedWhenItsTimeHasComeAndNotBefore() throws {

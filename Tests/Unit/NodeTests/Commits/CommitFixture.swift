@@ -86,7 +86,9 @@ struct CommitFixture {
     /// The ids of the commits are 1, 2 and so on.
     func startCommit(_ parts: [GroupPart]) -> Box<GroupOutcome?> {
         commitCount.value += 1
-        return start { [id = commitCount.value] in await $0.commit(parts, id: [id], home: "k", age: 0, options: UpdateOptions()) }
+        return start { [id = commitCount.value] in
+            await $0.commit(parts, id: [id], homeKeyspace: "k", age: 0, options: UpdateOptions())
+        }
     }
 
     func commit(_ number: UInt8, size: Int = 1) throws {

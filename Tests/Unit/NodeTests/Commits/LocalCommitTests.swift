@@ -93,7 +93,7 @@ import Testing
         #expect(outcome.value?.isUnknown == true)
         #expect(try fixture.numbers(at: fixture.keys()) == [1, 1])
         for key in fixture.keys() { fixture.startWrite(9, at: key) }
-        let asked = fixture.start { await $0.outcome(of: [1], home: "k") }
+        let asked = fixture.start { await $0.outcome(of: [1], homeKeyspace: "k") }
         let isClosed = fixture.start { (try? await $0.close($0.currentTime(in: "k"), in: "k")) != nil }
         for _ in 0..<20 { fixture.test.advance(seconds: 1) }
         #expect(isPlanted || asked.value?.isUnknown == true && isClosed.value == false)
@@ -130,7 +130,7 @@ import Testing
         #expect(refusal.value?.kind == (reason == .diskFull ? .diskFull : .failure) && refusal.value?.mayHaveWritten == false)
         #expect(hasWaited.value == false)
         fixture.disk.plan = .none
-        let asked = fixture.start { await $0.outcome(of: [2], home: "k") }
+        let asked = fixture.start { await $0.outcome(of: [2], homeKeyspace: "k") }
         for _ in 0..<(reason == .diskFull ? 3 : 10) { fixture.test.advance(seconds: 1) }
         #expect(asked.value?.isCommitted == true)
         #expect(try fixture.numbers(at: fixture.keys()) == [2, 2])
@@ -154,7 +154,7 @@ import Testing
             fixture.node.recoverOpenWrites {}
             for _ in 0..<10 { fixture.test.advance(seconds: 1) }
             let found = try fixture.numbers(at: keys)
-            let asked = fixture.start { await $0.outcome(of: [2], home: "k") }
+            let asked = fixture.start { await $0.outcome(of: [2], homeKeyspace: "k") }
             fixture.test.drain()
             let isCommitted = asked.value?.isCommitted == true
             outcomes.insert(asked.value?.isCommitted)
@@ -170,7 +170,7 @@ import Testing
 
     @Test func aCommitThatWasReportedAsAbortedStaysAborted() throws {
         let fixture = try CommitFixture()
-        _ = fixture.start { await $0.outcome(of: [1], home: "k") }
+        _ = fixture.start { await $0.outcome(of: [1], homeKeyspace: "k") }
         fixture.test.drain()
         let outcome = fixture.startCommit(fixture.parts(writing: 1, at: fixture.keys()))
         fixture.test.drain()

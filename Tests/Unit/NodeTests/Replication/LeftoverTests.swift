@@ -144,7 +144,7 @@ import struct Foundation.URL
         #expect(leftovers.lastCopies(of: first) == [.all] && leftovers.lastCopies(of: second) == [range])
         let tracker = AbsenceTracker(test.node) { Issue.record("\($0)") }
         #expect(tracker.absences.lastHeard == [NodeID(first): 300])
-        #expect(tracker.absences.gaps.values.map { [$0.start, $0.end, $0.missedSince] } == [[100, .max, 200]])
+        #expect(tracker.absences.byPeer.values.map { [$0.start, $0.end, $0.missedSince] } == [[100, .max, 200]])
         #expect(tracker.absences.repairs.provenTime(second, range) == 50)
         #expect(tracker.purges.byPeer == [NodeID(first): 250])
         #expect([tracker.purges.own, tracker.purges.accepted] == [20, 10])

@@ -107,7 +107,7 @@ import Testing
         cluster.world.machines[0].diskSlowness = 100 * SimulatedTime.millisecond
         let outcome = Collected<GroupOutcome?>(nil)
         Task(executorPreference: node.shards[0].executor) {
-            let result = await node.proxy.commit(parts, id: [1], home: "k", age: 0, options: UpdateOptions())
+            let result = await node.proxy.commit(parts, id: [1], homeKeyspace: "k", age: 0, options: UpdateOptions())
             outcome.change { $0 = result }
         }
         _ = cluster.world.run(for: SimulatedTime.minute) { isProposed.value }

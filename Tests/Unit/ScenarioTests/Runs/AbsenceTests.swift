@@ -156,9 +156,9 @@ import Testing
         let cluster = try makeCluster(east: 3, west: 0, options: "gc_grace_seconds = 0")
         let coordinator = cluster.machines[node]
         try cluster.execute("INSERT INTO k.t (id, v) VALUES (0, 0) USING TIMESTAMP 1")
-        // The gap of a peer that was never heard would hold the tombstone anyway.
+        // The absence of a peer that was never heard would hold the tombstone anyway.
         run(seconds: 5)
-        try #require(try cluster.machines.map(cluster.member).allSatisfy { $0.absences.absences.gaps.isEmpty })
+        try #require(try cluster.machines.map(cluster.member).allSatisfy { $0.absences.absences.byPeer.isEmpty })
         try cluster.stop(cluster.machines[2])
         coordinator.clock.jump(microseconds: seconds * 1_000_000)
         try cluster.execute("DELETE FROM k.t WHERE id = 0", at: .quorum, on: coordinator)
@@ -197,7 +197,7 @@ import Testing
         #expect(try rows(cluster).isEmpty)
         try cluster.repair()
         run(seconds: 3)
-        #expect(try cluster.member(coordinator).absences.absences.gaps.isEmpty)
+        #expect(try cluster.member(coordinator).absences.absences.byPeer.isEmpty)
     }
 
     @Test(arguments: [false, true]) func aSlowDeletionIsHeldUntilTheNextTickHasEnded(hasBegun: Bool) throws {
@@ -256,7 +256,7 @@ import Testing
             } else {
                 try cluster.perform("a flush") { done in member.node.cleanUp([]) { done($0?.description) } }
             }
-            #expect(member.absences.absences.gaps.isEmpty)
+            #expect(member.absences.absences.byPeer.isEmpty)
             coordinator.crash(.none)
             if flush == .atOnce { coordinator.clock.jump(microseconds: 200_000_000) }
             try cluster.start(coordinator)
@@ -292,7 +292,7 @@ import Testing
             #expect(member.absences.urgentRanges(of: table, member).isEmpty)
         }
         let restarted = try cluster.member(cluster.machines[1])
-        #expect(restarted.absences.absences.gaps.values.map { ($0.end - $0.start) / 86_400_000_000 } == [days])
+        #expect(restarted.absences.absences.byPeer.values.map { ($0.end - $0.start) / 86_400_000_000 } == [days])
     }
 
     @Test(arguments: [(90, 10), (110, 110)]) func onlyALaterRepairCoversASlowDeletion(begun: Int64, proven: Int64) {

@@ -13,7 +13,7 @@ final class IncrementTrip: Sendable {
     private let level: Consistency
     private let node: Node
     private let shard: Shard
-    private let home: Int?
+    private let originShard: Int?
     private let completion: StorageProxy.WriteCompletion
 
     init(
@@ -21,7 +21,7 @@ final class IncrementTrip: Sendable {
         to target: WriteTarget,
         at level: Consistency,
         on node: Node,
-        home: Int?,
+        originShard: Int?,
         completion: @escaping StorageProxy.WriteCompletion
     ) {
         self.increments = increments
@@ -29,7 +29,7 @@ final class IncrementTrip: Sendable {
         self.level = level
         self.node = node
         shard = node.shards[target.shard]
-        self.home = home == target.shard ? nil : home
+        self.originShard = originShard == target.shard ? nil : originShard
         self.completion = completion
     }
 
@@ -38,7 +38,7 @@ final class IncrementTrip: Sendable {
     private func arrive() {
         guard !target.keyspace.isEmpty, let coordinator = node.proxy.coordinator(of: target.keyspace, on: shard) else {
             let now = node.environment.clock.microsecondsSinceEpoch()
-            return CounterIncrements.apply(increments, host: node.hostID, now: now, on: shard, for: home) { self.end($0) }
+            return CounterIncrements.apply(increments, host: node.hostID, now: now, on: shard, for: originShard) { self.end($0) }
         }
         let entry = increments.withView { coordinator.journalEntry(for: $0, owner: shard) }
         if entry != nil, let refusal = coordinator.journalRefusal(isOmittable: false) { return completion(.replicaWrite(refusal)) }

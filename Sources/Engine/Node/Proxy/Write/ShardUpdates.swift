@@ -53,8 +53,8 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
     let batch: ShardedBatch<Update.Outcome>
     let shard: Shard
     let proxy: StorageProxy
-    /// Set these before `start`. `home` is another shard that waits for the result, which a sync can then tell directly.
-    @ShardOwned var home: Int?
+    /// Set these before `start`. `originShard` is another shard that waits for the result, which a sync can then tell directly.
+    @ShardOwned var originShard: Int?
     @ShardOwned var order: TimestampOrder?
     /// On a lone node, the clock from which closes wait for the updates of `order`.
     @ShardOwned private var heldClock: Int64?
@@ -271,7 +271,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
         let changes: ViewChanges? = chunk.viewChanges
         let needsSync: Bool = options.durable && !shard.store.syncsInGroups
         chunk.mutation.withView { view in
-            shard.store.writeInThisTurn(view, usesReserve: chunk.usesReserve, changes, for: home) {
+            shard.store.writeInThisTurn(view, usesReserve: chunk.usesReserve, changes, for: originShard) {
                 [self] error in
                 guard error == nil, needsSync else { return report(error.map { .write($0) }) }
                 shard.store.beforeTelling { failure in

@@ -14,15 +14,15 @@ package final class ShardWriter: @unchecked Sendable {  // Owner: the shard's ex
     package typealias Refused = @Sendable (ProxyError) -> Void
 
     private let node: Node
-    private let home: Shard
+    private let originShard: Shard
     private let store: ShardStore
     /// Made on the shard's own thread, so that it shares no cache line with those of other shards.
     private lazy var returned: ReturnedWrites = ReturnedWrites(shardCount: node.shards.count)
 
-    package init(on home: Shard, of node: Node) {
+    package init(on originShard: Shard, of node: Node) {
         self.node = node
-        self.home = home
-        store = home.store
+        self.originShard = originShard
+        store = originShard.store
     }
 
     /// - Parameters:
@@ -37,18 +37,20 @@ package final class ShardWriter: @unchecked Sendable {  // Owner: the shard's ex
         refused: () -> Refused
     ) {
         let index: Int = node.shardMap.shard(of: token)
-        guard index == home.index else {
+        guard index == originShard.index else {
             let returned: ReturnedWrites = returned
-            let trip: WriteTrip = returned.take(to: index) ?? WriteTrip(from: home, to: node.shards[index])
+            let trip: WriteTrip = returned.take(to: index) ?? WriteTrip(from: originShard, to: node.shards[index])
             // The shard that has the partition finds out where it goes: a lone node may have been joined by then.
             if let coordinator = node.coordinator {
                 trip.replicate(by: coordinator, token: token, in: table.keyspace, at: level, refused: refused())
             }
             return trip.start(mutation, returned, written)
         }
-        guard let coordinator = node.coordinator, let route = coordinator.route(to: token, in: table.keyspace, level, owner: home)
+        guard let coordinator = node.coordinator,
+            let route = coordinator.route(to: token, in: table.keyspace, level, owner: originShard)
         else { return store.write(mutation, completion: written) }
-        coordinator.write(mutation, over: route, token: token, in: table.keyspace, owner: home) { [refused = refused()] outcome in
+        coordinator.write(mutation, over: route, token: token, in: table.keyspace, owner: originShard) {
+            [refused = refused()] outcome in
             if case .success = outcome { written(nil) } else { refused(.replicaWrite(outcome)) }
         }
     }

@@ -25,7 +25,7 @@ final class SliceRead: @unchecked Sendable {  // Owner: the shard that it is on.
     private unowned(unsafe) var reader: SliceReader?
     private unowned(unsafe) var store: ShardStore?
 
-    private let home: any Executor
+    private let originShard: any Executor
     private let memory: StatementMemory
     /// Nil while it is in the pool, which would otherwise never be freed.
     private var pool: SliceReadPool?
@@ -33,7 +33,9 @@ final class SliceRead: @unchecked Sendable {  // Owner: the shard that it is on.
     private var completion: QueryProcessor.Completion?
     private var fallback: (@Sendable () -> Void)?
 
-    fileprivate init(from home: any Executor, _ memory: StatementMemory) { (self.home, self.memory) = (home, memory) }
+    fileprivate init(from originShard: any Executor, _ memory: StatementMemory) {
+        (self.originShard, self.memory) = (originShard, memory)
+    }
 
     fileprivate var isSmall: Bool { request.capacity + rows.byteCount <= SliceReader.keptSizeMax }
 
@@ -72,7 +74,7 @@ final class SliceRead: @unchecked Sendable {  // Owner: the shard that it is on.
         guard let reader, let store else { return }
         guard let replicas = replicas.take() else {
             _ = read(with: reader, from: store)
-            return goHome()
+            return returnToOrigin()
         }
         replicas.read(reader.replicaRequest(request, replicas), of: reader.table) { [self] result in
             switch result {
@@ -81,19 +83,19 @@ final class SliceRead: @unchecked Sendable {  // Owner: the shard that it is on.
                 hasSucceeded = reader.read(request, from: answers, into: &rows)
                 (cost, figures) = (reader.cost, reader.figures)
             }
-            goHome()
+            returnToOrigin()
         }
     }
 
-    private func goHome() {
-        guard !home.isCurrent else { return end() }
+    private func returnToOrigin() {
+        guard !originShard.isCurrent else { return end() }
         if hasSucceeded, rows.byteCount >= StatementMemory.countedMin {
             hasSucceeded = memory.hasRoom(forResult: rows.byteCount)
             if !hasSucceeded { rows = .none }
             countedBytes = rows.byteCount
             memory.answerSpace.take(countedBytes)
         }
-        home.execute { self.end() }
+        originShard.execute { self.end() }
     }
 
     private func end() {
@@ -122,20 +124,20 @@ final class SliceReadPool: @unchecked Sendable {  // Owner: the shard's executor
 
     private static let countMax: Int = 256
 
-    private let homeIndex: Int
+    private let originIndex: Int
     private let shards: [Destination]
     private let limits: QueryLimits
     private let memory: StatementMemory
     @ShardOwned private var idle: [SliceRead] = []
 
-    init(on home: Shard, among shards: [Shard], _ limits: QueryLimits, _ memory: StatementMemory) {
+    init(on originShard: Shard, among shards: [Shard], _ limits: QueryLimits, _ memory: StatementMemory) {
         self.memory = memory
-        homeIndex = home.index
+        originIndex = originShard.index
         self.shards = shards.map { Destination(store: $0.store, executor: $0.executor) }
         self.limits = limits
     }
 
-    func next() -> SliceRead { idle.popLast() ?? SliceRead(from: shards[homeIndex].executor, memory) }
+    func next() -> SliceRead { idle.popLast() ?? SliceRead(from: shards[originIndex].executor, memory) }
 
     func keep(_ read: SliceRead) {
         if idle.count < Self.countMax, read.isSmall { idle.append(read) }
@@ -152,7 +154,7 @@ final class SliceReadPool: @unchecked Sendable {  // Owner: the shard's executor
         fallback: () -> @Sendable () -> Void
     ) -> Bool {
         let reader: SliceReader = slice.reader(onShard: index, limits)
-        guard index == homeIndex, read.replicas == nil else {
+        guard index == originIndex, read.replicas == nil else {
             read.travel(slice, to: shards[index], reader, self, completion, fallback())
             return true
         }

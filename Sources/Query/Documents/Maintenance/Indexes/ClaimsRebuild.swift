@@ -40,7 +40,7 @@ extension DocumentService {
         guard let table = schema.liveTable(id: id), !table.isDocumentView else { return }
         let build = IndexBuild(collection: try Collection(table, in: schema), operation: Operation(self))
         do throws(DocumentError) {
-            if all { try await recordIDs.follow(restored: build.collection, build.operation) }
+            if all { try await writeState.recordIDs.follow(restored: build.collection, build.operation) }
         } catch {
             warn("If a clock was ahead before the backup, new documents of \(table.qualifiedName) may come first: \(error.message)")
         }

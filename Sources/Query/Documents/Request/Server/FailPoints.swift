@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Access
-package import BSON
+internal import BSON
 internal import Environment
 internal import Node
 internal import Synchronization

@@ -158,14 +158,21 @@ struct CappedCommitter {
         let parts: [GroupPart] = try await group.parts(id: id, now: age)
         guard !group.requests.contains(where: { $0.isStale.load(ordering: .relaxed) }) else { return nil }
         let all: [GroupPart] = [group.head.part(in: headTable, now: age)] + parts
-        switch await operation.proxy.commit(all, id: id, home: database, age: age, isDeletion: group.isDeletion, options: options) {
+        switch await operation.proxy.commit(
+            all,
+            id: id,
+            homeKeyspace: database,
+            age: age,
+            isDeletion: group.isDeletion,
+            options: options
+        ) {
         case .committed(let time): return time
         case .aborted(let error):
             guard let error, !error.isWorthRepeating(failures: lossCount + 1) else { return nil }
             throw error.isOfOldSchema ? DocumentError(.queryPlanKilled, error.description) : DocumentError(error)
         case .unknown(let error):
             for request in group.requests { request.operation.noteWrite() }
-            switch await operation.proxy.outcome(of: id, home: database) {
+            switch await operation.proxy.outcome(of: id, homeKeyspace: database) {
             case .aborted: return nil
             case .unknown: throw DocumentError(.hostUnreachable, error.description)
             case .committed(let time):

@@ -40,7 +40,7 @@ final class PreparedHome: Equatable, @unchecked Sendable {  // Owner: the execut
     /// Nil on a lone node, and in a cluster whose feature level is too low.
     init?(of group: GroupHeader, on node: Node) {
         guard let coordinator = node.coordinator, case let view = coordinator.view, !view.isAlone,
-            view.isEnabled(.sharedRounds), let tracked = TrackedKeyspace(group.home, in: node.schema)
+            view.isEnabled(.sharedRounds), let tracked = TrackedKeyspace(group.homeKeyspace, in: node.schema)
         else { return nil }
         let home = tracked.home(of: group.id)
         self.coordinator = coordinator
