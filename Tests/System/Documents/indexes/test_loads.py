@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A driver loads a collection that outgrows its memtables, and then indexes it."""
+
+import json
+import random
+
+import pytest
+from nodes import wait_for
+from pymongo.errors import OperationFailure
+
+TEXT = random.Random(1).randbytes(1 << 20)
+
+
+def documents(numbers):
+    return [{"_id": number, "group": number % 7, "text": TEXT[number * 100 :][:8000]} for number in numbers]
+
+
+def files(node):
+    return len(list(node.data.glob("data/d/c-*/*.sst")))
+
+
+def merges(node):
+    return [each for each in json.loads(node.admin("compactionhistory", "--json"))["compactions"] if each["table"] == "c"]
+
+
+def is_idle(node):
+    answer = json.loads(node.admin("compactionstats", "--json"))
+    return not answer["pending"] and not answer["tasks"]
+
+
+@pytest.fixture
+def loader(new_node):
+    return new_node(num_shards=1, memtable_space="8MiB").start()
+
+
+def load(collection, reads=False):
+    """Inserts until there have been over four flushes, and returns the number of documents."""
+    for start in range(0, 6000, 100):
+        collection.insert_many(documents(range(start, start + 100)))
+        if reads:
+            assert collection.find_one(0)["group"] == 0
+    return 6000
+
+
+def test_merges_wait_for_the_end_of_a_load(loader):
+    with loader.connect() as client:
+        count = load(client.d.c)
+        assert files(loader) >= 5
+        assert merges(loader) == []
+        assert not is_idle(loader)
+        wait_for(lambda: merges(loader) and is_idle(loader), "the merge after the pause", seconds=60)
+        assert list(client.d.c.find()) == documents(range(count))
+
+
+def test_a_reader_keeps_the_merges_going(loader):
+    with loader.connect() as client:
+        load(client.d.c, reads=True)
+        wait_for(lambda: merges(loader), "a merge well before a pause would end", seconds=5)
+
+
+def test_an_index_build_is_the_only_merge_after_a_load(loader):
+    with loader.connect() as client:
+        count = load(client.d.c)
+        client.d.c.create_index("group")
+        wait_for(lambda: is_idle(loader), "the end of all merges", seconds=60)
+        assert sum(each["bytesIn"] for each in merges(loader)) < 1.5 * 8000 * count
+        found = [each["_id"] for each in client.d.c.find({"group": 3}, {"_id": 1}).hint("group_1")]
+        assert found == list(range(3, count, 7))
+
+
+@pytest.mark.parametrize("is_flushed", [False, True])
+def test_one_document_with_too_many_entries_stops_an_index(node, db, is_flushed):
+    db.c.insert_many([{"a": number} for number in range(100)] + [{"_id": "x" * 20_000, "a": list(range(4000))}])
+    if is_flushed:
+        node.admin("flush")
+    with pytest.raises(OperationFailure, match="over 128 MiB"):
+        db.c.create_index("a")
