@@ -14,7 +14,7 @@ def draw(ratios: dict[int, dict[str, float]], version: str, file: Path) -> None:
     for offset, (count, row) in enumerate(ratios.items()):
         positions = [number - 0.4 + (offset + 0.5) * height for number in range(len(row))]
         bars = axes.barh(positions, list(row.values()), height, label="1 node" if count == 1 else f"{count} nodes")
-        axes.bar_label(bars, fmt="%.2f", padding=3, bbox={"color": "white", "pad": 0})
+        axes.bar_label(bars, fmt="%#.2g", padding=3, bbox={"color": "white", "pad": 0})
         axes.set_yticks(range(len(row)), list(row))
     axes.axvline(1, color="gray", linestyle="--", linewidth=1, zorder=0, label=f"MongoDB {version}")
     axes.invert_yaxis()

@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -26,6 +27,17 @@ def load(running: Running, keys: int) -> float:
         client.docload.command("createIndexes", "people", indexes=indexes)
     running.server.finish_writes()
     return running.server.cpu_seconds() - before
+
+
+@contextlib.contextmanager
+def load_runs(keys: int, running: Running) -> Iterator[Run]:
+    """Each run is a whole load, however long that takes. The rates count documents."""
+
+    def run(_: float) -> Figures:
+        start = time.monotonic()
+        return Figures(keys / load(running, keys), keys / (time.monotonic() - start), 0)
+
+    yield run
 
 
 def evict(folder: Path) -> None:

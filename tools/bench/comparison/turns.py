@@ -103,7 +103,7 @@ def print_row(name: str, count: object, columns: list[list[str]]) -> None:
 def print_header(options: argparse.Namespace) -> None:
     width = 10 * len(options.programs) + 9
     print_row("", "", [[title.rjust(width)] for title in COLUMNS])
-    print_row("workload", "nodes", [[*options.programs, "ratio"]] * len(COLUMNS))
+    print_row("workload", "nodes", [*[[*options.programs, "ratio"]] * len(COLUMNS), ["range of the first ratio"]])
 
 
 def ratio(values: dict[str, float]) -> float | None:
@@ -148,5 +148,8 @@ def compare(name: str, workload: Workload, servers: dict[str, Running], options:
         values = {side: medians[side][column] if side in medians else 0 for side in options.programs}
         quotient = ratio(values)
         columns.append([*(f"{value:.1f}" if value else "-" for value in values.values()), f"{quotient:.2f}" if quotient else "-"])
+    by_round = [ratio({side: summarize([turn]).per_cpu_second for side, turn in each.items()}) for each in rounds]
+    known = [quotient for quotient in by_round if quotient]
+    columns.append([f"{min(known):.2f} to {max(known):.2f}" if known else "-"])
     print_row(name, next(iter(servers.values())).server.count, columns)
     return medians
