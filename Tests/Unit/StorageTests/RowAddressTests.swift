@@ -131,6 +131,7 @@ struct RowAddressTests {
         for (key, address) in zip(keys, addresses) { key.withView { table.insert(address, of: $0) } }
         (keys[1] + [1]).withView { table.insert(.none, of: $0) }
         let expected = keys.indices.map { (2...64).contains($0) ? addresses[$0] : .none }
-        #expect(keys.map { $0.withView(table.address) } == expected)
+        let found = keys.map { key in key.withView { table.address(of: $0) } }
+        #expect(found == expected)
     }
 }

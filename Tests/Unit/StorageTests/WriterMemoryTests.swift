@@ -56,6 +56,7 @@ import Testing
         // A later row with the same token still takes the address from an earlier one.
         (keys[0] + [1]).withView { table.insert(RowAddress(blockOffset: 32, entryOffset: 7), of: $0) }
         let expected = keys.indices.map { (1..<100).contains($0) ? RowAddress(blockOffset: 32, entryOffset: $0) : .none }
-        #expect(keys.map { $0.withView(table.address) } == expected)
+        let found = keys.map { key in key.withView { table.address(of: $0) } }
+        #expect(found == expected)
     }
 }
