@@ -63,7 +63,7 @@ def test_an_index_build_is_the_only_merge_after_a_load(loader):
         count = load(client.d.c)
         client.d.c.create_index("group")
         wait_for(lambda: is_idle(loader), "the end of all merges", seconds=60)
-        assert sum(each["bytesIn"] for each in merges(loader)) < 1.5 * 8000 * count
+        assert sum(each["bytes_in"] for each in merges(loader)) < 1.5 * 8000 * count
         found = [each["_id"] for each in client.d.c.find({"group": 3}, {"_id": 1}).hint("group_1")]
         assert found == list(range(3, count, 7))
 
