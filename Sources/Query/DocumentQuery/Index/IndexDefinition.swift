@@ -171,9 +171,12 @@ package final class IndexDefinition: Sendable {
 
     /// Whether `terms(of:)` can refuse a document of this size.
     ///
-    /// One plain field has no parallel arrays, and small keys.
+    /// One plain field has no parallel arrays, and small keys. Only a number in its path can be ambiguous.
     package func mayRefuse(size: Int) -> Bool {
-        size > 1 << 20 || pattern.hasDerivedParts || pattern.parts.count > 1 || pattern.parts.contains(where: \.isHashed)
+        size > 1 << 20 || pattern.hasDerivedParts || pattern.parts.count > 1
+            || pattern.parts.contains { part in
+                part.isHashed || part.path.depth > 1 && part.path.components.dropFirst().contains { QueryPath.isPosition($0) }
+            }
     }
 
     /// Whether its terms are words, cells or the values of a wildcard.

@@ -75,3 +75,14 @@ def test_one_document_with_too_many_entries_stops_an_index(node, db, is_flushed)
         node.admin("flush")
     with pytest.raises(OperationFailure, match="over 128 MiB"):
         db.c.create_index("a")
+
+
+@pytest.mark.parametrize("path", ["a.0", "a.0.b"])
+def test_a_position_that_also_names_a_field_is_refused_in_either_order(db, path):
+    document = {"a": [{"0": {"b": 1}}]}
+    db.stored.insert_one(document)
+    db.indexed.create_index(path)
+    for attempt in (lambda: db.stored.create_index(path), lambda: db.indexed.insert_one(document)):
+        with pytest.raises(OperationFailure) as refusal:
+            attempt()
+        assert refusal.value.code == 16746
