@@ -7,7 +7,7 @@ from matplotlib.figure import Figure
 
 
 def draw(ratios: dict[int, dict[str, float]], version: str, file: Path) -> None:
-    """`ratios` has, for each number of nodes, each application's operations per CPU second over MongoDB's."""
+    """`ratios` has, for each number of nodes, each workload's operations per CPU second over MongoDB's."""
     figure = Figure(figsize=(7, 3.2), layout="constrained")
     axes = figure.subplots()
     height = 0.8 / len(ratios)

@@ -40,7 +40,8 @@ def docload(running: Running, *arguments: object, keys: int = KEYS) -> str:
 @contextlib.contextmanager
 def document_runs(name: str, running: Running, *arguments: object, keys: int = KEYS) -> Iterator[Run]:
     """The collection must have been filled by docload's -C."""
-    limits = ["-c", 2, "-n", 1000] if name in ("group", "scan", "batch") else ["-c", 16, "-n", 10_000_000]
+    # The time ends a run, long before this number of requests.
+    limits = ["-c", 2 if name in ("group", "scan", "batch") else 16, "-n", 10_000_000]
     # A compaction that went on during docload's audit would not be counted.
     limits += ["-S", 30 if name in WRITES else 0]
     seeds = itertools.count()

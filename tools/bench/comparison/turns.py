@@ -103,7 +103,7 @@ def print_row(name: str, count: object, columns: list[list[str]]) -> None:
 def print_header(options: argparse.Namespace) -> None:
     width = 10 * len(options.programs) + 9
     print_row("", "", [[title.rjust(width)] for title in COLUMNS])
-    print_row("workload", "nodes", [*[[*options.programs, "ratio"]] * len(COLUMNS), ["range of the first ratio"]])
+    print_row("workload", "nodes", [*[[*options.programs, "ratio"]] * len(COLUMNS), ["ratios per CPU second, with their ranges"]])
 
 
 def ratio(values: dict[str, float]) -> float | None:
@@ -132,6 +132,13 @@ def summarize(turns: list[Turn]) -> Figures:
     return medians._replace(per_cpu_second=1 / cost, per_busiest_cpu_second=sum(by_node) / max(by_node) / cost)
 
 
+def describe_ratio(side: str, medians: dict[str, Figures], rounds: list[dict[str, Turn]]) -> str:
+    """Tholos's work per CPU second over that of another side, with the range of the single rounds."""
+    by_round = [summarize([each["tholos"]]).per_cpu_second / summarize([each[side]]).per_cpu_second for each in rounds]
+    median = medians["tholos"].per_cpu_second / medians[side].per_cpu_second
+    return f"{side} {median:.2f} ({min(by_round):.2f} to {max(by_round):.2f})"
+
+
 def compare(name: str, workload: Workload, servers: dict[str, Running], options: argparse.Namespace) -> dict[str, Figures]:
     """Prints a row of the table, and returns the medians of each side."""
     with contextlib.ExitStack() as stack:
@@ -148,8 +155,7 @@ def compare(name: str, workload: Workload, servers: dict[str, Running], options:
         values = {side: medians[side][column] if side in medians else 0 for side in options.programs}
         quotient = ratio(values)
         columns.append([*(f"{value:.1f}" if value else "-" for value in values.values()), f"{quotient:.2f}" if quotient else "-"])
-    by_round = [ratio({side: summarize([turn]).per_cpu_second for side, turn in each.items()}) for each in rounds]
-    known = [quotient for quotient in by_round if quotient]
-    columns.append([f"{min(known):.2f} to {max(known):.2f}" if known else "-"])
+    others = [side for side in servers if side != "tholos" and "tholos" in servers]
+    columns.append([describe_ratio(side, medians, rounds) for side in others] or ["-"])
     print_row(name, next(iter(servers.values())).server.count, columns)
     return medians
