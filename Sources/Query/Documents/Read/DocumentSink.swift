@@ -192,15 +192,32 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
 extension DocumentSink.Output {
     /// Reads what a replica's `finish` gave.
     ///
-    /// - Parameter sharesBuffer: whether the caller drops all the documents together.
-    init(_ bytes: [UInt8], sharesBuffer: Bool = false) throws(DocumentError) {
-        let all: [Document] = try bytes.withView { (view) throws(DocumentError) in try Document.sequence(validating: view) }
+    /// - Parameters:
+    ///   - isOwn: whether this node is that replica. Its documents were validated before they were stored.
+    ///   - sharesBuffer: whether the caller drops all the documents together.
+    init(_ bytes: [UInt8], isOwn: Bool = false, sharesBuffer: Bool = false) throws(DocumentError) {
+        let all: [Document] = try bytes.withView { (view) throws(DocumentError) in
+            guard isOwn else { return try Document.sequence(validating: view) }
+            return try Self.copies(in: view)
+        }
         // Copies, so that a document that is kept does not hold its whole page.
         if let ids = all.first?["recordIDs"]?.asArray, ids.count == all.count - 1 {
             documents = zip(all.dropFirst(), ids).map { $0.with(recordID: $1.asExactInt64) }
         } else {
-            documents = all.dropFirst().map { sharesBuffer ? $0 : $0.detached }
+            documents = all.dropFirst().map { sharesBuffer || isOwn ? $0 : $0.detached }
         }
         matchCount = Int(Int32(clamping: all.first?["matches"]?.asExactInt64 ?? 0))
+    }
+
+    /// Copies well-formed documents that follow each other, each into a buffer of its own.
+    private static func copies(in bytes: ByteView) throws(DocumentError) -> [Document] {
+        var documents: [Document] = []
+        var rest = bytes
+        while !rest.isEmpty {
+            let part = try Validator.lengthPrefixed(rest)
+            documents.append(Document(trusted: part))
+            rest = rest.dropFirst(part.count)
+        }
+        return documents
     }
 }

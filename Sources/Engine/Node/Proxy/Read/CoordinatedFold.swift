@@ -28,7 +28,8 @@ package struct FoldQuery: Sendable {
 /// What has come of one range of a `FoldQuery`.
 package enum FoldedRange: Sendable {
     /// The output for the first live rows of the range, their number, and the keys that are still to be read.
-    case page(output: [UInt8], rowCount: Int, remaining: KeyBounds?)
+    /// An output that `isOwn` was made by this node, and so is well-formed.
+    case page(output: [UInt8], rowCount: Int, remaining: KeyBounds?, isOwn: Bool)
     /// The replica has not got to it. Ask again.
     case notReached
     /// The replicas differ on the page, or its output is large. Read the rows of one page.
@@ -66,7 +67,8 @@ extension StorageProxy {
                     .page(
                         output: page.output,
                         rowCount: page.rowCount,
-                        remaining: page.next.isEmpty ? nil : KeyBounds(lower: page.next, upper: range.upper)
+                        remaining: page.next.isEmpty ? nil : KeyBounds(lower: page.next, upper: range.upper),
+                        isOwn: true
                     )
                 }
             }
@@ -96,6 +98,8 @@ private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard'
     private struct Question {
         let index: Int
         let bounds: KeyBounds
+        /// Whether this node runs the program.
+        var isOwn: Bool = false
     }
 
     /// How long a replica is waited for, in nanoseconds.
@@ -146,7 +150,7 @@ private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard'
             let token: Token = range.lower.withView { Key.token(of: $0) }
             guard let ids = replicas(of: token, placement, rule) else { return completion(nil) }
             let bounds: KeyBounds = KeyBounds(lower: range.lower, upper: placement.map.cut(range, at: token) ?? range.upper)
-            questions[ids[0], default: []].append(Question(index: index, bounds: bounds))
+            questions[ids[0], default: []].append(Question(index: index, bounds: bounds, isOwn: ids[0] == view.local))
             secondaries.append(ids.dropFirst())
         }
         ask(questions, program: query.program, take: takePage) { [self] in
@@ -174,7 +178,12 @@ private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard'
         let upper: [UInt8] = ranges[question.index].upper
         let end: [UInt8] = answer.next.isEmpty ? question.bounds.upper : answer.next
         let remaining: KeyBounds? = end == upper ? nil : KeyBounds(lower: end, upper: upper)
-        results[question.index] = .page(output: answer.output, rowCount: answer.rowCount, remaining: remaining)
+        results[question.index] = .page(
+            output: answer.output,
+            rowCount: answer.rowCount,
+            remaining: remaining,
+            isOwn: question.isOwn
+        )
         digests[question.index] = answer.digest
         let check: Question = Question(index: question.index, bounds: KeyBounds(lower: question.bounds.lower, upper: end))
         for id in secondaries[question.index] { checks[id, default: []].append(check) }

@@ -143,8 +143,8 @@ final class TokenScan: DocumentStream {
             switch results?[index] {
             case nil, .notReached: waiting.append(range)
             case .needsRows: unfolded.append(range)
-            case .page(let bytes, let rowCount, let remaining):
-                let output: DocumentSink.Output = try DocumentSink.Output(bytes, sharesBuffer: window != nil)
+            case .page(let bytes, let rowCount, let remaining, let isOwn):
+                let output: DocumentSink.Output = try DocumentSink.Output(bytes, isOwn: isOwn, sharesBuffer: window != nil)
                 documents += output.documents
                 if let remaining { waiting.append(remaining) }
                 scan.replicaPages.add(1, ordering: .relaxed)

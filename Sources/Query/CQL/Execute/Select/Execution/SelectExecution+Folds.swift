@@ -50,14 +50,14 @@ extension SelectExecution {
     }
 
     private func laterPieces(toFold folds: Folds) -> [Int] {
-        let size: Int = folds.ahead.values.reduce(0) { if case .page(let output, _, _) = $1 { $0 + output.count } else { $0 } }
+        let size: Int = folds.ahead.values.reduce(0) { if case .page(let output, _, _, _) = $1 { $0 + output.count } else { $0 } }
         guard !plan.restrictions.namesPartitions, size < Self.foldedAheadBytesMax else { return [] }
         let count: Int = plan.isAggregate ? FoldListRequest.rangesMax : Self.groupedPiecesMax
         return pieces.indices[pieceIndex...].prefix(count).dropFirst().filter { folds.ahead[$0] == nil }
     }
 
     private func take(_ folded: FoldedRange, from source: ReplicaSource) {
-        guard case .page(let output, let rowCount, let remaining) = folded, let (rows, runs) = try? decode(output) else {
+        guard case .page(let output, let rowCount, let remaining, _) = folded, let (rows, runs) = try? decode(output) else {
             return fetchUnfolded(from: source)
         }
         virtual = rows
