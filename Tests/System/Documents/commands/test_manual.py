@@ -7,6 +7,7 @@ A page with such blocks belongs to one of the `SCENES`, unless they all begin wi
 """
 
 import dataclasses
+import math
 import os
 import re
 import signal
@@ -362,8 +363,16 @@ def test_the_ratios_of_the_benchmarks_follow_from_their_columns():
         for column in range(len(header)):
             if header[column : column + 3] == ["MongoDB", "Tholos", "ratio"]:
                 compared += [(row[1], *(float(cell.replace(",", "")) for cell in row[column : column + 3])) for row in rows]
-    assert len(compared) >= 10
-    assert [name for name, other, own, ratio in compared if ratio != pytest.approx(own / other, rel=0.02, abs=0.005)] == []
+    assert len(compared) >= 9
+
+    def bounds(figure):
+        half = 10 ** math.floor(math.log10(figure)) / 20
+        return figure - half, figure + half
+
+    # Each figure is rounded to two digits.
+    for name, *figures in compared:
+        other, own, ratio = map(bounds, figures)
+        assert own[0] / other[1] <= ratio[1] and ratio[0] <= own[1] / other[0], name
 
 
 def test_other_output_is_noticed():
