@@ -6,13 +6,12 @@ import Glibc
 
 /// Compares the engine with a model over many histories; `tools/checks/engine-model` builds and runs it.
 ///
-///     ModelHarness --operations N --first SEED --step N --status FILE    histories until N operations
-///     ModelHarness --seed SEED [--length N] [--options TEXT]             one history
-@main
-struct ModelTest {
+///     EngineModel --operations N --first SEED --step N --status FILE    histories until N operations
+///     EngineModel --seed SEED [--length N] [--options TEXT]             one history
+package struct ModelTest {
     private var values: [String: String] = [:]
 
-    static func main() {
+    package static func main() {
         let test = ModelTest(CommandLine.arguments.dropFirst())
         if let seed = test.number("seed") {
             test.runOne(UInt64(seed))
