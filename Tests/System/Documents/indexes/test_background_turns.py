@@ -46,15 +46,17 @@ def test_documents_expire_while_a_large_expiry_goes_on(node, db):
     db.sessions.create_index("at", expireAfterSeconds=0)
     db.logs.create_index("at", expireAfterSeconds=0)
     db.logs.insert_many({"_id": n, "at": OLD + datetime.timedelta(seconds=n)} for n in range(2560))
-    with db.client.start_session() as session, session.start_transaction():
-        # Each page has a document for which its deletion waits two seconds.
+    deletions = db.watch([{"$match": {"operationType": "delete"}}])
+    with deletions, db.client.start_session() as session, session.start_transaction():
+        # The deletion of the second page waits two seconds for this transaction.
         db.logs.update_many({"_id": {"$in": list(range(300, 2560, 100))}}, {"$set": {"held": True}}, session=session)
         with frequent_passes([node]):
             wait_for(lambda: not db.logs.find_one({"_id": 0}), "the first page of the logs")
             db.sessions.insert_one({"at": OLD})
-            wait_for(lambda: not db.sessions.find_one(), "the session to expire")
-            assert db.logs.find_one({"_id": 2559})
+            # The other pages can go faster than a poll, so the events show the order.
+            order = [deletions.next()["ns"]["coll"] for _ in range(2561)]
         session.abort_transaction()
+    assert "sessions" in order[:-1]
 
 
 def test_a_node_expires_its_share_without_reading_the_others(cluster, tmp_path):
