@@ -64,14 +64,14 @@ def test_a_lookup_with_a_pipeline_uses_the_other_index(filled, condition):
 def test_a_slow_query_is_logged_without_its_values_and_with_its_index(new_node):
     node = new_node(document_slow_query_threshold="1ms").start()
     with node.connect() as client:
-        client.shop.orders.insert_many({"who": "ada", "total": number} for number in range(2000))
+        client.shop.orders.insert_many({"who": "ada", "total": number} for number in range(20_000))
         query = {"total": {"$gt": 987654}, "who": "secret", "line\nbreak": {"$ne": "secret"}, "$expr": {"$ne": ["$x", "secret"]}}
         assert not list(client.shop.orders.find({"$and": [{"$expr": {"$ne": [{"$range": [0, 50]}, 0]}}, query]}).sort("placed", -1))
     line = wait_for(lambda: [line for line in node.read_log().splitlines() if "Slow query" in line], "the line")[0]
-    assert '"shop.orders"' in line and "COLLSCAN > SORT, examined 0 keys and 2000 documents, matched 0" in line
+    assert '"shop.orders"' in line and "COLLSCAN > SORT, examined 0 keys and 20000 documents, matched 0" in line
     assert line.replace(" ", "").endswith('suggestedindex{"who":1,"placed":-1,"total":1}')
     assert "secret" not in node.read_log() and "987654" not in node.read_log()
     with Cluster(["127.0.0.1"], port=node.cql_port) as cluster:
         listed = cluster.connect().execute("SELECT * FROM system_views.slow_queries WHERE protocol = 'documents'").one()
-    assert (listed.table_name, listed.rows_read, listed.rows_filtered, listed.rows_returned) == ("orders", 2000, 2000, 0)
+    assert (listed.table_name, listed.rows_read, listed.rows_filtered, listed.rows_returned) == ("orders", 20_000, 20_000, 0)
     assert listed.statement.startswith("COLLSCAN > SORT; filter ") and "secret" not in listed.statement
