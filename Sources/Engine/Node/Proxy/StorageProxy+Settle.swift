@@ -10,6 +10,8 @@ extension StorageProxy {
     /// How many partitions are settled at a time, and how often that may fail.
     private static let settlingMax: Int = 64
     private static let settlingFailuresMax: Int = 5
+    /// A deadline that is more nanoseconds away gets no timer, since the round ends earlier.
+    private static let timedWaitMax: UInt64 = 60_000_000_000
 
     /// Finishes or aborts every compare-and-set that is under way in some tables of one keyspace.
     ///
@@ -121,29 +123,20 @@ extension StorageProxy {
             open = open.dropFirst(batch.count)
             open.append(contentsOf: failed.value.sorted())
             failureCount = error == nil ? 0 : failureCount + 1
+            let isLate: Bool = node.environment.clock.monotonicNanoseconds() >= deadline
             // The writers of a busy partition may outbid the round.
-            if let error, error.kind == .unavailable || failureCount > Self.settlingFailuresMax { throw error }
+            if let error, error.kind == .unavailable || isLate || failureCount > Self.settlingFailuresMax { throw error }
         }
     }
 
-    /// Runs a round of Paxos that reads no row, and leaves a majority with the last commit and nothing unfinished.
     private func settle(_ partition: TablePartition, _ coordinator: Coordinator, done: @escaping @Sendable (ProxyError?) -> Void) {
+        let caller = Once(done)
         node.shard(ofKey: partition.key).run { shard in
-            guard let table = shard.schema.table(storageID: partition.storageID) else { return done(nil) }
-            var operation = PaxosOperation(
-                table: table,
-                partition: partition.key,
-                reads: [],
-                serial: .serial,
-                level: .quorum,
-                timeout: 5 * coordinator.options.casTimeout,
-                decide: nil
-            )
-            operation.deadline = deadline
-            operation.confirmsLastCommit = true
-            coordinator.perform(operation, in: table.keyspace, owner: shard) { result in
-                if case .finished(.read, _) = result { done(nil) } else { done(ProxyError(result)) }
+            // The round may serve others too, so the deadline ends only the wait for it.
+            if case let time = limit(.max), time < Self.timedWaitMax {
+                shard.executor.schedule(after: time) { caller.call(.paxos(.timeout(received: 0, required: 1, contended: 0))) }
             }
+            SettlingRound.settle(partition, for: caller, coordinator, shard)
         }
     }
 }

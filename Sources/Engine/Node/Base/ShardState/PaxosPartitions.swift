@@ -130,6 +130,10 @@ final class PaxosPartitions: @unchecked Sendable {  // Owner: the shard's execut
 
     func hasWaiting(in partition: TablePartition) -> Bool { !entry(of: partition).waiting.isEmpty }
 
+    func firstWaiting<Update: QueuedUpdate>(_ kind: Update.Type, in partition: TablePartition) -> Update? {
+        entry(of: partition).waiting.lazy.compactMap { $0 as? Update }.first
+    }
+
     /// Removes the next update if `convert` takes it, for the running one to take along.
     func takeNext<Update>(of partition: TablePartition, _ convert: (any QueuedUpdate) -> Update?) -> Update? {
         let entry = entry(of: partition)
