@@ -57,6 +57,8 @@ package enum PaxosStore {
     private static let options: TableOptions = {
         var options = TableOptions()
         options.gcGraceSeconds = 0
+        // Each write of a document leaves a state, and most expire unread. The default would rewrite them more often than the data.
+        options.compaction = ["class": "UnifiedCompactionStrategy", "scaling_parameters": "T8", "max_space_amplification": "2"]
         options.comment = "what replicas have promised to conditional writes and serial reads"
         return options
     }()
