@@ -139,6 +139,11 @@ def describe_ratio(side: str, medians: dict[str, Figures], rounds: list[dict[str
     return f"{side} {median:.2f} ({min(by_round):.2f} to {max(by_round):.2f})"
 
 
+def orders(sides: list[str], count: int) -> list[list[str]]:
+    """The order of the sides in each round. It rotates, since large writes cost more on the side that goes first."""
+    return [sides[number % len(sides) :] + sides[: number % len(sides)] for number in range(count)]
+
+
 def compare(name: str, workload: Workload, servers: dict[str, Running], options: argparse.Namespace) -> dict[str, Figures]:
     """Prints a row of the table, and returns the medians of each side."""
     with contextlib.ExitStack() as stack:
@@ -147,7 +152,8 @@ def compare(name: str, workload: Workload, servers: dict[str, Running], options:
         for running in servers.values():
             running.server.finish_writes()
         rounds = [
-            {side: take_turn(run, servers[side].server, options.seconds) for side, run in runs.items()} for _ in range(options.runs)
+            {side: take_turn(runs[side], servers[side].server, options.seconds) for side in order}
+            for order in orders(list(runs), options.runs)
         ]
     medians = {side: summarize([each[side] for each in rounds]) for side in servers}
     columns = []
