@@ -123,10 +123,11 @@ def take_turn(run: Run, server: Server, seconds: float) -> Turn:
 
 
 def summarize(turns: list[Turn]) -> Figures:
-    """Adds the mean cost of deferred work to the medians. Only some flushes cause a compaction, so a median would miss it."""
+    """The medians, but for writes the mean cost. Only some runs have a compaction, in or after them, so a median would miss it."""
     medians = Figures(*map(statistics.median, zip(*(turn.figures for turn in turns), strict=True)))
     cost = 1 / medians.per_cpu_second
     if writes := sum(turn.figures.writes for turn in turns):
+        cost = statistics.mean(1 / turn.figures.per_cpu_second for turn in turns)
         cost += sum(sum(turn.deferred) for turn in turns) / writes
     by_node = [sum(turn.used[node] + turn.deferred[node] for turn in turns) for node in range(len(turns[0].used))]
     return medians._replace(per_cpu_second=1 / cost, per_busiest_cpu_second=sum(by_node) / max(by_node) / cost)
