@@ -141,7 +141,7 @@ def describe_ratio(side: str, medians: dict[str, Figures], rounds: list[dict[str
 
 
 def orders(sides: list[str], count: int) -> list[list[str]]:
-    """The order of the sides in each round. It rotates, since large writes cost more on the side that goes first."""
+    """The order of the sides in each round. It rotates, so that no side always has the same place."""
     return [sides[number % len(sides) :] + sides[: number % len(sides)] for number in range(count)]
 
 
