@@ -106,15 +106,41 @@ import Testing
         #expect(cursor.isValid)
     }
 
-    /// One of the shards that have the file meets the damage first, while the others are about to.
-    @Test func damagedPostingsFailNoReadInAnyShard() throws {
+    private func fileWithDamagedPostings() throws -> SSTableReader {
         let fileSystem = MemoryFileSystem()
         try writeSSTable(fileSystem, "1", entries(9), options: options(memory: 1 << 20))
         // They stand behind the rows, which begin behind 32 bytes.
         let region = try SSTableReader.open(fileSystem: fileSystem, path: "1").statistics.regionCount
         try fileSystem.flipBit("1", offset: 32 + region + 2, bit: 1)
         let quarantine = Quarantine(clock: ManualClock())
-        let reader = try SSTableReader.open(fileSystem: fileSystem, path: "1", fileNumber: 1, quarantine: quarantine)
+        return try SSTableReader.open(fileSystem: fileSystem, path: "1", fileNumber: 1, quarantine: quarantine)
+    }
+
+    @Test(arguments: [false, true]) func anEstimateBeginsAnewOnlyOnceForDamagedPostings(isRough: Bool) throws {
+        let reader = try fileWithDamagedPostings()
+        let blocks = ShardBlocks(cache: BlockCache(capacity: 1 << 20))
+        func estimate() throws -> Int {
+            blocks.begin(nil)
+            let (cursor, range) = (PostingCursor(.sstable(reader, blocks)), KeyBounds(lower: [0], upper: [0, 0, 0, 1, 1]))
+            return try isRough ? cursor.roughCount(in: range) : cursor.estimatedCount(in: range)
+        }
+        #expect(throws: StorageError.wouldBlock) { try estimate() }
+        #expect(try estimate() == 1 && !blocks.beginsAnew)
+    }
+
+    @Test func aReadThatMeetsTheSameDamageAgainFails() throws {
+        let reader = try fileWithDamagedPostings()
+        let blocks = ShardBlocks(cache: BlockCache(capacity: 1 << 20))
+        for beginsAnew in [true, false, true] {
+            blocks.begin(nil)
+            let error = #expect(throws: StorageError.self) { try PostingCursor(.sstable(reader, blocks)).seek(atOrAfter: .empty) }
+            #expect((error == .wouldBlock) == beginsAnew && blocks.beginsAnew == beginsAnew)
+        }
+    }
+
+    /// One of the shards that have the file meets the damage first, while the others are about to.
+    @Test func damagedPostingsFailNoReadInAnyShard() throws {
+        let reader = try fileWithDamagedPostings()
         for _ in 0..<2 {
             let blocks = ShardBlocks(cache: BlockCache(capacity: 1 << 20))
             let cursor = PostingCursor(.sstable(reader, blocks))

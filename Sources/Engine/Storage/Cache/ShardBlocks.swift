@@ -40,6 +40,8 @@ package final class ShardBlocks: BlockSource {
     private var wanted: [BlockRun] = []
     /// Whether the read that has ended begins anew at once.
     private(set) var beginsAnew = false
+    /// The files for whose damage the read that is running has begun anew.
+    private var avoidedFiles: [UInt64] = []
     private var inFlight: [Place: [WaitingRead]] = [:]
     /// For blocks as they are stored.
     private(set) var scratch = ByteWriter(capacity: 32_768)
@@ -233,7 +235,10 @@ package final class ShardBlocks: BlockSource {
         wanted[last].handles += handles
     }
 
-    package func beginAnew() -> Bool {
+    /// A read that meets the same file's damage again would do so for ever, and hold its shard. It fails instead.
+    package func beginAnew(without reader: SSTableReader) -> Bool {
+        guard !avoidedFiles.contains(reader.fileNumber) else { return false }
+        avoidedFiles.append(reader.fileNumber)
         beginsAnew = true
         return true
     }
@@ -286,6 +291,7 @@ package final class ShardBlocks: BlockSource {
         if read != nil { hitCountBefore = cache.hitCount }
         current = read
         (isReading, wantsLargeBlock) = (true, false)
+        if !beginsAnew, !avoidedFiles.isEmpty { avoidedFiles = [] }
         beginsAnew = false
         wanted.removeAll(keepingCapacity: true)
     }

@@ -188,6 +188,7 @@ final class PostingSectionCursor {
     /// About how many postings there are in a range, as the index says of the blocks. Of the first of them the
     /// share of its bytes in the range counts, and so of the last if it is the first or the second.
     func estimatedCount(in range: KeyBounds) throws(StorageError) -> Int {
+        if let countIfDamaged { return countIfDamaged }
         try range.lower.withView { (lower) throws(StorageError) in try seek(atOrAfter: lower) }
         guard isValid, isBelow(key, range.upper) else { return 0 }
         let before: Int = try postingsBeforeInBlock().before
@@ -203,10 +204,14 @@ final class PostingSectionCursor {
 
     /// The same from the index alone, with half of the first and the last block; nil if the range has too few blocks for that.
     func countIfWide(_ range: KeyBounds) throws(StorageError) -> Int? {
+        if let countIfDamaged { return countIfDamaged }
         guard try range.lower.withView({ (lower) throws(StorageError) in try findBlock(lower) }) else { return nil }
         let blocks: BlockTotals = try passBlocks(below: range.upper)
         return blocks.count >= 4 ? max(blocks.postingCount - (blocks.first + blocks.last) / 2, 1) : nil
     }
+
+    /// Estimates must not read postings that are given up. The count is not 0, since the file may have rows in any range.
+    private var countIfDamaged: Int? { reader.indexes == nil ? 1 : nil }
 
     private struct BlockTotals {
         /// Without the blocks that were counted in the top index.
@@ -316,6 +321,6 @@ final class PostingSectionCursor {
     private func unusable(_ handle: BlockHandle, _ error: StorageError) -> StorageError {
         isValid = false
         let failure = reader.unusable(handle, error, keys: nil, isDerived: true)
-        return reader.giveUpPostings() && source.beginAnew() ? .wouldBlock : failure
+        return reader.giveUpPostings() && source.beginAnew(without: reader) ? .wouldBlock : failure
     }
 }

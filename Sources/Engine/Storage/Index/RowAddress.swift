@@ -65,6 +65,6 @@ extension SSTableReader {
         let handle = postings?.topHandle ?? directory
         let expected = "a posting's row at byte \(address.entryOffset) of the block at \(address.blockOffset)"
         let error = unusable(handle, corruption(handle, expected, "another key"), keys: nil, isDerived: true, isLasting: true)
-        return giveUpPostings() && source.beginAnew() ? .wouldBlock : error
+        return giveUpPostings() && source.beginAnew(without: self) ? .wouldBlock : error
     }
 }

@@ -42,7 +42,7 @@ package protocol BlockSource: AnyObject {
     /// without from now on.
     ///
     /// - Returns: whether it does; then the read ends with `.wouldBlock`.
-    func beginAnew() -> Bool
+    func beginAnew(without reader: SSTableReader) -> Bool
 
     /// Whether the source knows that all keys of a data block are below `key`, so that a seek need not load the block.
     func isBelow(_ key: ByteView, block handle: BlockHandle, of reader: SSTableReader) -> Bool
@@ -69,7 +69,7 @@ extension BlockSource {
 
     package func readAhead(_ handles: [BlockHandle], of reader: SSTableReader) {}
 
-    package func beginAnew() -> Bool { false }
+    package func beginAnew(without reader: SSTableReader) -> Bool { false }
 
     package func isBelow(_ key: ByteView, block handle: BlockHandle, of reader: SSTableReader) -> Bool { false }
 }
