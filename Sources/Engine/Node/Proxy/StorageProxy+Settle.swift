@@ -10,8 +10,8 @@ extension StorageProxy {
     /// How many partitions are settled at a time, and how often that may fail.
     private static let settlingMax: Int = 64
     private static let settlingFailuresMax: Int = 5
-    /// A deadline that is more nanoseconds away gets no timer, since the round ends earlier.
-    private static let timedWaitMax: UInt64 = 60_000_000_000
+    /// More nanoseconds than a round waits in its partition's queue, apart from the round that runs before it.
+    private static let queueTimeMax: UInt64 = 60_000_000_000
 
     /// Finishes or aborts every compare-and-set that is under way in some tables of one keyspace.
     ///
@@ -133,7 +133,8 @@ extension StorageProxy {
         let caller = Once(done)
         node.shard(ofKey: partition.key).run { shard in
             // The round may serve others too, so the deadline ends only the wait for it.
-            if case let time = limit(.max), time < Self.timedWaitMax {
+            // A deadline that is further away than the wait can last needs no timer.
+            if case let time = limit(.max), time < Self.queueTimeMax + 10 * coordinator.options.casTimeout {
                 shard.executor.schedule(after: time) { caller.call(.paxos(.timeout(received: 0, required: 1, contended: 0))) }
             }
             SettlingRound.settle(partition, for: caller, coordinator, shard)
