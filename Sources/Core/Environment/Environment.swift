@@ -89,6 +89,8 @@ package protocol Executor: TaskExecutor {
     func yield(to job: @escaping @Sendable () -> Void)
     /// Whether the running step should yield, since it has had its quantum and other work waits. Use it through `Preemption`.
     ///
+    /// It tells of the calling thread's shard, also in a turn that this has taken for another.
+    ///
     /// - Parameter quantumEnd: the executor's note for the next call of the same step; 0 in the first.
     func isAwaited(after quantumEnd: inout UInt64) -> Bool
     /// Runs `job` no sooner than after `nanoseconds`.

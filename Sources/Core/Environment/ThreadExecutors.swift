@@ -8,7 +8,9 @@ package final class ThreadExecutor: Executor {
     private let workers: WorkerThreads
 
     /// Starts the thread. The system shows the first 15 bytes of `name`.
-    package init(name: String) { workers = WorkerThreads(count: 1, name: name) }
+    package init(name: String, priority: ThreadPriority = .normal) {
+        workers = WorkerThreads(count: 1, name: name, priority: priority)
+    }
 
     /// It stands still while one job hangs, and rises while the thread is only behind.
     package var completedJobCount: Int { workers.load.done }

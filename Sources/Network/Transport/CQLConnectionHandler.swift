@@ -59,6 +59,9 @@ final class CQLConnectionHandler: ServedConnection, WatchedConnection, @unchecke
     /// Paced connections take their turns for at most this many nanoseconds between two polls.
     private static let pacedTimeMax: UInt64 = 60_000
 
+    /// So many bytes of requests are long work: late in a turn, they wait until the short requests have been served.
+    private static let longInputSize: Int = 16 << 10
+
     let server: CQLServer.Core
     let connection: CQLConnection
     private let handler: any CQLRequestHandler
@@ -93,6 +96,8 @@ final class CQLConnectionHandler: ServedConnection, WatchedConnection, @unchecke
     private var isInRead = false
     /// Whether the request handler has asked for a pause.
     private var isPaced: Bool = false
+    /// Whether long input waits for a step of the loop.
+    private var isYielding: Bool = false
     private var isProcessing = false
     private var flushIsScheduled = false
     /// Whether other shards may have more answers in a moment. They don't if all that wait to be sent are to writes: those come
@@ -187,7 +192,7 @@ final class CQLConnectionHandler: ServedConnection, WatchedConnection, @unchecke
         // Not in a constant: the settings would be copied as a whole.
         if (requestCount >= server.settings.requestLimit && !throwsOnOverload)
             || requestByteCount >= server.settings.requestByteLimit
-            || !link.isWritable || login == .checking || isPaced
+            || !link.isWritable || login == .checking || isPaced || isYielding
         {
             return true
         }
@@ -253,19 +258,32 @@ final class CQLConnectionHandler: ServedConnection, WatchedConnection, @unchecke
         finishIfDone()
     }
 
+    private func yieldIfLate() {
+        guard !isYielding, decoder.bufferedCount >= max(Self.longInputSize, decoder.awaitedCount),
+            eventLoop.turnDuration >= Work.quantum
+        else { return }
+        isYielding = true
+        eventLoop.yield { [self] in
+            isYielding = false
+            resume(isStep: true)
+            finishIfDone()
+        }
+    }
+
     /// Takes the frames that have arrived, as long as it may.
-    private func process() {
+    private func process(isStep: Bool = false) {
         guard !isProcessing else { return }
         isProcessing = true
         defer { isProcessing = false }
         handler.requestsCame(on: connection)
         isAnswerSpaceFull = nil
+        if !isStep { yieldIfLate() }
         while phase == .open || phase == .draining {
             isHeldUp = pauses()
             guard !isHeldUp else { return }
             do throws(ProtocolError) {
                 guard let frame = try decoder.nextView() else { return }
-                try take(frame)
+                if frame.body.count < Self.longInputSize { try take(frame) } else { try take(long: frame) }
             } catch {
                 // What is only too large harms none of the requests in work.
                 error.isTooLarge ? refuse(error) : fail(error)
@@ -273,6 +291,16 @@ final class CQLConnectionHandler: ServedConnection, WatchedConnection, @unchecke
             // Whether it was taken or refused, nothing of it is on its way any more.
             endArrival()
         }
+    }
+
+    private func take(long frame: FrameView) throws(ProtocolError) {
+        let start: UInt64 = eventLoop.now
+        try take(frame)
+        let name: () -> String = {
+            "a \(frame.header.opcode.name) of \(frame.body.count) bytes from \(self.connection.remoteAddress)"
+        }
+        eventLoop.blame(name(), for: eventLoop.now - start)
+        yieldIfLate()
     }
 
     private func take(_ frame: FrameView) throws(ProtocolError) {
@@ -501,9 +529,9 @@ final class CQLConnectionHandler: ServedConnection, WatchedConnection, @unchecke
     }
 
     /// Goes on after a pause, if there was one.
-    private func resume() {
+    private func resume(isStep: Bool = false) {
         guard isHeldUp || link.isReadingPaused, phase != .closed, !pauses() else { return }
-        process()
+        process(isStep: isStep)
         guard link.isReadingPaused, !pauses() else { return }
         readOn()
     }

@@ -11,7 +11,7 @@ internal import Reactor
 /// Reading goes on while a command runs. That notices a client that closes, and saves the two system calls that pausing and
 /// resuming would add to each request. It pauses once `shortMax` bytes wait.
 final class DocumentConnectionHandler: ServedConnection, WatchedConnection, @unchecked Sendable {
-    // Owner: the connection's event loop, which also runs the task of its command.
+    // Owner: the connection's event loop, on which the task of its command begins and ends.
 
     /// A message that needs more memory than this waits for room in the shard's `RequestSpace`.
     ///
@@ -119,7 +119,11 @@ final class DocumentConnectionHandler: ServedConnection, WatchedConnection, @unc
             do throws(WireError) {
                 guard let length = try nextMessageLength() else { break }
                 defer { input.removeFirst(length) }
-                if largeSize > 0, let coding { start(decoding: length, on: coding) } else { try start(input.message(of: length)) }
+                if let coding, admitted?.memory ?? 0 > Self.shortMax * 4 {
+                    start(decoding: length, on: coding)
+                } else {
+                    try start(input.message(of: length))
+                }
             } catch {
                 disconnect(error)
             }
@@ -228,12 +232,14 @@ final class DocumentConnectionHandler: ServedConnection, WatchedConnection, @unc
     }
 
     @inline(__always)
-    func runCommand() async {
+    func runCommand(in runner: CommandRunner) async {
         guard let (content, envelope) = command.take() else { return }
         if delay != nil { await withUnsafeContinuation { delay?.waiter = $0 } }
         switch content {
         case .success(let request):
-            let reply: Document = await handler.run(request)
+            let reply: Document = await runner.run(request, size: admitted?.memory ?? 0, with: handler)
+            // To free the documents of a large message takes milliseconds.
+            if largeSize > 0 { coding?.schedule(after: 1_000_000) { extendLifetime(request) } }
             if envelope.isExhaustAllowed, !envelope.isMoreToCome {
                 successor = handler.successor(of: request, reply: reply).map { (envelope, $0) }
             }

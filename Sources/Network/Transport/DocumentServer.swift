@@ -8,8 +8,8 @@ package import Reactor
 package protocol DocumentRequestHandler: AnyObject, Sendable {
     /// Runs a command and returns its reply. An empty one closes the connection instead.
     ///
-    /// Called for one command at a time, in a task that prefers the connection's shard. The task is cancelled when the client
-    /// closes the connection instead of waiting for the reply.
+    /// Called for one command at a time, in a task that begins on the connection's shard and may leave it. The task is cancelled
+    /// when the client closes the connection instead of waiting for the reply.
     func run(_ request: CommandRequest) async -> Document
 
     /// Whether the client must log in and has not done so. It may then send only small messages.
@@ -53,6 +53,8 @@ package struct DocumentServerSettings: ListenerLimits, Sendable {
     package var answerSpace = AnswerSpace(sizeMax: .max)
     /// Decodes and encodes large messages; nil leaves that to their shards.
     package var coding: (any Executor)?
+    /// A thread of low priority for each shard, or none if long commands are to stay on their shards.
+    package var longCommands: [any Executor] = []
     package var stallTimeout: UInt64 = 60_000_000_000
     package var notice: @Sendable (String) -> Void = { _ in }
 
@@ -77,7 +79,7 @@ package final class DocumentServer: Sendable {
         let listener = ClientListener<DocumentConnectionHandler>(settings, loops: loops)
         self.listener = listener
         let largeMessages: LargeMessageSpace = LargeMessageSpace(sizeMax: settings.requestSpaceMax)
-        let pools = loops.executors.map(CommandPool.init)
+        let pools = loops.executors.enumerated().map { CommandPool($1, longCommands: settings.longCommands.dropFirst($0).first) }
         portListener = try listener.bind(host: settings.host, port: settings.port, for: "documents", speaking: .documents) {
             DocumentConnectionHandler($0, $1, handler: handler($1), listener, settings, pools[$1.shard], largeMessages)
         }

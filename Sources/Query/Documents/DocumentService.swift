@@ -79,7 +79,8 @@ package final class DocumentService: DocumentRuntime, @unchecked Sendable {  // 
     /// Call it in a task that prefers a shard's executor: work for that shard then needs no thread hop.
     package func run(_ request: CommandRequest, connection: ConnectionState) async -> Document {
         let size: Int = request.sequences.reduce(0) { $1.documents.reduce($0) { $0 + $1.size + 64 } }
-        guard request.body.size > Self.largeSize || size > 4 * Self.largeSize else { return await execute(request, connection) }
+        guard request.body.size > Self.largeSize || size > 4 * Self.largeSize || transactions.hasLargeTransaction(request.body)
+        else { return await execute(request, connection) }
         // Even checking, describing and freeing such a command takes longer than a time slice.
         return await withTaskExecutorPreference(node.environment.computing) { await execute(request, connection) }
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads that answer only from the page cache, and that don't change when a file was last read; writes past that cache; how
-// many files may be open and CPUs be used; reads of mapped files; crash reports.
+// many files may be open and CPUs be used; reads of mapped files; the priority of threads; crash reports.
 #include <errno.h>
 #include <execinfo.h>
 #include <fcntl.h>
@@ -61,6 +61,20 @@ static inline long tholos_allowed_processors(void) {
     long count = 0;
     for (size_t word = 0; word < (size_t)size / sizeof *mask; word++) count += __builtin_popcountl(mask[word]);
     return count;
+}
+
+// Sets the calling thread's scheduling, with a nice value relative to the process (sched_setattr(2), which glibc 2.36 lacks).
+// It fails if the operator has chosen another policy than the default. Kernels before 6.12 ignore the slice.
+static inline long tholos_schedule_thread(int is_batch, int niceness, unsigned long slice) {
+    struct {
+        unsigned size, policy;
+        unsigned long flags;
+        int nice;
+        unsigned priority;
+        unsigned long runtime, deadline, period;
+    } attributes = {sizeof attributes, is_batch ? 3 : 0, 0, getpriority(PRIO_PROCESS, getpid()) + niceness, 0, slice, 0, 0};
+    if (syscall(SYS_sched_getscheduler, getpid()) != 0) return -1;
+    return syscall(SYS_sched_setattr, 0, &attributes, 0);
 }
 
 // Copies from a mapped file. The kernel does the copy where it may, so that a disk error gives a short count and not SIGBUS.

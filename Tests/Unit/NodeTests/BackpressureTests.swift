@@ -77,9 +77,11 @@ import Testing
         let node = try openInDebt()
         let (large, small) = (Box(0), Box(0))
         #expect(isHeld(insert(100, into: busy, size: 200_000), by: node, acknowledged: large))
-        #expect(isHeld(insert(101, into: busy), by: node, acknowledged: small))
+        // Small writes wait only once they have a quarter of the bytes of the large ones.
+        let first = try #require((0..<400).first { isHeld(insert(101 + $0, into: busy), by: node, acknowledged: small) })
+        #expect((150...250).contains(first))
         node.advance(milliseconds: 200)
-        #expect((large.value, small.value) == (0, 1))
+        #expect((large.value, small.value) == (0, first + 1))
         node.advance(milliseconds: 800)
         #expect(large.value == 1)
     }

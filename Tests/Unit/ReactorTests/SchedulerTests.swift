@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Environment
+import Glibc
 import Testing
 
 @testable import Reactor
@@ -8,13 +9,15 @@ import Testing
 
 /// The rules of `Scheduler`. A job takes time by moving the clock.
 @Suite struct SchedulerTests {
-    /// Marks the jobs of its tasks as short.
-    private final class ShortJobs: TaskExecutor {
+    /// Marks the jobs of its tasks as short, or as it is told.
+    private final class ShortJobs: TaskExecutor, TaskJobRunner {
         private let loop: EventLoop
+        private let length: RequestLength
 
-        init(_ loop: EventLoop) { self.loop = loop }
+        init(_ loop: EventLoop, _ length: RequestLength = .short) { (self.loop, self.length) = (loop, length) }
 
-        func enqueue(_ job: consuming ExecutorJob) { loop.enqueue(UnownedJob(job), of: asUnownedTaskExecutor(), isShort: true) }
+        func enqueue(_ job: consuming ExecutorJob) { loop.enqueue(UnownedJob(job), for: self, length) }
+        func run(_ job: UnownedJob) { job.runSynchronously(on: asUnownedTaskExecutor()) }
     }
 
     enum Kind: String, CaseIterable {
@@ -186,6 +189,39 @@ import Testing
                 peer.sendWithoutTurn([1])
                 #expect(turn(peer.stepped) == ["response", kind.rawValue])
             }
+        }
+    }
+
+    @Test func theJobOfALongRequestRunsAfterLaterShortWorkAndIsMarkedAsLong() throws {
+        try SteppedLoop.run { stepped in
+            Task(executorPreference: ShortJobs(stepped.loop, .long)) { log.append("long \(Work.isLong)") }
+            Task(executorPreference: ShortJobs(stepped.loop)) { log.append("short \(Work.isLong)") }
+            stepped.loop.execute { log.append("ordered \(Work.isLong)") }
+            #expect(turn(stepped) == ["short false", "ordered false", "long true"])
+            #expect(!Work.isLong)
+        }
+    }
+
+    @Test func turnsAreCountedAndOnlyThoseThatComputeAreStalls() throws {
+        try SteppedLoop.run { stepped in
+            let (loop, clock) = (stepped.loop, stepped.clock)
+            loop.onStall { log.append($0.cause ?? "nobody") }
+            loop.execute { clock.advance(nanoseconds: 20_000_000) }
+            #expect(turn(stepped).isEmpty)
+            loop.execute {
+                var time = timespec()
+                func used() -> Int {
+                    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+                    return time.tv_sec * 1_000_000_000 + time.tv_nsec
+                }
+                let end = used() + Int(Stall.durationMin)
+                while used() < end {}
+                clock.advance(nanoseconds: 20_000_000)
+                loop.blame("small", for: 6_000_000)
+                loop.blame("large", for: 14_000_000)
+            }
+            #expect(turn(stepped) == ["large"])
+            #expect(loop.turnTimes.counts[try #require(TurnTimes.bounds.firstIndex(of: 25_000_000))] == 2)
         }
     }
 

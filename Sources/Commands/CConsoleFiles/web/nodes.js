@@ -14,7 +14,9 @@ const rate = (name) => ({
   value: (sample) => total(sample[name]),
   details: [["CQL", (sample) => sample[name].cql], ["Documents", (sample) => sample[name].mongodb]],
 });
-const percentiles = ["p99", "p50"].map((name) => [name, (sample) => sample[name]]);
+const percentiles = [["p99", "p99"], ["p50", "p50"], ["p99 of short", "short_tail"], ["p99 of long", "long_tail"]].map(
+  ([name, key]) => [name, (sample) => sample[key]],
+);
 
 /** A chart has a line of `value` for each node. For a single node it has the `details` instead, if there are any. */
 const charts = [

@@ -40,6 +40,7 @@ final class AdminContext: Sendable {
     let fileTransfers: FileTransfers
     let latencies: RequestLatencies
     let monitoring: MonitoringState
+    let turns: ShardTurns
     let settings: LiveSettings
     private let drained = Mutex(false)
 
@@ -52,7 +53,8 @@ final class AdminContext: Sendable {
         tls: ServerTLS?,
         pools: [NamedPool],
         settings: LiveSettings,
-        monitoring: MonitoringState
+        monitoring: MonitoringState,
+        turns: ShardTurns
     ) {
         self.documents = documents
         node = documents.node
@@ -64,6 +66,7 @@ final class AdminContext: Sendable {
         self.pools = pools
         self.settings = settings
         self.monitoring = monitoring
+        self.turns = turns
         lastBackup = LastBackup(node, fileName: "last-backup")
         followedBackup = LastBackup(node, fileName: "followed-backup")
         loadedBlocks = LoadedBlocks(node)

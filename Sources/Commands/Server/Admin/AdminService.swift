@@ -2,6 +2,7 @@
 
 import Access
 import AdminProtocol
+internal import Environment
 import Foundation
 import Model
 internal import Node
@@ -29,7 +30,11 @@ package struct AdminService: Sendable {
                 return AdminService.response(AdminFailure(.badRequest, refusal.message), status: 403)
             }
             if command.dataNeeds != nil { try requireCurrentRoles(for: command) }
-            return AdminService.response(try await command.run(arguments, context))
+            // Backups and restores encode gigabytes, which must not keep a core from the shards.
+            let executor = command.isBackupOrRestore ? context.node.environment.computing : nil
+            return try await withTaskExecutorPreference(executor) {
+                AdminService.response(try await command.run(arguments, context))
+            }
         } catch {
             let failure = AdminFailure(error)
             return AdminService.response(failure, status: AdminService.status(of: failure, request))

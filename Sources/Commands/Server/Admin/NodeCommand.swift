@@ -65,6 +65,8 @@ struct NodeCommand: Sendable {
         description.name.hasPrefix("backup") && privileges.takesBackups
     }
 
+    var isBackupOrRestore: Bool { description.name.hasPrefix("backup") || description.name.hasPrefix("restore") }
+
     /// Every command, by name.
     static let all = (
         MonitoringCommands.all + tableCommands + nodeCommands + clientCommands + measureCommands + clusterCommands + transferCommands

@@ -155,6 +155,7 @@ final class ClusterReports: Sendable {
         reading.cpuSeconds = Double(clock()) / 1e6
         reading.memoryBytes = ProcessMemory()?.resident
         reading.diskUsedBytes = MachineLimits.diskUsed(at: folder)
+        reading.longBuckets = counters.longBuckets
         for operation in RequestOperation.allCases {
             let name: String = operation.protocolName
             reading.requests[name, default: 0] += counters.requests(operation)

@@ -16,6 +16,8 @@ struct NodeHistory: Sendable {
         var errors: [String: Int] = [:]
         /// The requests in each bucket of `RequestCounters`.
         var buckets: [Int] = [Int](repeating: 0, count: RequestCounters.bounds.count + 1)
+        /// Those of them that were long work.
+        var longBuckets: [Int] = [Int](repeating: 0, count: RequestCounters.bounds.count + 1)
     }
 
     /// The gauges at `time`, and the rates and latencies since the sample before.
@@ -31,6 +33,9 @@ struct NodeHistory: Sendable {
         /// In microseconds; nil without requests.
         let p50: Double?
         let p99: Double?
+        /// The p99 of the short requests, and that of the long ones. Earlier releases send neither.
+        let shortTail: Double?
+        let longTail: Double?
 
         fileprivate init(from old: Reading, to new: Reading) {
             let seconds: Double = max(new.uptime - old.uptime, 0.001)
@@ -41,6 +46,9 @@ struct NodeHistory: Sendable {
             errors = new.errors.merging(old.errors, uniquingKeysWith: -).mapValues { rate(Double($0)) }
             let buckets: [Double] = zip(new.buckets, old.buckets).map { Double($0 - $1) }
             (p50, p99) = (Self.percentile(0.5, of: buckets), Self.percentile(0.99, of: buckets))
+            let long: [Double] = zip(new.longBuckets, old.longBuckets).map { Double($0 - $1) }
+            shortTail = Self.percentile(0.99, of: zip(buckets, long).map { $0 - $1 })
+            longTail = Self.percentile(0.99, of: long)
         }
 
         /// It is interpolated within its bucket.

@@ -9,6 +9,7 @@ internal import Environment
 import Foundation
 import Model
 internal import Node
+internal import Reactor
 import Storage
 internal import TLS
 import Transport
@@ -28,6 +29,7 @@ struct NodeMetrics {
         metrics.addNode()
         if !metrics.state.isStalled { metrics.addFeatureLevel(await FeatureLevelFacts(context.node)) }
         metrics.addRequests(await context.latencies.totals())
+        metrics.addTurns(await context.turns.times())
         metrics.addLimits()
         metrics.addCertificates()
         metrics.addTables()
@@ -75,21 +77,29 @@ struct NodeMetrics {
             }
         }
         text.begin("tholos_request_duration_seconds", .histogram, "Time from a request's arrival to its answer.")
-        let bounds: [String] = RequestCounters.bounds.map {
-            $0 % 1_000_000_000 == 0 ? "\($0 / 1_000_000_000)" : "\(Double($0) / 1e9)"
-        }
         for (operation, labels) in series {
-            var total: Int = 0
-            for (bound, count) in zip(bounds + ["+Inf"], counters.buckets(operation)) {
-                total += count
-                text.sample(total, labels.adding("le", bound), suffix: "_bucket")
-            }
-            text.sample(counters.seconds(operation), labels, suffix: "_sum")
-            text.sample(total, labels, suffix: "_count")
+            addHistogram(counters.buckets(operation), bounds: RequestCounters.bounds, seconds: counters.seconds(operation), labels)
         }
         text.begin("tholos_client_connections", .gauge, "Open client connections.")
         text.sample(context.clients.count ?? 0, Labels(["protocol": "cql"]))
         text.sample(context.clients.documentCount, Labels(["protocol": "mongodb"]))
+    }
+
+    private mutating func addTurns(_ turns: TurnTimes) {
+        text.begin("tholos_shard_turn_duration_seconds", .histogram, "Time from one poll of a shard to its next, without sleep.")
+        addHistogram(turns.counts, bounds: TurnTimes.bounds, seconds: Double(turns.nanoseconds) / 1e9, Labels())
+    }
+
+    /// The bounds are in nanoseconds, and the counts are not cumulative.
+    private mutating func addHistogram(_ counts: [Int], bounds: [UInt64], seconds: Double, _ labels: Labels) {
+        let names: [String] = bounds.map { $0 % 1_000_000_000 == 0 ? "\($0 / 1_000_000_000)" : "\(Double($0) / 1e9)" }
+        var total: Int = 0
+        for (bound, count) in zip(names + ["+Inf"], counts) {
+            total += count
+            text.sample(total, labels.adding("le", bound), suffix: "_bucket")
+        }
+        text.sample(seconds, labels, suffix: "_sum")
+        text.sample(total, labels, suffix: "_count")
     }
 
     private mutating func addLimits() {

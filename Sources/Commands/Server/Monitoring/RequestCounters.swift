@@ -24,18 +24,22 @@ struct RequestCounters: Sendable {
 
     private let octaves: [(bucket: Int, bound: UInt64)] = RequestCounters.octaves
     private var cells: [UInt64] = [UInt64](repeating: 0, count: RequestOperation.allCases.count * RequestCounters.rowLength)
+    /// Those in each bucket, of any operation, that were long work.
+    private(set) var longBuckets: [Int] = [Int](repeating: 0, count: RequestCounters.bucketCount)
 
     @inline(__always)
-    mutating func count(_ operation: RequestOperation, error: RequestErrorKind?, nanoseconds: UInt64) {
+    mutating func count(_ operation: RequestOperation, error: RequestErrorKind?, nanoseconds: UInt64, isLong: Bool = false) {
         let (bucket, bound): (Int, UInt64) = octaves[nanoseconds.leadingZeroBitCount]
         let row: Int = operation.rawValue &* Self.rowLength
         cells[row &+ bucket &+ (nanoseconds > bound ? 1 : 0)] &+= 1
         cells[row &+ Self.rowLength &- 1] &+= nanoseconds
+        if isLong { longBuckets[bucket + (nanoseconds > bound ? 1 : 0)] += 1 }
         if let error { cells[row + Self.bucketCount + error.rawValue] &+= 1 }
     }
 
     mutating func add(_ other: RequestCounters) {
         for index in cells.indices { cells[index] &+= other.cells[index] }
+        for index in longBuckets.indices { longBuckets[index] += other.longBuckets[index] }
     }
 
     /// The requests in each bucket, not cumulative.

@@ -26,6 +26,7 @@ struct DocumentListener: Sendable {
         _ configuration: Configuration,
         _ service: DocumentService,
         latencies: RequestLatencies,
+        longCommands: [any Executor],
         quota: ConnectionQuota,
         tls: ServerTLS?,
         notice: @escaping @Sendable (String) -> Void
@@ -42,7 +43,8 @@ struct DocumentListener: Sendable {
         settings.tls = tls
         settings.requestSpaceMax = configuration.nativeTransportRequestSpace ?? .max
         settings.answerSpace = service.node.answerSpace
-        settings.coding = service.node.environment.reading
+        settings.coding = service.node.environment.computing
+        settings.longCommands = longCommands
         settings.notice = notice
     }
 

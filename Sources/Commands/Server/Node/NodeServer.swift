@@ -87,6 +87,7 @@ package final class NodeServer: Sendable {
         )
         let loops = try LoopGroup(shards: shardCount)
         let (environment, pools) = environment(configuration, descriptors, shardCount: shardCount, processorCount: processorCount)
+        let longCommands = (0..<shardCount).map { ThreadPoolExecutor(threads: 1, name: "long-\($0)", priority: .low) }
         let clients = ServedClients()
         let process = ServerProcess(configuration, processorCount: processorCount)
         let notice: @Sendable (String) -> Void = { line in
@@ -131,7 +132,8 @@ package final class NodeServer: Sendable {
             tls: tls,
             pools: named(pools),
             settings: live,
-            monitoring: MonitoringState(configuration, certificates, connections: descriptors.clients, clock: environment.clock)
+            monitoring: MonitoringState(configuration, certificates, connections: descriptors.clients, clock: environment.clock),
+            turns: ShardTurns(loops, database.documents.admissionControl.running, environment, notice: notice)
         )
         let reports = ClusterReports(context)
         ports.releaseAdmin()
@@ -147,7 +149,13 @@ package final class NodeServer: Sendable {
         do {
             let handler = RequestHandler(database.cql, context.latencies)
             let documents = DocumentListener(
-                configuration, database.documents, latencies: context.latencies, quota: descriptors.clients, tls: tls, notice: notice
+                configuration,
+                database.documents,
+                latencies: context.latencies,
+                longCommands: longCommands,
+                quota: descriptors.clients,
+                tls: tls,
+                notice: notice
             )
             cql = try await clients.begin(settings, on: loops, handler: handler, documents: documents)
         } catch {
@@ -159,7 +167,7 @@ package final class NodeServer: Sendable {
         return NodeServer(
             database: database,
             loops: loops,
-            pools: pools,
+            pools: longCommands + pools,
             security: security,
             clients: clients,
             cql: cql,
@@ -248,14 +256,14 @@ package final class NodeServer: Sendable {
         processorCount: Int
     ) -> (environment: Environment, pools: [ThreadPoolExecutor]) {
         let pools = [
-            ThreadPoolExecutor(threads: shardCount + 1),
+            ThreadPoolExecutor(threads: shardCount + 1, priority: .prompt),
             ThreadPoolExecutor(threads: max(1, shardCount / 2)),
             ThreadPoolExecutor(
                 threads: NodeServer.compactors(configuration, processorCount),
                 name: "compaction",
                 priority: .low
             ),
-            ThreadPoolExecutor(threads: max(8, shardCount * 4), name: "reading"),
+            ThreadPoolExecutor(threads: max(8, shardCount * 4), name: "reading", priority: .prompt),
             ThreadPoolExecutor(threads: max(1, shardCount / 2), name: "flush", priority: .low),
             // The spare threads run the short steps of large commands.
             ThreadPoolExecutor(threads: 1, threadsMax: ComputePool.threadCount + 8, name: "compute", priority: .low),

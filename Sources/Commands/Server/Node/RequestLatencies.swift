@@ -42,15 +42,16 @@ final class RequestLatencies: Sendable {
             at time: UInt64? = nil
         ) -> Bool {
             let now = time ?? clock.monotonicNanoseconds()
+            let isLong: Bool = now - start >= Work.quantum && Work.isLong
             guard executor.isCurrent else {
                 others.withLock { others in
                     if let kind { others.times[kind.rawValue].note(now - start, at: now) }
-                    others.counters.count(operation, error: error, nanoseconds: now - start)
+                    others.counters.count(operation, error: error, nanoseconds: now - start, isLong: isLong)
                 }
                 return false
             }
             if let kind { times[kind.rawValue].note(now - start, at: now) }
-            counters.count(operation, error: error, nanoseconds: now - start)
+            counters.count(operation, error: error, nanoseconds: now - start, isLong: isLong)
             return true
         }
 

@@ -49,6 +49,8 @@ package protocol MeteredRequest: AnyObject, Sendable {
     func checkDeadline() throws
     /// Adds nanoseconds to an atomic counter that starts at 0, and returns the sum, but at least 0.
     func addShardTime(_ nanoseconds: Int) -> Int
+    /// `Executor.isAwaited` of its shard. It then leaves that before its time slice ends.
+    func isAwaited(after quantumEnd: inout UInt64) -> Bool
 }
 
 extension MeteredRequest {
@@ -58,6 +60,8 @@ extension MeteredRequest {
     private static var memoryWaitMax: UInt64 { 5_000_000_000 }
 
     package var budget: MemoryBudget { pool.memory }
+
+    package func isAwaited(after _: inout UInt64) -> Bool { false }
 
     /// Runs a short computation in the midst of a shard's work; nil if it was abandoned, so that `compute` must repeat it.
     package func attempt<Output, Failure>(_ body: () throws(Failure) -> Output) throws(Failure) -> Output? {

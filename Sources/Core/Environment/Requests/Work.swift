@@ -25,6 +25,8 @@ package enum Work {
         let reservation: MemoryReservation?
         /// When its time on a shard ends, or off a shard its turn; 0 before the first check.
         var end: UInt64 = 0
+        /// When it next asks whether others wait for the shard; 0 before the first check.
+        var quantumEnd: UInt64 = 0
         /// The units until the next check.
         var credit: Int = Work.checkInterval
         var held: Int = 0
@@ -33,6 +35,8 @@ package enum Work {
 
     /// How many nanoseconds a request computes on a shard before it continues off it.
     package static let slice: UInt64 = 2_000_000
+    /// How many nanoseconds long work keeps a shard while short work waits.
+    package static let quantum: UInt64 = 200_000
     /// The clock is read after this many units.
     private static let checkInterval: Int = 1024
     /// A single step of more units is not even begun on a shard.
@@ -40,11 +44,20 @@ package enum Work {
     /// A computation may hold this many bytes without a reservation.
     private static let freeSize: Int = 2 << 20
 
-    private static let key: pthread_key_t = {
+    private static let key: pthread_key_t = makeKey()
+    private static let longKey: pthread_key_t = makeKey()
+
+    private static func makeKey() -> pthread_key_t {
         var key: pthread_key_t = pthread_key_t()
         invariant(pthread_key_create(&key, nil) == 0, "the system refused a thread-local value")
         return key
-    }()
+    }
+
+    /// Whether the thread does long work: it has a low priority, or is a shard in a step or in a job of a long request.
+    package static var isLong: Bool {
+        get { pthread_getspecific(longKey) != nil }
+        set { pthread_setspecific(longKey, UnsafeRawPointer(bitPattern: newValue ? 1 : 0)) }
+    }
 
     private static var current: UnsafeMutablePointer<Scope>? { pthread_getspecific(key)?.assumingMemoryBound(to: Scope.self) }
 
@@ -121,6 +134,8 @@ package enum Work {
             let now: UInt64 = request.pool.clock.monotonicNanoseconds()
             if scope.end == 0 { scope.end = now + slice - min(UInt64(request.addShardTime(0)), slice) }
             guard units <= stepMax, now < scope.end else { return end(&scope, .tooCostly) }
+            if scope.quantumEnd == 0 { scope.quantumEnd = now + quantum }
+            if now >= scope.quantumEnd, request.isAwaited(after: &scope.quantumEnd) { return end(&scope, .tooCostly) }
         } else {
             request.pool.giveWay(after: &scope.end)
             if (try? request.checkDeadline()) == nil { return end(&scope, .deadline) }

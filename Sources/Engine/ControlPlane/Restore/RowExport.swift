@@ -22,6 +22,8 @@ package struct RowExport: Sendable {
     package static let start: [UInt8] = KeyBounds(.all).lower
     /// A page is one turn of a shard, so these bound the delay of other requests.
     private static let bytesMax: Int = 256 << 10
+    /// A lone node pays no round trip for a page.
+    private static let loneBytesMax: Int = 48 << 10
     private static let workMax: Int = 4096
 
     /// Whether pages have the tombstones that may be purged, which still hide rows until they are.
@@ -67,12 +69,12 @@ package struct RowExport: Sendable {
             storageID: table.storageID,
             bounds: KeyBounds(lower: key, upper: KeyBounds(TokenRange(.min, lastToken)).upper),
             rowsMax: Self.workMax,
-            bytesMax: Self.bytesMax,
+            bytesMax: node.proxy.isAlone ? Self.loneBytesMax : Self.bytesMax,
             workMax: Self.workMax,
             now: includesPurgeable ? 0 : node.environment.clock.secondsSinceEpoch(),
             timeout: (node.coordinator?.options.rangeTimeout ?? 0) / 1000
         )
-        shard.executor.execute {
+        shard.executor.yield {
             guard let coordinator = node.proxy.coordinator(of: table.keyspace, on: shard) else {
                 if let own = ReplicaSource(interleavedOn: node) {
                     return own.read(request, of: table) { result in done(result.flatMap { page(of: $0, request) }) }

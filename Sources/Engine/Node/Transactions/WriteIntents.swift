@@ -37,10 +37,32 @@ package final class WriteIntents: Sendable {
         var keyCount: Int = 0
     }
 
+    /// Holders by the hash of a row. Shards wait for the lock, so it grows and shrinks in small segments.
+    private struct Rows {
+        private var segments: [[UInt64: Holder]] = Array(repeating: [:], count: 64)
+        private var count: Int = 0
+
+        var isEmpty: Bool { count == 0 }
+
+        subscript(key: UInt64) -> Holder? { segments[Int(key >> 58)][key] }
+
+        mutating func put(_ holder: Holder, at key: UInt64) {
+            if segments[Int(key >> 58)].updateValue(holder, forKey: key) == nil { count += 1 }
+        }
+
+        mutating func remove(_ keys: some Sequence<UInt64>, of holder: Holder) {
+            for key in keys where self[key] === holder {
+                let index: Int = Int(key >> 58)
+                segments[index][key] = nil
+                count -= 1
+                if segments[index].isEmpty, segments[index].capacity > 64 { segments[index] = [:] }
+            }
+        }
+    }
+
     private struct State {
-        /// By the hash of the row.
-        var local: [UInt64: Holder] = [:]
-        var remote: [UInt64: Holder] = [:]
+        var local: Rows = Rows()
+        var remote: Rows = Rows()
         var own: [IntentOwner: Holder] = [:]
         /// The hashed names of the collections that each transaction of this node writes or defines.
         var collections: [IntentOwner: [UInt64]] = [:]
@@ -62,8 +84,7 @@ package final class WriteIntents: Sendable {
         mutating func forget(_ owner: IntentOwner, of peer: NodeID) {
             guard let holder = peers[peer]?.holders.removeValue(forKey: owner) else { return }
             peers[peer]?.keyCount -= holder.keys.count
-            for key in holder.keys where remote[key] === holder { remote[key] = nil }
-            if remote.isEmpty, remote.capacity > 1024 { remote = [:] }
+            remote.remove(holder.keys, of: holder)
         }
     }
 
@@ -72,6 +93,7 @@ package final class WriteIntents: Sendable {
     private static let burstCount: UInt64 = 16
     /// Further intents of one peer are ignored, which bounds the memory.
     private static let peerKeyCountMax: Int = 1 << 17
+    private static let keysPerLock: Int = 512
 
     private let state: Mutex<State> = Mutex(State())
     private let hasIntents: Atomic<Bool> = Atomic(false)
@@ -110,7 +132,7 @@ package final class WriteIntents: Sendable {
                 state.own[holder.owner] = holder
                 holder.keys.reserveCapacity(16)
             }
-            state.local[key] = holder
+            state.local.put(holder, at: key)
             holder.keys.append(key)
             guard isAnnounced, holder.isInCluster, holder.unannounced.count < Self.peerKeyCountMax else { return nil }
             if !exchange(&holder.isListed, with: true) { state.listed.append(holder) }
@@ -146,11 +168,11 @@ package final class WriteIntents: Sendable {
 
     /// Ends the intents of a transaction of this node, and wakes those who wait for it.
     func release(_ holder: Holder, hasEnded: Bool) {
+        while releaseSome(of: holder) {}
         let waiters: ArraySlice<Once<Bool>> = change { state in
             if hasEnded { state.collections[holder.owner] = nil }
             guard state.own.removeValue(forKey: holder.owner) != nil else { return [] }
-            for key in holder.keys where state.local[key] === holder { state.local[key] = nil }
-            if state.local.isEmpty, state.local.capacity > 1024 { state.local = [:] }
+            state.local.remove(holder.keys, of: holder)
             holder.keys = []
             holder.unannounced = []
             if exchange(&holder.isListed, with: false) {
@@ -160,6 +182,16 @@ package final class WriteIntents: Sendable {
             return exchange(&holder.waiters, with: [])
         }
         for waiter in waiters { waiter.call(true) }
+    }
+
+    /// Ends a part of many intents, so that the lock is never held for long; false if few are left.
+    private func releaseSome(of holder: Holder) -> Bool {
+        state.withLock { state in
+            guard holder.keys.count > Self.keysPerLock else { return false }
+            state.local.remove(holder.keys.suffix(Self.keysPerLock), of: holder)
+            holder.keys.removeLast(Self.keysPerLock)
+            return true
+        }
     }
 
     /// Calls `done` with true when a transaction of this node has ended, or with false after `timeout` nanoseconds.
@@ -214,7 +246,7 @@ package final class WriteIntents: Sendable {
                 let holder: Holder = peer.holders[owner] ?? Holder(owner, peer: id)
                 peer.holders[owner] = holder
                 for key in keys.prefix(Self.peerKeyCountMax - peer.keyCount) {
-                    state.remote[key] = holder
+                    state.remote.put(holder, at: key)
                     holder.keys.append(key)
                     peer.keyCount += 1
                 }

@@ -193,12 +193,14 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     /// - Parameter home: a shard that has others than this one. Its waiters are told there if the record is durable, without a turn
     ///   of this shard, and here of anything else.
     /// - Parameter isOversize: whether the payload may exceed `payloadMax`. Its segment then grows as much as it needs.
+    /// - Parameter owner: the array that `payload` is a view of, if there is one. A large payload is then copied off the shard.
     /// - Throws: the reason why it is refused; then nothing is written and `waiter` isn't taken.
     func append(
         _ payload: ByteView,
         for waiter: inout CommitLogWaiter?,
         on home: Int? = nil,
-        isOversize: Bool = false
+        isOversize: Bool = false,
+        owner: [UInt8]? = nil
     ) throws(CommitLogError) -> CommitLogPosition {
         invariant(!payload.isEmpty, "an empty commit-log record")
         if let failure { throw failure }
@@ -209,7 +211,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
         }
         let isOwing = !owed.isEmpty
         appendOwed()
-        let position = appendPayload(payload)
+        let position = appendPayload(payload, owner: owner)
         guard waiter != nil else {
             isOwing ? wake() : writeLater()
             return position
@@ -260,14 +262,14 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
         wake()
     }
 
-    private func appendPayload(_ payload: ByteView) -> CommitLogPosition {
+    private func appendPayload(_ payload: ByteView, owner: [UInt8]? = nil) -> CommitLogPosition {
         let size = RecordLogFormat.recordOverhead + payload.count
         if tail.segment == nil || tail.offset + size > segmentEnd || isFirstSegmentBusy && prepared.isReady {
             let ended = tail.roll(salt: environment.random.next(), in: filling)
             if let ended { olderSegments.append(ended) }
         }
         let position = tail.position
-        tail.append(payload, to: filling)
+        tail.append(payload, owner: owner, to: filling)
         return position
     }
 
@@ -361,7 +363,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
         environment.background.execute { [self] in
             let result = Result { () throws(FileError) in try files.write(batch, sync: sync) }
             var unbegun: UInt64?
-            if case .failure = result { unbegun = files.leaveSegment() }
+            if case .failure = result { unbegun = files.leaveSegment() } else if sync { batch.freeIfLarge() }
             let own = CommitLogRounds.Part(shard: shard) { [self, unbegun] in
                 removal.noteWritten(discardedCount)
                 rounds.expect(waiting.count)

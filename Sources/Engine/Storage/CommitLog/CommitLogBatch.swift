@@ -31,6 +31,9 @@ final class CommitLogBatch: @unchecked Sendable {  // Owner: the log or its one 
         cuts.removeAll(keepingCapacity: true)
     }
 
+    /// Frees a large buffer whose records are durable, which would take the shard milliseconds.
+    func freeIfLarge() { bytes.removeAll(keepingAtMost: CommitLogBatch.busyCapacity) }
+
     /// Gives memory back that a burst has left, when the log has come to rest.
     func shrink() {
         invariant(isEmpty, "a batch in use cannot shrink")

@@ -27,6 +27,7 @@ final class CommitLogFiles: @unchecked Sendable {  // Owner: the one background 
 
     /// Writes a batch, segment by segment, and syncs what `sync` or the end of a segment asks for.
     func write(_ batch: CommitLogBatch, sync: Bool) throws(FileError) {
+        batch.bytes.complete()
         var start = 0
         for cut in batch.cuts {
             try append(batch.bytes.view[start..<cut.offset])

@@ -16,6 +16,7 @@ struct LogPayloads: ~Copyable {
 
     /// Adds the payloads of a batch's records.
     mutating func append(_ batch: CommitLogBatch) {
+        batch.bytes.complete()
         let records = batch.bytes.view
         var start = 0
         while start < records.count {

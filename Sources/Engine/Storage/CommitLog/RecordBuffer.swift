@@ -10,27 +10,54 @@ struct RecordBuffer: ~Copyable {
     private static let blockSize: Int = 4096
     private static let alignedCapacityMin: Int = 32 << 10
 
+    private static let deferredSizeMin: Int = 256 << 10
+
     private var writer: ByteWriter = ByteWriter(capacity: RecordBuffer.blockSize)
     /// The unused bytes before the first record.
     private var padding: Int = 0
 
+    /// The large records that have only their room so far, and where that begins.
+    private var deferred: [(start: Int, payload: [UInt8], salt: UInt64, offset: Int, durable: Int)] = []
+
+    /// Call `complete` first.
     var view: ByteView { writer.view.dropFirst(padding) }
     var count: Int { writer.count - padding }
     var capacity: Int { writer.capacity }
 
     /// Appends a record that will stand at `offset` of its segment.
-    mutating func append(_ payload: ByteView, salt: UInt64, offset: Int, durable: Int) {
+    ///
+    /// - Parameter owner: the array with the payload, if there is one. A large one is kept until `complete`, and not copied.
+    mutating func append(_ payload: ByteView, owner: [UInt8]? = nil, salt: UInt64, offset: Int, durable: Int) {
         if writer.count == 0, max(writer.capacity, payload.count) >= Self.alignedCapacityMin {
             writer.reserve(Self.blockSize + RecordLogFormat.recordOverhead + payload.count)
             padding = (offset &- Int(bitPattern: writer.view.base)) & (Self.blockSize - 1)
             writer.append(upTo: padding) { $0.count }
         }
-        RecordLogFormat.appendRecord(payload, salt: salt, offset: offset, durable: durable, to: &writer)
+        guard payload.count >= Self.deferredSizeMin, let owner else {
+            return RecordLogFormat.appendRecord(payload, salt: salt, offset: offset, durable: durable, to: &writer)
+        }
+        deferred.append((writer.count, owner, salt, offset, durable))
+        writer.append(upTo: RecordLogFormat.recordOverhead + payload.count) { $0.count }
+    }
+
+    /// Writes the deferred records into their room.
+    mutating func complete() {
+        guard !deferred.isEmpty else { return }
+        let end: Int = writer.count
+        for record in exchange(&deferred, with: []) {
+            // The writer keeps the bytes behind its end.
+            writer.truncate(to: record.start)
+            record.payload.withView {
+                RecordLogFormat.appendRecord($0, salt: record.salt, offset: record.offset, durable: record.durable, to: &writer)
+            }
+            writer.append(upTo: end - writer.count) { $0.count }
+        }
     }
 
     /// Forgets the records, and frees the memory if it is more than `limit` bytes.
     mutating func removeAll(keepingAtMost limit: Int) {
         padding = 0
+        if !deferred.isEmpty { deferred = [] }
         if capacity > limit { writer = ByteWriter(capacity: Self.blockSize) } else { writer.removeAll() }
     }
 }

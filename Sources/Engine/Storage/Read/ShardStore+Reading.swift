@@ -110,14 +110,16 @@ extension ShardStore {
 
     private func load(_ runs: ArraySlice<ShardBlocks.BlockRun>) {
         backgroundJobs += 1
+        let isLong: Bool = Work.isLong
         environment.reading.execute { [self] in
             // The disk reads the others while this thread waits for the first.
             for run in runs.dropFirst() { run.prefetch() }
             let results = runs.map { $0.load() }
-            executor.execute { [self] in
+            let resume: @Sendable () -> Void = { [self] in
                 for (run, loaded) in zip(runs, results) { blocks.arrive(run, loaded) }
                 finishBackgroundJob()
             }
+            if isLong { executor.yield(to: resume) } else { executor.execute(resume) }
         }
     }
 }

@@ -172,6 +172,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     @ShardOwned var backlog = Backlog()
     /// The bytes that were written to it, of which older ones count less.
     @ShardOwned var inflow: Int = 0
+    @ShardOwned var shares: WriteShares = WriteShares()
     /// The files with which compactions have failed, how often, and until when they are left alone (`monotonicNanoseconds`).
     @ShardOwned var failures: [UInt64: (count: Int, until: UInt64)] = [:]
     @ShardOwned var flushFailures = 0

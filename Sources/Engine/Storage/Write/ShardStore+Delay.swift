@@ -47,6 +47,7 @@ extension ShardStore {
     }
 
     private func writeDelay(of table: TableStore, size: Int) -> UInt64 {
+        guard table.shares.isBeyondShare(size, isSmall: size < Self.writeUnit, window: options.memtableSpace) else { return 0 }
         let isHeavy: Bool = table.inflow >= heaviestInflow / 4
         let debt: UInt64 = max(table.backlog.delay, isHeavy ? derivedDelay : 0)
         var memtables: Backlog = Backlog()
@@ -69,6 +70,20 @@ extension ShardStore {
         heaviestInflow /= 2
         // The walk over all tables must stay cheap beside the writes.
         bytesUntilHalving = max(options.memtableSpace, tables.values.count << 10)
+    }
+}
+
+/// The bytes of the small and of the large writes that a table has lately been given during a backlog.
+///
+/// A replica does not know a write's client. But a bulk load sends large writes, and so the small ones beside it can be told apart.
+struct WriteShares {
+    private var (small, large): (Int, Int) = (0, 0)
+
+    /// Counts a write. A small one is within its share while the large ones have four times as many bytes.
+    mutating func isBeyondShare(_ size: Int, isSmall: Bool, window: Int) -> Bool {
+        if isSmall { small += size } else { large += size }
+        if small + large > window { (small, large) = (small / 2, large / 2) }
+        return !isSmall || 4 * small >= large
     }
 }
 

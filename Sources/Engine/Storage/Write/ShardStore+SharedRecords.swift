@@ -46,7 +46,7 @@ extension ShardStore {
     ///     again after each further try.
     /// - Returns: its segment, which the caller unpins once all rows are applied; nil if nothing was written.
     package func appendShared(
-        _ mutation: ByteView,
+        _ mutation: [UInt8],
         timed: TableSchema,
         synced: @escaping @Sendable (WriteError?) -> Void
     ) -> SharedSegment? {
@@ -54,7 +54,8 @@ extension ShardStore {
         // A log that owes a large record refuses all others, also the deletions that would make room.
         guard mutation.count < 1 << 20 || mutation.count < disk.free - diskReserve else { return nil }
         var waiter: CommitLogWaiter?
-        guard (try? logPendingParts(to: log)) != nil, let position = try? log.append(mutation, for: &waiter, isOversize: true)
+        guard (try? logPendingParts(to: log)) != nil,
+            let position = mutation.withView({ try? log.append($0, for: &waiter, isOversize: true, owner: mutation) })
         else { return nil }
         let segment = sharedSegment(position.segment)
         segment.pin()

@@ -8,7 +8,7 @@ internal import TLS
 ///
 /// All times are nanoseconds. `Scheduler` has the order in which things run. A loop runs until `stop` or `shutdown`, and then drops
 /// new jobs and all timers.
-package final class EventLoop: Executor, @unchecked Sendable {  // Owner of `scheduler`: the loop's thread.
+package final class EventLoop: Executor, TaskJobRunner, @unchecked Sendable {  // Owner of `scheduler`: the loop's thread.
     /// How long `whenReturned` waits for a busy shard, unless the loop is given another time.
     package static let defaultPatience: UInt64 = 500_000
 
@@ -29,7 +29,7 @@ package final class EventLoop: Executor, @unchecked Sendable {  // Owner of `sch
     /// Starts a loop on a thread of that name. Throws if the process has no three descriptors left.
     package convenience init(name: String, shard: Int? = nil, patience: UInt64 = defaultPatience) throws(NetworkError) {
         try self.init(shard: shard, patience: patience, clock: SystemClock())
-        let thread = ThreadExecutor(name: name)
+        let thread = ThreadExecutor(name: name, priority: shard == nil ? .normal : .high)
         thread.execute { [self] in
             scheduler.withCurrentThread {
                 while !scheduler.isStopping { scheduler.runTurn(maySleep: true) }
@@ -73,11 +73,13 @@ package final class EventLoop: Executor, @unchecked Sendable {  // Owner of `sch
         _ = scheduler.timers.add(deadline: deadline, job)
     }
 
-    package func enqueue(_ job: consuming ExecutorJob) { enqueue(UnownedJob(job), of: asUnownedTaskExecutor(), isShort: false) }
+    package func enqueue(_ job: consuming ExecutorJob) { enqueue(UnownedJob(job), for: self, .unknown) }
 
-    /// Runs a job of a task whose executor is built on this loop. When the loop is busy, short jobs pass the others.
-    package func enqueue(_ job: UnownedJob, of executor: UnownedTaskExecutor, isShort: Bool) {
-        Scheduler.post(.task(job, executor, isShort: isShort), to: inbox)
+    package func run(_ job: UnownedJob) { job.runSynchronously(on: asUnownedTaskExecutor()) }
+
+    /// Queues a job of a task whose executor is built on this loop.
+    package func enqueue(_ job: UnownedJob, for runner: any TaskJobRunner, _ length: RequestLength) {
+        Scheduler.post(.task(job, runner, length), to: inbox)
     }
 
     /// Posts a job at once, for a caller that must know whether it will run. Returns false if the loop has stopped.
@@ -127,6 +129,21 @@ package final class EventLoop: Executor, @unchecked Sendable {  // Owner of `sch
 
     /// For how long jobs have run since the sockets were read.
     package var timeSincePoll: UInt64 { scheduler.now - scheduler.sliceStart }
+
+    /// For how long the current turn has lasted, with the time that its input has taken.
+    package var turnDuration: UInt64 { scheduler.now - scheduler.turns.start }
+
+    /// The turns since the start.
+    package var turnTimes: TurnTimes { scheduler.turns.times }
+
+    /// Has `report` called at the end of each stall. It must not use the loop's turns.
+    package func onStall(_ report: @escaping (Stall) -> Void) { scheduler.turns.onStall = report }
+
+    /// Names a request that has just computed for some nanoseconds, in case that makes the turn a stall.
+    package func blame(_ name: @autoclosure () -> String, for duration: UInt64) { scheduler.turns.blame(name(), for: duration) }
+
+    /// Sends the jobs that this shard has posted to others, so that those of another thread cannot overtake them.
+    package func sendPostedJobs() { scheduler.sendOutbox() }
 
     /// Runs a short job after the sockets have been read again.
     package func afterPoll(_ job: @escaping () -> Void) {

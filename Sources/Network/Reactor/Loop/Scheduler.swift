@@ -17,8 +17,6 @@ internal import Glibc
 final class Scheduler {
     /// How long jobs run between two polls, in nanoseconds.
     private static let slice: UInt64 = 2_000_000
-    /// How long the steps and tasks of long requests run between two polls, in nanoseconds.
-    private static let quantum: UInt64 = 200_000
     /// While jobs keep coming, responses wait this many nanoseconds for others that can share their write.
     private static let flushInterval: UInt64 = 200_000
     /// A stopping loop gives up on jobs that keep posting others after this many turns.
@@ -31,6 +29,7 @@ final class Scheduler {
     let outbox: Outbox
     let timers: TimerHeap = TimerHeap()
     var isStopping: Bool = false
+    var turns: TurnMeter = TurnMeter()
     /// When the jobs of this turn began.
     private(set) var sliceStart: UInt64 = 0
 
@@ -123,9 +122,11 @@ final class Scheduler {
     func runTurn(maySleep: Bool) {
         let start = hasHandshakes ? now : nil
         if !maySleep || hasWork || !sleepUntilEvent() { poller.poll(sleeping: false) }
+        turns.begin(at: now)
         poller.handleEvents()
         runSlice()
         if hasHandshakes { runHandshakes(afterWorkSince: start ?? sliceStart) }
+        turns.end(at: now)
     }
 
     private func runHandshakes(afterWorkSince start: UInt64) {
@@ -149,8 +150,10 @@ final class Scheduler {
             if hasLongWork {
                 let runsSteps = longTasks.jobs.isEmpty || (stepsAreNext && !steps.jobs.isEmpty)
                 stepsAreNext = !runsSteps
-                quantumEnd = quantumEnd ?? now + Self.quantum
+                quantumEnd = quantumEnd ?? now + Work.quantum
+                Work.isLong = true
                 run(runsSteps ? steps : longTasks, until: quantumEnd ?? .max)
+                Work.isLong = false
             }
             guard hasReadyWork || hasLongWork else { return }
             time = now
@@ -164,7 +167,7 @@ final class Scheduler {
         let time: UInt64 = now
         guard time >= quantumEnd else { return false }
         let isFirstCall: Bool = quantumEnd == 0
-        quantumEnd = time + Self.quantum
+        quantumEnd = time + Work.quantum
         guard !isFirstCall else { return false }
         return hasReadyWork || !shortJobs.jobs.isEmpty || timers.nextDeadline ?? .max <= time || poller.hasEvents
     }
@@ -173,7 +176,7 @@ final class Scheduler {
     private func holdLongTasks() {
         for _ in 0..<ready.count {
             guard let job = ready.popFirst() else { return }
-            if case .task(_, _, isShort: false) = job { longTasks.jobs.append(job) } else { ready.append(job) }
+            if case .task(_, _, let length) = job, length != .short { longTasks.jobs.append(job) } else { ready.append(job) }
         }
     }
 
@@ -216,8 +219,9 @@ final class Scheduler {
         case .ordered, .timer: break
         case .external: sendOutbox()
         case .step: return steps.jobs.append(job)
-        case .task(_, _, let isShort):
-            let time = now
+        case .task(_, _, .long): return longTasks.jobs.append(job)
+        case .task(_, _, let length):
+            let (time, isShort): (UInt64, Bool) = (now, length == .short)
             guard !isSliceOver(at: time) else { return (isShort ? shortJobs : longTasks).jobs.append(job) }
             if !isShort { flushIfDue(at: time) }
         }
@@ -245,5 +249,5 @@ final class Scheduler {
         for _ in 0..<unflushed.count { unflushed.popFirst()?.flush() }
     }
 
-    private func sendOutbox() { if !outbox.isEmpty { outbox.send(from: self) } }
+    func sendOutbox() { if !outbox.isEmpty { outbox.send(from: self) } }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import Environment
 internal import Reactor
 
 /// The `CommandRunner`s of a shard.
@@ -8,6 +9,8 @@ final class CommandPool: @unchecked Sendable {  // Owner: the event loop.
     private static let idleCountMax: Int = 128
 
     let eventLoop: EventLoop
+    /// A thread of low priority; nil if long commands stay on the shard.
+    let longCommands: (any Executor)?
     /// Where the replies of all connections are encoded, one at a time.
     var replyBuffer: ByteWriter = ByteWriter(capacity: 0)
     /// The last one is used first, since its stack is probably in the CPU's cache.
@@ -17,7 +20,10 @@ final class CommandPool: @unchecked Sendable {  // Owner: the event loop.
     /// The scratch memory for the headers of replies.
     var headerBuffer: ByteWriter = ByteWriter(capacity: 0)
 
-    init(_ eventLoop: EventLoop) { self.eventLoop = eventLoop }
+    init(_ eventLoop: EventLoop, longCommands: (any Executor)? = nil) {
+        self.eventLoop = eventLoop
+        self.longCommands = longCommands
+    }
 
     func addConnection() { connectionCount += 1 }
 

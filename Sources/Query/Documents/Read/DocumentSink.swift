@@ -19,6 +19,8 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     /// Simple filters and groups of a document up to this size are not metered.
     static let smallSize: Int = 8 << 10
 
+    private static let smallGroupsSize: Int = 64 << 10
+
     /// A page ends after this many matches.
     var wanted: Int = .max
     /// A page ends when it has copied this many bytes.
@@ -161,6 +163,14 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
         if let groups, isLast || areGroupsFull { output.documents += try groups.drain() }
         defer { (output, rowCount, size, areGroupsFull, hasTime) = (Output(), 0, 0, false, true) }
         return output
+    }
+
+    /// `takeOutput` for a task, which drains many groups off the shard.
+    func drainOutput(isLast: Bool = false) async throws(DocumentError) -> Output {
+        guard isLast || areGroupsFull, groups?.size ?? 0 > Self.smallGroupsSize else { return try takeOutput(isLast: isLast) }
+        return try await operation.context.computeOffShard(isRepeatable: false) {
+            try Work.unmetered { try takeOutput(isLast: isLast) }
+        }
     }
 
     var outputSize: Int { size }

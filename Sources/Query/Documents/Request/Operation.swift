@@ -124,6 +124,8 @@ final class Operation: MeteredRequest {
 
     func addShardTime(_ nanoseconds: Int) -> Int { max(shardTime.wrappingAdd(nanoseconds, ordering: .relaxed).newValue, 0) }
 
+    func isAwaited(after quantumEnd: inout UInt64) -> Bool { node.shards[0].executor.isAwaited(after: &quantumEnd) }
+
     /// The memory of what the command has parsed.
     var planMemory: MemoryReservation {
         planReservation.withLock { known in

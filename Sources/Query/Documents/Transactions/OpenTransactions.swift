@@ -140,6 +140,8 @@ final class OpenTransactions: Sendable {
         /// The last ended transaction of each session, in two generations, so that forgetting the older needs no timer.
         var ended: (new: [UUID: Ended], old: [UUID: Ended]) = ([:], [:])
         var counts: TransactionCounts = TransactionCounts()
+        /// The `lsid` of each open transaction that has written much.
+        var large: [UUID: Document] = [:]
         /// When it has last forgotten endings or seen another primary, on the hybrid clock.
         var lastLoss: Int64 = 0
 
@@ -152,6 +154,9 @@ final class OpenTransactions: Sendable {
     /// The outcome of a transaction that is forgotten is looked up in its home.
     private static let endedCountMax: Int = 10_000
 
+    /// To commit or free more writes takes longer than a time slice.
+    private static let smallWriteCountMax: Int = 1024
+
     private let proxy: StorageProxy
     private let clock: HybridClock
     private let running: RunningRequests
@@ -159,6 +164,7 @@ final class OpenTransactions: Sendable {
     private let state: Mutex<State> = Mutex(State())
     /// Lets retryable writes pass without the lock.
     private let openCount: Atomic<Int> = Atomic(0)
+    private let hasLarge: Atomic<Bool> = Atomic(false)
     let definitions: ProvisionalDefinitions = ProvisionalDefinitions()
 
     init(_ proxy: StorageProxy, clock: HybridClock, running: RunningRequests, cursors: CursorRegistry) {
@@ -184,6 +190,12 @@ final class OpenTransactions: Sendable {
 
     /// Only the command that has its turn may use it.
     func transaction(of session: UUID) -> Transaction? { state.withLock { $0.open[session]?.transaction } }
+
+    /// Whether a command is of a session whose transaction has written much.
+    func hasLargeTransaction(_ command: Document) -> Bool {
+        guard hasLarge.load(ordering: .relaxed), let lsid = command["lsid"]?.asDocument else { return false }
+        return state.withLock { $0.large.values.contains(lsid) }
+    }
 
     func isActive(_ transaction: Transaction) -> Bool { state.withLock { $0.open[transaction.id.session]?.holder != nil } }
 
@@ -248,7 +260,15 @@ final class OpenTransactions: Sendable {
     @discardableResult
     func endTurn(of transaction: Transaction, failure: DocumentError?) -> String? {
         let failed: String? = failure.map { "a statement failed with error \($0.code.number) (\($0.code.name))" }
-        let interruption = state.withLock { $0.open[transaction.id.session]?.endTurn(hasFailed: failed != nil) }
+        let isLarge: Bool = transaction.partitionCount > Self.smallWriteCountMax
+        let interruption: String? = state.withLock { state in
+            guard let entry = state.open[transaction.id.session] else { return nil }
+            if isLarge {
+                state.large[transaction.id.session] = transaction.lsid
+                hasLarge.store(true, ordering: .relaxed)
+            }
+            return entry.endTurn(hasFailed: failed != nil)
+        }
         if let reason = interruption ?? failed { end(transaction, .aborted(reason), isConflict: failure?.code == .writeConflict) }
         return interruption
     }
@@ -258,6 +278,10 @@ final class OpenTransactions: Sendable {
         let entry: Entry? = state.withLock { state in
             guard let entry = state.open.removeValue(forKey: transaction.id.session) else { return nil }
             assert(entry.transaction === transaction && !entry.isFree, "only the owner of the turn ends a transaction")
+            if !state.large.isEmpty {
+                state.large[transaction.id.session] = nil
+                hasLarge.store(!state.large.isEmpty, ordering: .relaxed)
+            }
             state.remember(
                 ending,
                 of: transaction.id,

@@ -154,7 +154,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
             switch result {
             case .success(.decided(let chunk)):
                 // Queued before the log's own turn, so that the next chunk shares the sync. A large one lets other clients in first.
-                let yields: Bool = chunk.isPreempted || chunk.mutation.count > Self.bytesPerTurn
+                let yields: Bool = chunk.isPreempted || chunk.mutation.count > Self.bytesPerTurn || Work.isLong
                 runLater(indices.dropFirst(chunk.results.count), yields: yields)
                 write(chunk, indices.prefix(chunk.results.count))
                 if chunk.results.count == indices.count { endHold() }

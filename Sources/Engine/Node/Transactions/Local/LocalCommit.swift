@@ -58,6 +58,8 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
     /// Up to so many writes cost less than waking their shards, so the current shard takes the turns of those that sleep.
     private static let smallCountMax: Int = 64
 
+    private static let latchesPerTurn: Int = 2048
+
     /// The writes of one shard.
     private final class Share: @unchecked Sendable {  // Owner: as for the commit.
         let shard: Shard
@@ -97,7 +99,10 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
 
     static func run(_ source: any CommitSource, as kind: Kind, options: UpdateOptions, on node: Node) async -> Ending {
         guard let number = node.commits.begin(in: source.keyspaces) else { return .declined }
-        return await withUnsafeContinuation { LocalCommit(source, kind, options, number: number, node).start($0) }
+        let commit = LocalCommit(source, kind, options, number: number, node)
+        // The caller of a large commit is off the shards, and so frees it.
+        defer { extendLifetime(commit) }
+        return await withUnsafeContinuation { commit.start($0) }
     }
 
     private init(_ source: any CommitSource, _ kind: Kind, _ options: UpdateOptions, number: UInt64, _ node: Node) {
@@ -131,13 +136,15 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         }
     }
 
-    /// Runs a step on the shards of all shares: last, and within this call, on the current one.
+    /// Runs a step on the shards of all shares. A small one runs last, and within this call, on the current shard.
     private func beginStep(_ body: @escaping @Sendable (LocalCommit, Share) -> Void) {
         pendingCount.store(shares.count, ordering: .releasing)
+        guard source.count <= Self.smallCountMax, record.count <= Self.bytesPerTurn else {
+            for share in shares { share.shard.executor.yield { body(self, share) } }
+            return
+        }
         let own = shares.first { $0.shard.executor.isCurrent }
-        let isSmall = source.count <= Self.smallCountMax && record.count <= Self.bytesPerTurn
-        for share in shares where share !== own {
-            if isSmall, share.shard.executor.runIfIdle({ body(self, share) }) { continue }
+        for share in shares where share !== own && !share.shard.executor.runIfIdle({ body(self, share) }) {
             share.shard.executor.execute { body(self, share) }
         }
         if let own { body(self, own) }
@@ -304,7 +311,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
             return logger.store.whenDurable { [self] in abort($0 == nil ? ending : .declined) }
         }
         let timed = source.table(at: (0..<writtenCount).first { source.prerequisites(of: $0) != nil } ?? 0)
-        segment = record.withView { logger.store.appendShared($0, timed: timed) { self.endSync($0) } }
+        segment = logger.store.appendShared(record, timed: timed) { self.endSync($0) }
         if segment == nil { abort(.declined) }
     }
 
@@ -346,10 +353,11 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
             size += chunk.count
             if preemption.isDue(after: chunk.count / 64, on: executor) { size = Self.bytesPerTurn }
         }
-        unlatch(share)
-        guard endStep() else { return }
-        segment.unpin()
-        endCommitted()
+        unlatch(share) { commit in
+            guard commit.endStep() else { return }
+            segment.unpin()
+            commit.endCommitted()
+        }
     }
 
     /// Without a sync, a later write of a row could outlast a record in another shard's log. So each shard logs its own rows:
@@ -364,7 +372,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
             let mutation = commit.mutation(of: own[...])
             let done: @Sendable (WriteError?) -> Void = { error in
                 share.failure = error.map { prerequisites ? .declined : .unknown(.write($0)) }
-                if !prerequisites { commit.unlatch(share) }
+                if !prerequisites { commit.release(share.latchedCount, of: share) }
                 guard commit.endStep() else { return }
                 if let failure = commit.shares.lazy.compactMap(\.failure).first { return commit.abort(failure) }
                 if prerequisites { commit.writeUnsynced(prerequisites: false) } else { commit.endCommitted() }
@@ -376,15 +384,21 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
 
     // MARK: Ending
 
-    private func unlatch(_ share: Share) {
-        for position in share.positions.prefix(share.latchedCount) { share.shard.latches.release(source.latch(at: position)) }
-        share.latchedCount = 0
+    private func release(_ count: Int, of share: Share) {
+        for position in share.positions.prefix(share.latchedCount).suffix(count) {
+            share.shard.latches.release(source.latch(at: position), of: holder)
+        }
+        share.latchedCount -= count
+    }
+
+    private func unlatch(_ share: Share, then next: @escaping @Sendable (LocalCommit) -> Void) {
+        release(min(share.latchedCount, Self.latchesPerTurn), of: share)
+        if share.latchedCount == 0 { next(self) } else { share.shard.executor.yield { self.unlatch(share, then: next) } }
     }
 
     private func abort(_ ending: Ending) {
         beginStep { commit, share in
-            commit.unlatch(share)
-            if commit.endStep() { commit.end(ending) }
+            commit.unlatch(share) { if $0.endStep() { $0.end(ending) } }
         }
     }
 

@@ -105,14 +105,14 @@ final class TokenScan: DocumentStream {
                 continue
             }
             try await lane.sink.takeDeferred()
-            let output: DocumentSink.Output = try lane.sink.takeOutput()
+            let output: DocumentSink.Output = try await lane.sink.drainOutput()
             results += output.documents
             try scan.note(documents: page.examinedCount, matches: output.matchCount)
             if let remaining = page.remaining, !usesProgram {
                 lane.request.bounds = remaining
                 unfinished.append(lane)
             } else {
-                results += try lane.sink.takeOutput(isLast: true).documents
+                results += try await lane.sink.drainOutput(isLast: true).documents
                 if let remaining = page.remaining { waiting.append(remaining) }
             }
         }

@@ -9,7 +9,7 @@ import Synchronization
 /// What a node's transfers of backup files share: threads, memory, the throttle, and the work that is in progress.
 final class FileTransfers: Sendable {
     /// A distant store holds a thread for long, which the reads of clients must not wait for.
-    private static let threads: ThreadPoolExecutor = ThreadPoolExecutor(threads: 1, threadsMax: 16, name: "backup")
+    private static let threads: ThreadPoolExecutor = ThreadPoolExecutor(threads: 1, threadsMax: 16, name: "backup", priority: .low)
 
     let locations: BackupLocations
     let assemblies: UnitAssemblies

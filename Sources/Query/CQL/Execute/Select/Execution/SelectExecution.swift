@@ -441,6 +441,10 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
             // A static row that is looked up cannot be postponed.
             try Work.unmetered { () throws(CQLError) in try reenter(piece, shard) }
         }
+        // Between two rows of a partition, the reader would see half of a batch.
+        let preempting: Shard? = piece.partition == nil && indexScan == nil && !readsAtomically ? shard : nil
+        var preemption: Preemption = Preemption()
+        var lastToken: Model.Token?
         while true {
             let entry: RowCursor.Entry?
             do throws(StorageError) {
@@ -459,6 +463,10 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
                 return try suspend(behind: key) ?? pause(behind: key, cursor.cost.work)
             }
             if !hasBegun { begin() }
+            if let lastToken, Key.token(of: entry.key) != lastToken {
+                return try suspend(behind: entry.key.prefix(8).array) ?? .yield
+            }
+            if let preempting, preemption.isDue(on: preempting.executor) { lastToken = Key.token(of: entry.key) }
             stepEntries += 1
             unchargedSize += entry.value.count + rowOverhead
             do throws(CQLError) {
