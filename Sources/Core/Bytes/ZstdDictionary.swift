@@ -74,6 +74,34 @@ package final class ZstdDictionary: @unchecked Sendable {  // Immutable after `i
         return ZstdDictionary(writer.view, compressionLevel: compressionLevel)
     }
 
+    /// Makes a dictionary of the last `count` bytes of the samples, with entropy tables for all of them.
+    ///
+    /// That is far cheaper than `train`, and as good where the samples are alike from their start.
+    package static func make(of samples: ByteView, sizes: [Int], count: Int, compressionLevel: Int) -> ZstdDictionary? {
+        invariant(sizes.reduce(0, +) == samples.count, "samples and their sizes")
+        let content: ByteView = samples.dropFirst(max(samples.count - count, 0))
+        // The tables are computed from what the content leaves of the other samples.
+        var (others, size): ([Int], Int) = (sizes, samples.count)
+        while others.count > 2, size > samples.count - content.count { size -= others.removeLast() }
+        var parameters: ZDICT_params_t = ZDICT_params_t()
+        parameters.compressionLevel = Int32(compressionLevel)
+        var writer = ByteWriter(capacity: 0)
+        writer.append(upTo: content.count + 1024) { target in
+            let length = ZDICT_finalizeDictionary(
+                target.baseAddress,
+                target.count,
+                content.base,
+                content.count,
+                samples.base,
+                others,
+                UInt32(others.count),
+                parameters
+            )
+            return ZDICT_isError(length) == 0 ? length : 0
+        }
+        return ZstdDictionary(writer.view, compressionLevel: compressionLevel)
+    }
+
     /// Compresses; the length, or nil when the target is too small.
     func compress(_ source: ByteView, into target: UnsafeMutableRawBufferPointer) -> Int? {
         guard let compression else { invariantFailure("a dictionary without a level compresses") }

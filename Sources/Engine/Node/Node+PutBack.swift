@@ -35,10 +35,10 @@ package struct RestoreError: Error, Sendable, CustomStringConvertible {
 /// As with files of other nodes, deletions of the table are kept meanwhile: what they hide may be in files that are still to
 /// come. Timestamps stay, so what was written later than the snapshot wins, and so do deletions that weren't purged before.
 extension Node {
-    /// Runs `body` on a thread that may wait for files.
+    /// Runs `body` on a thread of low priority that may wait for files.
     package func readingFiles<Value: Sendable>(_ body: @escaping @Sendable (any FileSystem) throws -> Value) async throws -> Value {
         try await completion { done in
-            environment.reading.execute { [self] in done(Result { try body(environment.fileSystem) }) }
+            environment.computing.execute { [self] in done(Result { try body(environment.fileSystem) }) }
         }.get()
     }
 

@@ -151,7 +151,8 @@ struct NodeOpener {
             ),
             writesAddresses: { version.isEnabled(.rowAddresses) },
             allowsMarks: { version.isEnabled(.repairMarks) },
-            allowsCompanions: { version.isEnabled(.companions) }
+            allowsCompanions: { version.isEnabled(.companions) },
+            allowsColumns: { version.isEnabled(.columnCodec) }
         )
         let sweep = FolderSweep(
             fileSystem: fileSystem,

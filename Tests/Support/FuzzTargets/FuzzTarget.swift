@@ -26,6 +26,7 @@ package struct FuzzTarget: Sendable {
         FuzzTarget(name: "mutation", run: MutationFuzz.run, seeds: MutationFuzz.seeds),
         FuzzTarget(name: "manifest", run: ManifestFuzz.run, seeds: ManifestFuzz.seeds),
         FuzzTarget(name: "sstable", run: SSTableFuzz.run, seeds: SSTableFuzz.seeds, sampleCount: 200),
+        FuzzTarget(name: "columns", run: ColumnFuzz.run, seeds: ColumnFuzz.seeds),
         FuzzTarget(name: "internode", run: InternodeFuzz.run, seeds: InternodeFuzz.seeds),
         FuzzTarget(name: "records", run: RecordFuzz.run, seeds: RecordFuzz.seeds),
         FuzzTarget(name: "import", run: ImportFuzz.run, seeds: ImportFuzz.seeds),

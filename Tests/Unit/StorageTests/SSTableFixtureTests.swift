@@ -32,6 +32,7 @@ struct SSTableFixtureTests {
         "1.4": ["plain-lz4"],
         "1.5": ["addresses"],
         "1.6": ["stripe"],
+        "1.7": ["columns", "columns-of-documents"],
     ]
 
     /// All that there are, without what their names end in.

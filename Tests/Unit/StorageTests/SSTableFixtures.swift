@@ -389,6 +389,16 @@ struct SSTableFixture {
         return dictionary.map { TrainedDictionary(dictionary: $0, sampleCount: samples.count) }
     }
 
+    private static func columns(_ name: String, _ samples: ColumnSamples, count: Int) -> SSTableFixture {
+        var samples = samples
+        return SSTableFixture(name, samples.entries(count).map { ($0.key, $0.value) }) {
+            ($0.table, $0.schema) = (samples.table, encoded(samples.table))
+            $0.columns = ColumnOptions(samples.table, level: nil, isLasting: true)
+            $0.columns?.isForced = true
+            if samples.table.collection != nil { $0.columns?.dictionary = dictionary()?.dictionary }
+        }
+    }
+
     /// All of them; a file is named `sstable-VERSION-NAME.sst`.
     static let all = [
         SSTableFixture("plain-none", plain()) { $0.codec = .none },
@@ -440,5 +450,7 @@ struct SSTableFixture {
             $0.schema = encoded(ByteTerms.table)
             $0.stripeBits = 10
         },
+        columns("columns", ColumnSamples(seed: 21, isCollection: false, oddness: 150), count: 100),
+        columns("columns-of-documents", ColumnSamples(seed: 10, isCollection: true, oddness: 150), count: 100),
     ]
 }

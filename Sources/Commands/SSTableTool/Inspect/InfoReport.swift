@@ -53,6 +53,7 @@ package struct InfoReport {
             )
         )
         lines += sizes(reader)
+        lines += ByteShares(reader, keys.table).lines
         lines += contents(statistics, keys)
         lines += times(statistics)
         lines += columns(statistics, keys)
@@ -78,7 +79,7 @@ package struct InfoReport {
             (
                 "blocks",
                 "\(statistics.dataBlockCount.grouped) of \(Text.size(statistics.blockCount)), "
-                    + "\(statistics.codec.name): \(Text.size(statistics.uncompressedCount)) stored in "
+                    + "\(ByteShares.codec(of: statistics)): \(Text.size(statistics.uncompressedCount)) stored in "
                     + "\(Text.size(statistics.storedCount)), ratio "
                     + Text.decimal(statistics.compressionRatio, digits: 3)
             ),
@@ -245,7 +246,7 @@ package struct InfoReport {
                 "memoryParts",
                 .object(reader.memory.parts.map { ($0.name, .count($0.count)) })
             ),
-            ("codec", .text(statistics.codec.name)), ("blockSize", .count(statistics.blockCount)),
+            ("codec", .text(ByteShares.codec(of: statistics))), ("blockSize", .count(statistics.blockCount)),
             ("dictionary", dictionary(reader)),
             ("dataBlocks", .count(statistics.dataBlockCount)),
             ("indexBlocks", .count(statistics.indexBlockCount)),
@@ -260,6 +261,7 @@ package struct InfoReport {
             ("firstKey", .text(keys.describe(statistics.firstKey))),
             ("lastKey", .text(keys.describe(statistics.lastKey))),
         ]
+        members += ByteShares(reader, keys.table).members
         members += counts(statistics)
         for (name, sizes) in [("rowsPerPartition", statistics.rowsPerPartition), ("bytesPerPartition", statistics.bytesPerPartition)] {
             members.append((name, .object([("p50", 0.5), ("p99", 0.99), ("max", 1)].map { ($0, .count(sizes.percentile($1))) })))

@@ -94,12 +94,13 @@ struct Doctor {
         if context.node.proxy.isEnabled(.tableLineage) { doctor.checkViews(in: context.node.schema) }
         let hasIndexes = context.node.schema.tables.contains { $0.collection != nil && $0.indexes.count > 1 }
         let warnings = hasIndexes && !context.node.hasScanSnapshots ? [DocumentService.inexactScanWarning] : []
+        let compressionNotes = await notesOfCompression(context.node, state)
         return ProblemList(
             problems: doctor.sortedProblems,
             // A hold is no problem: scripts wait for a clean result between the nodes of a rolling upgrade.
             notes: (featureLevel.isHeld ? [featureLevel.summary] : []) + warnings + context.followedBackup.uncovered
                 + notesOfFailureDomains(context.node) + notesOfHeldTimeouts(state) + securityNotes
-                + notesOfMachine(context.node, state)
+                + notesOfMachine(context.node, state) + compressionNotes
         )
     }
 

@@ -5,6 +5,8 @@ package import Bytes
 /// What a table's option `compression` says of the SSTables of one level.
 package struct CompressionSettings: Equatable, Sendable {
     package var codec = Codec.lz4
+    /// Whether data blocks are stored as columns. `codec` is then for the other blocks.
+    package var usesColumns: Bool = false
     /// For codecs that have levels.
     package var compressionLevel = 1
     /// How many times as long as its compressed form a block must be to be stored in that: `min_compress_ratio`.
@@ -23,8 +25,10 @@ package struct CompressionSettings: Equatable, Sendable {
     /// The compressors by their short names, Cassandra's. There is no Deflate in files: who chose it wants them small.
     package static let compressors: [String: Codec] = [
         "DeflateCompressor": .zstd, "LZ4Compressor": .lz4, "NoopCompressor": .none, "SnappyCompressor": .snappy,
-        "ZstdCompressor": .zstd, "ZstdDictionaryCompressor": .zstd,
+        "ZstdCompressor": .zstd, "ZstdDictionaryCompressor": .zstd, columnCompressor: .lz4,
     ]
+    /// The compressor that asks for the column codec. Cassandra does not have it.
+    package static let columnCompressor: String = "ColumnCompressor"
     /// The compressor that trains a dictionary for each file.
     package static let dictionaryCompressor = "ZstdDictionaryCompressor"
 
@@ -40,6 +44,7 @@ package struct CompressionSettings: Equatable, Sendable {
         }
         codec = name.map { CompressionSettings.compressors[$0] ?? .none } ?? .lz4
         if map["enabled"] == "false" { codec = .none }
+        usesColumns = name == CompressionSettings.columnCompressor
         compressionLevel = CompressionSettings.compressionLevel(codec, map)
         if let ratio = map["min_compress_ratio"].flatMap({ Double($0) }) { ratioMin = max(ratio, 1) }
         if let kilobytes = map["chunk_length_in_kb"].flatMap({ Int($0) }) {
@@ -91,5 +96,21 @@ package struct CompressionSettings: Equatable, Sendable {
             }
         guard let number = Int(digits), unit > 0, number <= (1 << 30) / unit else { return nil }
         return number * unit
+    }
+}
+
+extension TableSchema {
+    /// Whether no statement has set its `compression`, so that the files that last may use the column codec.
+    ///
+    /// The rows of the node's own tables do not last.
+    package var leavesCompressionOpen: Bool {
+        guard !name.hasPrefix("$") || name.hasPrefix("$claims."), keyspace != "system", !options.insistsOnLZ4 else { return false }
+        return collection != nil || options.compression == TableOptions.defaultCompression
+    }
+
+    /// Whether its `compression` names the column codec for some level.
+    package var asksForColumns: Bool {
+        let names: [String] = ["class", "levels"].compactMap { options.compression[$0] }.flatMap(CompressionSettings.names)
+        return names.contains(CompressionSettings.columnCompressor)
     }
 }

@@ -398,7 +398,10 @@ extension IndexSchema {
 extension TableOptions {
     /// Appends name, kind and value of each option.
     fileprivate func encode(droppedIDs: [String: String], to writer: inout ByteWriter) {
-        var all = all + lineage.options
+        var stored: TableOptions = self
+        // No stored map has this entry otherwise, and it means the same to earlier releases.
+        if insistsOnLZ4 { stored.compression["enabled"] = "true" }
+        var all = stored.all + lineage.options
         if !droppedIDs.isEmpty { all.append((droppedIDsOption, .map(droppedIDs))) }
         writer.appendVarint(all.count)
         for (name, value) in all {

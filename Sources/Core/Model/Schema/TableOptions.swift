@@ -17,9 +17,9 @@ package struct TableOptions: Hashable, Sendable {
     package var compaction: Map = [
         "class": "org.apache.cassandra.db.compaction.UnifiedCompactionStrategy"
     ]
-    package var compression: Map = [
-        "chunk_length_in_kb": "16", "class": "org.apache.cassandra.io.compress.LZ4Compressor",
-    ]
+    package var compression: Map = TableOptions.defaultCompression
+    /// Whether a statement has set `compression` to its default, which then means nothing but LZ4. It is not among `all`.
+    package var insistsOnLZ4: Bool = false
     package var caching: Map = ["keys": "ALL", "rows_per_partition": "NONE"]
     package var speculativeRetry = "99p"
     package var additionalWritePolicy = "99p"
@@ -45,6 +45,9 @@ package struct TableOptions: Hashable, Sendable {
     package var lineage: TableLineage = TableLineage()
 
     package static let defaultTombstoneGC: Map = [:]
+    package static let defaultCompression: Map = [
+        "chunk_length_in_kb": "16", "class": "org.apache.cassandra.io.compress.LZ4Compressor",
+    ]
 
     package init() {}
 
@@ -120,7 +123,9 @@ extension TableOptions {
         case ("cdc", .boolean(let flag)): cdc = flag
         case ("comment", .text(let text)): comment = text
         case ("compaction", .map(let map)): compaction = map
-        case ("compression", .map(let map)): compression = map
+        case ("compression", .map(let map)):
+            insistsOnLZ4 = map["enabled"] == "true"
+            compression = insistsOnLZ4 ? map.filter { $0.key != "enabled" } : map
         case ("memtable", .text(let text)): memtable = text
         case ("crc_check_chance", .double(let number)): crcCheckChance = number
         case ("default_time_to_live", .int(let number)): defaultTimeToLive = number

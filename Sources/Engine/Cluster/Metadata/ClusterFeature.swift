@@ -125,6 +125,7 @@ package enum ClusterFeature: String, Sendable {
     case companions = "companion files with the postings of new indexes"
     case scanStages = "stages and projections within the scans of replicas"
     case commandReceipts = "one receipt for the unchanged documents of a command"
+    case columnCodec = "the column codec (ColumnCompressor)"
 
     package var level: FeatureLevel {
         switch self {
@@ -136,6 +137,7 @@ package enum ClusterFeature: String, Sendable {
         case .transferUnits, .unitLoads, .fragments, .digestLists, .repairMarks: .fileTransfers
         case .emptyDataCenters, .preferredPrimaries, .distantTurns, .unorderedDigests: .fileTransfers
         case .peeks, .repairTurns, .orderByData, .backupChecks, .companions, .scanStages, .commandReceipts: .fairTurns
+        case .columnCodec: .fairTurns
         case .historyDeltas: .majorities
         case .paxosSurveys, .mixedBatches, .turns: .majorities
         case .sharedRounds, .confirmations: .safeguards
@@ -206,6 +208,7 @@ extension ClusterMetadata {
         case .dropRole: return .roles
         case .setting: return .clusterSettings
         case .putTable(let table):
+            if table.asksForColumns { return .columnCodec }
             if table.hasPositionsAsRecordIDs { return .cappedRecordIDs }
             if table.isTimeSeries {
                 return table.indexes.contains { $0.options[IndexSchema.ordinaryIDOption] != nil }

@@ -123,18 +123,8 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
     /// The range deletion that is open in the output.
     private var openDeletion: Deletion?
     private var purged = ByteWriter(capacity: 4096)
-    /// Of all outputs: trained from the inputs when the first output begins; nil for none.
-    private lazy var dictionary: TrainedDictionary? = {
-        let readers: [SSTableReader] = (left + waiting).map(\.sstable.reader)
-        let fileCount: Int = min(plan.sliceCount, size / max(plan.fileSize.lowerBound, 1))
-        return DictionaryTrainer.train(
-            forMergeOf: readers,
-            of: plan.schema,
-            level: plan.reason.outputLevel,
-            fileCount: fileCount,
-            isThorough: plan.reason == .request
-        )
-    }()
+    /// Of all outputs; chosen when the first begins.
+    private var compression: FileCompression?
 
     init(_ plan: CompactionPlan, planted: PlantedBugs = []) {
         // A file that is removed gives its room back to the disk when nobody holds it any more.
@@ -347,6 +337,11 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
         left.removeAll { $0.ranges.isEmpty }
         let written = output
         output = nil
+        // A file whose dictionary is damaged can then be salvaged with that of its neighbour.
+        if case .columns(var columns) = compression {
+            columns.dictionary = written?.writer.columnDictionary ?? columns.dictionary
+            compression = .columns(columns)
+        }
         let result = try files.publish(
             written,
             schema: plan.schema,
@@ -404,13 +399,30 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
                     plan.schema,
                     origin: .compaction,
                     level: plan.reason.outputLevel,
-                    dictionary: dictionary,
+                    compression: compression(files),
                     replacedShare: plan.replacedShare
                 )
             }
             try output?.writer.add(key: key, value: value)
         }
         return spent
+    }
+
+    private func compression(_ files: TableFiles) -> FileCompression {
+        if let compression { return compression }
+        let (readers, level): ([SSTableReader], Int?) = ((left + waiting).map(\.sstable.reader), plan.reason.outputLevel)
+        let chosen: FileCompression = files.compression(of: plan.schema, level: level, from: readers) {
+            let fileCount: Int = min(plan.sliceCount, size / max(plan.fileSize.lowerBound, 1))
+            return DictionaryTrainer.train(
+                forMergeOf: readers,
+                of: plan.schema,
+                level: level,
+                fileCount: fileCount,
+                isThorough: plan.reason == .request
+            )
+        }
+        compression = chosen
+        return chosen
     }
 
     /// What is left of the cursor's entry, valid until the next call; nil when nothing is.

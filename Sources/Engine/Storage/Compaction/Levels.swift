@@ -16,7 +16,7 @@ package struct Levels: Sendable {
 
     /// A file's bytes for the whole of the shard's tokens.
     func density(_ file: SSTableFacts) -> Double {
-        conditions.space.density(of: file.size, in: file.tokens)
+        conditions.space.density(of: file.weight, in: file.tokens)
     }
 
     private func scaling(_ level: Int) -> CompactionSettings.Scaling {
@@ -77,10 +77,10 @@ package struct Levels: Sendable {
         let chosen = Set(choices.flatMap(\.inputs))
         // A transfer brings only some dozen files of a MiB or more, and merging them would double what it writes.
         let tiny = files.filter {
-            !$0.isBusy && $0.size < min(settings.minSize / 8, $0.isStreamed ? 1 << 20 : .max) && !chosen.contains($0.number)
+            !$0.isBusy && $0.weight < min(settings.minSize / 8, $0.isStreamed ? 1 << 20 : .max) && !chosen.contains($0.number)
         }
         guard tiny.count >= max(8, 2 * scaling(0).threshold) else { return neighbours(files, except: chosen) }
-        return tiny.sorted { ($0.size, $0.number) < ($1.size, $1.number) }.prefix(settings.runsMax).map(\.number)
+        return tiny.sorted { ($0.weight, $0.number) < ($1.weight, $1.number) }.prefix(settings.runsMax).map(\.number)
     }
 
     /// From how many small files of transfers on neighbours are merged.
@@ -119,13 +119,13 @@ package struct Levels: Sendable {
         // It is being merged already.
         guard !largest.contains(where: \.isBusy) else { return nil }
         let idle = files.filter { !$0.isBusy }
-        let size = largest.reduce(0) { $0 + $1.size }
+        let size = largest.reduce(0) { $0 + $1.weight }
         let above = idle.filter { !isLargest.contains($0.number) }
         let deletedSize = deletedShare(of: largest, by: above) * Double(size)
-        let upperSize = above.reduce(Int(deletedSize)) { $0 + $1.size }
+        let upperSize = above.reduce(Int(deletedSize)) { $0 + $1.weight }
         guard Double(upperSize) * expectedShare > bound * Double(size) else { return nil }
         // An unproven input would make the next repair read everything. It waits if the proven ones free enough space.
-        let provenSize = above.reduce(0) { $0 + ($1.repairKind == .proven ? $1.size : 0) }
+        let provenSize = above.reduce(0) { $0 + ($1.repairKind == .proven ? $1.weight : 0) }
         let keepsProof = provenSize * 2 >= upperSize && largest.allSatisfy { $0.repairKind == .proven }
         let candidates = keepsProof ? idle.filter { $0.repairKind == .proven } : idle
         // What overlaps nothing stays where it is.
@@ -174,11 +174,11 @@ package struct Levels: Sendable {
     /// while the largest is so small that it is no measure.
     func replacedShare(_ files: [SSTableFacts]) -> Double? {
         guard let run = largestRun(files) else { return nil }
-        let largest = run.reduce(0) { $0 + $1.size }
+        let largest = run.reduce(0) { $0 + $1.weight }
         guard Double(largest) > 16 * flushSize(files) else { return nil }
         // To delay the clients' writes would not slow down a load, which brings much at once.
         let isLargest = Set(run.map(\.number))
-        let above = files.reduce(0) { $0 + ($1.isStreamed || isLargest.contains($1.number) ? 0 : $1.size) }
+        let above = files.reduce(0) { $0 + ($1.isStreamed || isLargest.contains($1.number) ? 0 : $1.weight) }
         return Double(above) * expectedShare / Double(largest)
     }
 
@@ -198,7 +198,7 @@ package struct Levels: Sendable {
     /// The smallest of all may be parts of one run. Of these the same parts would come again, without end.
     func limited(_ group: [SSTableFacts], _ depth: Int) -> [SSTableFacts] {
         guard depth > settings.runsMax else { return group }
-        let sorted = deepest(group).sorted { ($0.size, $0.number) < ($1.size, $1.number) }
+        let sorted = deepest(group).sorted { ($0.weight, $0.number) < ($1.weight, $1.number) }
         return Array(sorted.prefix(settings.runsMax))
     }
 

@@ -7,6 +7,10 @@ package struct SSTableFacts: Sendable, Equatable {
     package let number: UInt64
     /// The bytes of it that are live in the shard.
     package var size: Int
+    /// About how many more those would be without the column codec.
+    package var savedSize: Int = 0
+    /// What strategies compare. By its size, a merge with columns would fall back into the level of its inputs.
+    var weight: Int { size + savedSize }
     /// From its first to its last token in the shard.
     package var tokens: TokenRange
     /// Write timestamps, in the table's unit.

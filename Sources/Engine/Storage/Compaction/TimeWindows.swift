@@ -51,11 +51,11 @@ struct TimeWindows {
     private func similar(_ files: [SSTableFacts]) -> [[SSTableFacts]] {
         levels.overlapping(files).filter { $0.count > 1 }.flatMap { group -> [[SSTableFacts]] in
             var (run, rest): ([SSTableFacts], [SSTableFacts]) = ([], [])
-            for file in group.sorted(by: { ($0.size, $1.number) > ($1.size, $0.number) }) {
+            for file in group.sorted(by: { ($0.weight, $1.number) > ($1.weight, $0.number) }) {
                 if run.contains(where: { $0.overlaps(file) }) { rest.append(file) } else { run.append(file) }
             }
-            let size = run.reduce(0) { $0 + $1.size }
-            return size > max(Self.sizeRatioMax * rest.reduce(0) { $0 + $1.size }, Self.smallSize) ? similar(rest) : [group]
+            let size = run.reduce(0) { $0 + $1.weight }
+            return size > max(Self.sizeRatioMax * rest.reduce(0) { $0 + $1.weight }, Self.smallSize) ? similar(rest) : [group]
         }
     }
 

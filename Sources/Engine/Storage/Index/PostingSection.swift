@@ -42,6 +42,7 @@ final class PostingCollector {
     private var knownAddresses: AddressTable?
     /// Only indexes with a definition get addresses, since the others are read in the order of the rows.
     let writesAddresses: Bool
+    let columns: ColumnBlocks?
     /// Set between two calls of `write`.
     private var pausedWriter: PostingWriter?
     private var pausedFilter: TermFilter?
@@ -53,7 +54,8 @@ final class PostingCollector {
         path: String,
         sortMemory: Int,
         extractors: TermExtractorFactory? = nil,
-        writesAddresses: Bool
+        writesAddresses: Bool,
+        columns: ColumnOptions? = nil
     ) {
         guard !table.indexes.isEmpty else { return nil }
         let builder = PostingBuilder(table, extractors: extractors)
@@ -63,6 +65,7 @@ final class PostingCollector {
         // Rows that share a token get no address, so it would not pay in a history.
         let hasClustering = table.columns.contains { $0.kind == .clustering }
         self.writesAddresses = writesAddresses && !hasClustering && extracted.count == builder.covered.count
+        self.columns = columns.map { ColumnBlocks($0, arePostings: true) }
         traits = TraitsCollector(table, extractors: extractors)
         sorter = PostingSorter(fileSystem: fileSystem, path: path, memoryMax: sortMemory)
     }
@@ -129,10 +132,11 @@ final class PostingCollector {
         level: Int,
         budget: Int
     ) throws(StorageError) -> [Section]? {
-        let blockSize: Int = extracted.isEmpty ? PostingSection.blockCount : PostingSection.orderedBlockSize
+        // A block of columns takes several times as long to read.
+        let blockSize: Int = extracted.isEmpty && columns == nil ? PostingSection.blockCount : PostingSection.orderedBlockSize
         let postingCount: Int = known?.maps[0].count ?? sorter.count
         let writer: PostingWriter =
-            pausedWriter ?? PostingWriter(codec: codec, level: level, blockSize: blockSize, start: output.offset)
+            pausedWriter ?? PostingWriter(codec: codec, level: level, blockSize: blockSize, start: output.offset, columns: columns)
         var filter: TermFilter =
             pausedFilter.take() ?? TermFilter(indexes: table.indexes.filter { extracted.contains($0.id) }, postingCount: postingCount, memory: sorter.memoryMax)
         let isDone: Bool = try forEachPosting(budget: budget) { (key, placeOffset, address) throws(StorageError) in
@@ -189,6 +193,7 @@ private final class PostingWriter {
     private let codec: Codec
     private let level: Int
     private let blockSize: Int
+    private let columns: ColumnBlocks?
     /// Where the postings begin in the file.
     private let start: Int
     private var data = BlockBuilder(
@@ -202,7 +207,8 @@ private final class PostingWriter {
     private var scratch = ByteWriter(capacity: 64)
     private var counts: [(index: UInt32, postings: Int, terms: Int)] = []
 
-    init(codec: Codec, level: Int, blockSize: Int, start: Int) {
+    init(codec: Codec, level: Int, blockSize: Int, start: Int, columns: ColumnBlocks?) {
+        self.columns = columns
         self.start = start
         self.blockSize = blockSize
         self.codec = codec
@@ -240,7 +246,14 @@ private final class PostingWriter {
     }
 
     private func cutData(_ output: inout BlockOutput) throws(StorageError) {
-        var entry = IndexEntry(handle: try output.store(data.finish(), codec: codec, level: level))
+        let content: ByteView = data.finish()
+        let handle: BlockHandle =
+            if let payload = columns?.payload(of: content) {
+                try output.store(columns: payload, contentSize: content.count)
+            } else {
+                try output.store(content, codec: codec, level: level)
+            }
+        var entry = IndexEntry(handle: handle)
         entry.entryCount = data.entryCount
         data.removeAll()
         _ = try index.add(entry, key: separator.view, to: &output)

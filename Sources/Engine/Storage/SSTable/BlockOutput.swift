@@ -62,6 +62,25 @@ struct BlockOutput: ~Copyable {
             offset: offset,
             to: &pending
         )
+        return try endBlock(from: start)
+    }
+
+    /// Appends a block of `contentSize` bytes that the column codec has encoded.
+    mutating func store(columns payload: ByteView, contentSize: Int) throws(StorageError) -> BlockHandle {
+        let start = pending.count
+        pending.append(payload)
+        StoredBlock.appendTrailer(
+            codec: StoredBlock.columnCodec,
+            contentSize: contentSize,
+            start: start,
+            salt: salt,
+            offset: offset,
+            to: &pending
+        )
+        return try endBlock(from: start)
+    }
+
+    private mutating func endBlock(from start: Int) throws(StorageError) -> BlockHandle {
         let handle = BlockHandle(offset: offset, storedCount: pending.count - start)
         offset = handle.end
         if pending.count >= BlockOutput.pendingCount { try flush() }

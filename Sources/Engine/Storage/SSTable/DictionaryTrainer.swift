@@ -130,31 +130,11 @@ package struct DictionaryTrainer: ~Copyable {
     ///
     /// What can't be read is passed over: the merge comes to the same blocks and reports them.
     private mutating func sample(_ reader: SSTableReader, count: Int) {
-        let top = BlockCursor()
-        let index = BlockCursor()
         let blocks = UncachedBlocks()
-        let wanted = max(1, count / max(reader.statistics.blockCount, 1))
-        let indexCount = max(1, reader.statistics.indexBlockCount)
-        let stride = max(1, indexCount / wanted)
-        let wantedEach = max(1, wanted / max(1, indexCount / stride))
-        guard top.attach(reader.topIndex), top.seekToFirst() else { return }
-        var number = 0
-        repeat {
-            defer { number += 1 }
-            guard number % stride == 0, let entry = try? IndexEntry(top.value),
-                let block = try? blocks.block(entry.handle, of: reader), index.attach(block),
-                index.seekToFirst()
-            else { continue }
-            var handles: [BlockHandle] = []
-            repeat {
-                if let entry = try? IndexEntry(index.value) { handles.append(entry.handle) }
-            } while index.next()
-            let step = max(1, handles.count / wantedEach)
-            for place in Swift.stride(from: step / 2, to: handles.count, by: step) {
-                guard samples.count < settings.sampleCount else { return }
-                if let block = try? blocks.block(handles[place], of: reader) { add(block.view) }
-            }
-        } while top.next()
+        for handle in reader.sampleHandles(count: max(1, count / max(reader.statistics.blockCount, 1))) {
+            guard samples.count < settings.sampleCount else { return }
+            if let block = try? blocks.block(handle, of: reader) { add(block.view) }
+        }
     }
 
     // MARK: From a memtable

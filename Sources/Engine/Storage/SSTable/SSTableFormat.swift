@@ -4,8 +4,8 @@ internal import Bytes
 
 /// The numbers of the SSTable format; `docs/internals/formats/sstable.md` specifies it to the byte.
 ///
-///     file    = header region postings? filter? column-ranges? dictionary? schema statistics top-index
-///               directory footer
+///     file    = header region postings? filter? column-ranges? column-codec? dictionary? schema statistics
+///               top-index directory footer
 ///     region  = (data-block | index-block)*      an index block follows the blocks that it lists
 ///     block   = payload codec (1) uncompressed-size (4) checksum (8)
 ///
@@ -19,8 +19,10 @@ package enum SSTableFormat {
     /// A reader refuses a greater major version.
     package static let majorVersion: UInt16 = 1
     /// A greater minor version only adds what older readers may pass over.
-    package static let minorVersion: UInt16 = 6
-    /// That of a file without `SSTableStatistics.stripe`.
+    package static let minorVersion: UInt16 = 7
+    /// That of a file that is written without the column codec.
+    static let minorVersionWithoutColumns: UInt16 = 6
+    /// That of one without `SSTableStatistics.stripe` either.
     static let minorVersionWithoutStripe: UInt16 = 5
     /// That of one whose postings have no `RowAddress` either.
     static let minorVersionWithoutAddresses: UInt16 = 4
@@ -109,6 +111,8 @@ package enum SectionID: UInt16, Sendable, CaseIterable {
     case termFilter = 13
     /// What a `CoveringExtractor` needs beside a term.
     case traits = 14
+    /// Makes releases without the column codec refuse the file, and not take its blocks for damage.
+    case columnCodec = 15
     /// The dictionary with which data blocks were compressed.
     case dictionary = 9
     /// Between what the columns' values lie, by index block.

@@ -180,7 +180,7 @@ struct SSTableOpener: ~Copyable {
         guard let shape = FilterPages.shape(section, statistics) else {
             throw corruption(section.handle, "a filter", "sizes that no filter has")
         }
-        let kept = max(SSTableOpener.filterCountMin, file.size / SSTableOpener.filterFileDivisor)
+        let kept = max(SSTableOpener.filterCountMin, (file.size + statistics.columns.savedSize) / SSTableOpener.filterFileDivisor)
         guard shape.count <= kept else { return (shape, nil) }
         return (shape, try FilterPages.read(section, shape, of: file, salt: footer.salt))
     }

@@ -151,6 +151,7 @@ package final class SSTableVerifier {
         expected.storedCount = storedCount
         expected.regionCount = position - SSTableFormat.headerCount
         expected.codec = stated.codec
+        expected.columns = stated.columns
         expected.dictionarySampleCount = stated.dictionarySampleCount
         expected.blockCount = stated.blockCount
         expected.filterFalsePositiveChance = stated.filterFalsePositiveChance

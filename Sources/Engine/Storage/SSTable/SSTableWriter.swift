@@ -13,6 +13,8 @@ package struct SSTableWriterOptions: Sendable {
     package var compressionRatioMin = 1.0
     /// For data blocks, with the codec zstd; stored in the file.
     package var dictionary: TrainedDictionary?
+    /// Set to store the blocks of rows and of postings as columns where that pays.
+    package var columns: ColumnOptions?
     /// The uncompressed size at which a data block is closed, in bytes: `chunk_length_in_kb`.
     package var blockCount = 16_384
     /// `bloom_filter_fp_chance`; at 1 there is no filter.
@@ -72,6 +74,9 @@ package final class SSTableWriter {
     private var output: BlockOutput
     private var data: BlockBuilder
     private var attempts = CompressionAttempts()
+    private let columns: ColumnBlocks?
+    /// The size at which the block that is being built is closed.
+    private var blockSize: Int
     private var index: BlockIndexBuilder
     private var statistics: StatisticsBuilder
     private var paxos: PaxosSummary.Builder?
@@ -116,6 +121,7 @@ package final class SSTableWriter {
     init(to file: any AppendableFile, fileSystem: any FileSystem, path: String, options: SSTableWriterOptions) {
         invariant(options.blockCount > 0, "a block size above 0")
         invariant(options.dictionary == nil || options.codec == .zstd, "dictionaries are for zstd")
+        invariant(options.dictionary == nil || options.columns == nil, "columns have a dictionary of their own")
         self.fileSystem = fileSystem
         self.path = path
         self.options = options
@@ -126,12 +132,16 @@ package final class SSTableWriter {
                 path: path,
                 sortMemory: options.postingMemory,
                 extractors: options.termExtractors,
-                writesAddresses: options.writesAddresses
+                writesAddresses: options.writesAddresses,
+                columns: options.columns
             )
         }
+        columns = options.columns.map { ColumnBlocks($0, arePostings: false) }
+        blockSize = options.columns?.blockSize ?? options.blockCount
         let plainVersion: UInt16 =
             postings?.writesAddresses == true ? SSTableFormat.minorVersionWithoutStripe : SSTableFormat.minorVersionWithoutAddresses
-        minorVersion = options.stripeBits == nil ? plainVersion : SSTableFormat.minorVersion
+        let rowVersion: UInt16 = options.stripeBits == nil ? plainVersion : SSTableFormat.minorVersionWithoutColumns
+        minorVersion = options.columns == nil ? rowVersion : SSTableFormat.minorVersion
         filter = FilterBuilder(fileSystem: fileSystem, path: path, memory: options.postingMemory)
         data = BlockBuilder(
             restartInterval: SSTableFormat.dataRestartInterval,
@@ -151,6 +161,9 @@ package final class SSTableWriter {
     /// Uses a memtable's postings, which must be exactly those of the entries that will be added.
     func adopt(_ known: MemtablePostings, rowCount: Int) { postings?.adopt(known, rowCount: rowCount) }
 
+    /// The dictionary of its columns, once it has one.
+    var columnDictionary: ZstdDictionary? { columns?.dictionary }
+
     /// How many entries were added.
     package var entryCount: Int { statistics.statistics.entryCount }
 
@@ -165,7 +178,7 @@ package final class SSTableWriter {
         guard isAbove || !hasEntries else { throw misplaced(key, "a key above the one before") }
         let count = key.count + value.count
         guard count <= SSTableWriter.entryCountMax else { throw tooLarge(key, count) }
-        if !data.isEmpty, count - BlockBuilder.uncounted(shared) >= options.blockCount { try cutDataBlock() }
+        if !data.isEmpty, count - BlockBuilder.uncounted(shared) >= blockSize { try cutDataBlock() }
         if dataEntry.isDead { try endDeletedRun(before: value) }
         if !hasEntries || statistics.isFirst(key, shared: shared) { try beginPartition(key) }
         let facts: EntryFacts
@@ -193,7 +206,7 @@ package final class SSTableWriter {
         lastKey.truncate(to: shared)
         lastKey.append(ByteView(key.base + shared, count: key.count - shared))
         hasEntries = true
-        if data.fill >= options.blockCount || facts.isDead && isBehindRunStart { try cutDataBlock() }
+        if data.fill >= blockSize || facts.isDead && isBehindRunStart { try cutDataBlock() }
     }
 
     /// Adds the postings of a row that is in another file, to a `Companion`.
@@ -282,7 +295,7 @@ package final class SSTableWriter {
     /// not where keys are long, since each block and its entry in the index have a whole one.
     private var mayCloseEarly: Bool {
         BlockBuilder.uncounted(lastKey.count) == 0
-            && (dataBlockCount == 0 || uncompressedCount / dataBlockCount >= options.blockCount / 2)
+            && (dataBlockCount == 0 || uncompressedCount / dataBlockCount >= blockSize / 2)
     }
 
     /// Closes the blocks of a long run of deletions if the next entry isn't one. That one must not be counted yet: what is counted
@@ -305,21 +318,31 @@ package final class SSTableWriter {
 
     private func cutDataBlock() throws(StorageError) {
         let content = data.finish()
-        let isTried = attempts.triesNext()
-        dataEntry.handle = try output.store(
-            content,
-            codec: isTried ? options.codec : .none,
-            level: options.compressionLevel,
-            dictionary: options.dictionary?.dictionary,
-            ratioMin: options.compressionRatioMin
-        )
-        if isTried { attempts.note(isCompressed: dataEntry.handle.storedCount < content.count + SSTableFormat.trailerCount) }
+        dataEntry.handle = try store(content)
+        if let columns { blockSize = (columns.isTried ? options.columns?.blockSize : nil) ?? options.blockCount }
         dataBlockCount += 1
         statistics.endBlock(dataEntry)
         uncompressedCount += content.count
         storedCount += dataEntry.handle.storedCount
         data.removeAll()
         if try index.add(dataEntry, key: dataSeparator.view, to: &output) { endIndexBlock() }
+    }
+
+    private func store(_ content: ByteView) throws(StorageError) -> BlockHandle {
+        if let payload = columns?.payload(of: content), Double(payload.count) * options.compressionRatioMin <= Double(content.count)
+        {
+            return try output.store(columns: payload, contentSize: content.count)
+        }
+        let isTried = attempts.triesNext()
+        let handle = try output.store(
+            content,
+            codec: isTried ? options.codec : .none,
+            level: options.compressionLevel,
+            dictionary: options.dictionary?.dictionary,
+            ratioMin: options.compressionRatioMin
+        )
+        if isTried { attempts.note(isCompressed: handle.storedCount < content.count + SSTableFormat.trailerCount) }
+        return handle
     }
 
     /// Counts an index block that was written.
@@ -329,7 +352,7 @@ package final class SSTableWriter {
         scratch.removeAll()
         statistics.endIndexBlock().append(to: &scratch)
         rangeSets.appendLengthPrefixed(scratch.view)
-        statistics.limitRanges(&rangeSets, fileCount: output.offset)
+        statistics.limitRanges(&rangeSets, fileCount: output.offset + (columns?.statistics.savedSize ?? 0))
     }
 
     // MARK: The end
@@ -406,7 +429,9 @@ package final class SSTableWriter {
         result.uncompressedCount = uncompressedCount
         result.storedCount = storedCount
         result.codec = options.codec
-        result.blockCount = options.blockCount
+        result.columns = [columns, postings?.columns].reduce(ColumnStatistics()) { $0 + ($1?.statistics ?? ColumnStatistics()) }
+        result.blockCount =
+            2 * (columns?.statistics.blockCount ?? 0) > dataBlockCount ? options.columns?.blockSize ?? blockSize : blockSize
         result.filterFalsePositiveChance = options.filterFalsePositiveChance
         result.origin = options.origin
         result.level = options.level
@@ -427,7 +452,11 @@ package final class SSTableWriter {
             let handle = try output.store(rangeSets.view, codec: options.codec, level: 1)
             sections.append(Section(.columnRanges, at: handle, required: false))
         }
-        if let dictionary = options.dictionary {
+        if result.columns.blockCount > 0 {
+            sections.append(Section(.columnCodec, at: try output.store(.empty, codec: .none, level: 0)))
+        }
+        let made = columnDictionary.map { TrainedDictionary(dictionary: $0, sampleCount: columns?.sampleSize ?? 0) }
+        if let dictionary = options.dictionary ?? made {
             result.dictionarySampleCount = dictionary.sampleCount
             let bytes = dictionary.dictionary.bytes
             let handle = try bytes.withView { (view) throws(StorageError) in

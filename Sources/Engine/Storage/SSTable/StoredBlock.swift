@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import ColumnCodec
 internal import Environment
 internal import Model
 
 /// A block as it stands in the file: payload, codec, uncompressed size, checksum.
 enum StoredBlock {
+    /// The number of the column codec, which follows those of `Codec`.
+    static let columnCodec: UInt8 = 4
+
     /// Appends a block that will stand at `offset` of its file; as it is when compression saves too little, or it isn't
     /// `ratioMin` times as long as its compressed form.
     static func append(
@@ -37,8 +41,13 @@ enum StoredBlock {
             }
         }
         if used == .none { writer.append(content) }
-        writer.append(used.rawValue)
-        writer.appendLittleEndian(UInt32(content.count))
+        appendTrailer(codec: used.rawValue, contentSize: content.count, start: start, salt: salt, offset: offset, to: &writer)
+    }
+
+    /// Ends a block whose payload stands in `writer` from `start` on.
+    static func appendTrailer(codec: UInt8, contentSize: Int, start: Int, salt: UInt64, offset: Int, to writer: inout ByteWriter) {
+        writer.append(codec)
+        writer.appendLittleEndian(UInt32(contentSize))
         let checksum = Checksum.xxh3(
             writer.view.dropFirst(start),
             seed: SSTableFormat.seed(salt: salt, offset: offset)
@@ -185,6 +194,8 @@ enum StoredBlock {
         Int(view.loadLittleEndian(view.count - SSTableFormat.trailerCount + 1, as: UInt32.self))
     }
 
+    static func hasColumns(_ view: ByteView) -> Bool { view[view.count - SSTableFormat.trailerCount] == columnCodec }
+
     /// Checks and decompresses the stored block `view` that stands at `offset` of the file.
     ///
     /// - Parameters:
@@ -201,12 +212,23 @@ enum StoredBlock {
         try check(view, at: offset, salt: salt, path: path)
         let payload = view.prefix(view.count - SSTableFormat.trailerCount)
         let rawCodec = view[payload.count]
+        if rawCodec == columnCodec {
+            let count = statedCount(view)
+            guard count <= ColumnDecoder.blockSizeMax,
+                let block = Block(
+                    count: count,
+                    reusing: memory,
+                    { ColumnDecoder.decode(payload, into: $0, dictionary: dictionary) }
+                )
+            else { throw corruption(view, offset, path, "\(count) bytes stored as columns", "something else") }
+            return block
+        }
         guard let codec = Codec(rawValue: rawCodec) else {
             throw .unsupported(
                 UnsupportedFormatError(
                     path: path,
                     feature: "blocks of codec \(rawCodec)",
-                    supported: Codec.allCases.map(\.name).joined(separator: ", ")
+                    supported: (Codec.allCases.map(\.name) + ["columns"]).joined(separator: ", ")
                 )
             )
         }

@@ -77,13 +77,13 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
             return false
         }
         cursor.seek(atOrAfter: .empty)
-        let dictionary = try prepare(files)
+        let compression = try prepare(files)
         windows = WindowFiles(split, files) { [schema, replacedShare] (count) throws(StorageError) in
             try files.makeWriter(
                 schema,
                 origin: .flush,
                 level: 0,
-                dictionary: dictionary,
+                compression: compression,
                 replacedShare: replacedShare,
                 among: count
             )
@@ -92,9 +92,11 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
     }
 
     /// Does what must precede the first file, and returns the dictionary.
-    private func prepare(_ files: TableFiles) throws(StorageError) -> TrainedDictionary? {
+    private func prepare(_ files: TableFiles) throws(StorageError) -> FileCompression {
         if let arrivals, let error = files.beforeFlush.value(arrivals.earliestUntaken) { throw .file(error) }
-        return DictionaryTrainer.train(from: memtable, CompressionSettings(schema.options.compression, level: 0))
+        return files.compression(of: schema, level: 0) {
+            DictionaryTrainer.train(from: memtable, CompressionSettings(schema.options.compression, level: 0))
+        }
     }
 
     /// The output, which the first call creates.
@@ -104,7 +106,7 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
             schema,
             origin: .flush,
             level: 0,
-            dictionary: try prepare(files),
+            compression: try prepare(files),
             replacedShare: replacedShare,
             syncsFolder: syncsFolder
         )

@@ -71,9 +71,10 @@ extension ShardStore {
             }
             let choice: CompactionChoice = firstPass(of: choice, in: table, facts) ?? choice
             let inputs = choice.inputs(among: facts)
-            let size = inputs.reduce(0) { $0 + $1.size }
-            guard choice.reason == .expired
-                || (size <= compactionSizeMax && hasRoom(for: inputs, choice, of: table))
+            let size = inputs.reduce(0) { $0 + $1.weight }
+            guard
+                choice.reason == .expired
+                    || (size <= compactionSizeMax && hasRoom(for: inputs, choice, of: table))
             else {
                 tablesToCompact.insert(table.schema.storageID)
                 continue
@@ -105,7 +106,7 @@ extension ShardStore {
 
     /// Whether the disk may have no room for a compaction of some files. Nearly always there is room for all that there is.
     private func mayLackRoom(_ facts: [SSTableFacts]) -> Bool {
-        facts.reduce(files.tasks.room) { $0 + $1.size } > disk.free / 2
+        facts.reduce(files.tasks.room) { $0 + $1.weight } > disk.free / 2
     }
 
     /// How far the merging of files that overlap is behind, those left out that the disk has no room to merge: the parts of a
@@ -282,6 +283,7 @@ extension ShardStore {
         facts.isFlushed = statistics.origin == .flush
         facts.isStreamed = statistics.origin == .streaming
         func live(_ count: Int) -> Int { Int(Double(count) * share) }
+        facts.savedSize = live(statistics.columns.savedSize)
         facts.rowCount = live(statistics.rowCount)
         facts.partitionCount = live(statistics.partitionCount)
         facts.deletedRowCount = live(statistics.rowDeletionCount)
@@ -373,11 +375,16 @@ extension ShardStore {
             table: table.schema.storageID,
             job: job,
             // When one file has its postings, the next one follows.
-            isLarge: size > smallCompactionSize || choice.reason == .index
+            isLarge: facts.reduce(0) { $0 + $1.weight } > smallCompactionSize || choice.reason == .index
         )
         compactions.append(compaction)
         table.compactionJobs.append(job)
-        let outcome = CompactionOutcome(choice: choice, inputSize: size, done: done)
+        let outcome = CompactionOutcome(
+            choice: choice,
+            inputSize: size,
+            inputWeight: facts.reduce(0) { $0 + $1.weight },
+            done: done
+        )
         let blockSize: Int = choice.reason == .expired ? 0 : plan.inputs.map(\.reader.statistics.largestBlockSize).max() ?? 0
         whenMayCompact(compaction, blockSize: blockSize) { [self] slots in
             runInSteps(task.kind) { [self] in
@@ -428,6 +435,7 @@ extension ShardStore {
     ) {
         outcome.hasOutput = true
         outcome.outputSize += output.sstable?.reader.count ?? 0
+        outcome.outputWeight += output.sstable.map { $0.reader.count + $0.reader.statistics.columns.savedSize } ?? 0
         noteWritten(output.sstable?.reader.count ?? 0)
         guard has(table) else {
             // Dropped meanwhile, so what became live is nobody's.
@@ -566,21 +574,26 @@ final class CompactionOutcome: @unchecked Sendable {  // Owner: the shard's exec
     @ShardOwned var hasOutput = false
     /// The bytes of the files that were written.
     @ShardOwned var outputSize = 0
+    /// As `SSTableFacts.weight`.
+    let inputWeight: Int
+    @ShardOwned var outputWeight: Int = 0
 
     init(
         choice: CompactionChoice,
         inputSize: Int,
+        inputWeight: Int,
         done: @escaping @Sendable (StorageError?) -> Void
     ) {
         self.choice = choice
         self.inputSize = inputSize
+        self.inputWeight = inputWeight
         self.done = done
     }
 
     /// What part of what was merged into the largest level replaced something there.
     var replacedShare: Double? {
         guard choice.reason == .replaced, choice.upperSize > 0 else { return nil }
-        let gone = Double(inputSize - outputSize) / Double(choice.upperSize)
+        let gone = Double(inputWeight - outputWeight) / Double(choice.upperSize)
         return min(1, max(0, gone))
     }
 }

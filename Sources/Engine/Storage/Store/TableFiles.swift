@@ -49,6 +49,8 @@ package final class TableFiles: Sendable {
     let allowsMarks: @Sendable () -> Bool
     /// Whether the folder's feature level allows a `Companion` by now.
     let allowsCompanions: @Sendable () -> Bool
+    /// Whether the folder's feature level allows the column codec by now.
+    package let allowsColumns: @Sendable () -> Bool
     /// By the number of the SSTable.
     let companionFiles: Mutex<[UInt64: CompanionFiles]> = Mutex([:])
     let isInCluster: Atomic<Bool> = Atomic(false)
@@ -65,7 +67,8 @@ package final class TableFiles: Sendable {
         compactionReserve: CompactionReserve = CompactionReserve(),
         writesAddresses: @escaping @Sendable () -> Bool = { false },
         allowsMarks: @escaping @Sendable () -> Bool = { false },
-        allowsCompanions: @escaping @Sendable () -> Bool = { false }
+        allowsCompanions: @escaping @Sendable () -> Bool = { false },
+        allowsColumns: @escaping @Sendable () -> Bool = { false }
     ) {
         self.environment = environment
         self.root = root
@@ -79,6 +82,7 @@ package final class TableFiles: Sendable {
         self.writesAddresses = writesAddresses
         self.allowsMarks = allowsMarks
         self.allowsCompanions = allowsCompanions
+        self.allowsColumns = allowsColumns
         quarantine = Quarantine(clock: environment.clock)
     }
 
@@ -114,20 +118,20 @@ package final class TableFiles: Sendable {
     ///
     /// - Parameters:
     ///   - level: that of the file; nil for the lowest.
-    ///   - dictionary: was trained from its content, or part of it.
+    ///   - compression: nil for a file that is made of no others.
     ///   - replacedShare: `TableStore.replacedShare`, for a restart.
     ///   - syncsFolder: false if the caller makes the folder durable.
     func makeWriter(
         _ schema: TableSchema,
         origin: SSTableOrigin,
         level: Int?,
-        dictionary: TrainedDictionary? = nil,
+        compression: FileCompression? = nil,
         replacedShare: Double? = nil,
         syncsFolder: Bool = true,
         among writerCount: Int = 1
     ) throws(StorageError) -> Output {
         let (number, path) = try makeRoom(schema, syncsFolder: syncsFolder)
-        var options = writerOptions(schema, origin: origin, level: level, dictionary: dictionary)
+        var options = writerOptions(schema, origin: origin, level: level, compression ?? self.compression(of: schema, level: level))
         options.postingMemory /= writerCount
         options.replacedPercentage = replacedShare.map { Int($0 * 100) }
         let writer = try SSTableWriter(
@@ -139,14 +143,22 @@ package final class TableFiles: Sendable {
     }
 
     /// How a new SSTable of a table is written.
-    func writerOptions(_ schema: TableSchema, origin: SSTableOrigin, level: Int?, dictionary: TrainedDictionary?) -> SSTableWriterOptions {
+    func writerOptions(
+        _ schema: TableSchema,
+        origin: SSTableOrigin,
+        level: Int?,
+        _ compression: FileCompression
+    ) -> SSTableWriterOptions {
         var encoded = ByteWriter()
         schema.encode(to: &encoded)
         var options = SSTableWriterOptions(schema.options, level: level)
         // An index scan asks the filters of all newer files for each posting, and every false positive costs it a read of the row.
         if schema.collection != nil, !schema.indexes.isEmpty { options.filterFalsePositiveChance /= 10 }
-        options.dictionary = dictionary
-        if dictionary != nil { options.codec = .zstd }
+        switch compression {
+        case .plain: break
+        case .dictionary(let dictionary): (options.dictionary, options.codec) = (dictionary, .zstd)
+        case .columns(let columns): options.columns = columns
+        }
         options.identity = environment.random.next()
         options.schema = encoded.array
         options.table = schema

@@ -223,6 +223,16 @@ extension TableFiles {
             throw .file(error)
         }
         let received = ReceivedSSTable(number: number, reader: try open(number, at: place), ranges: ranges)
+        guard allowsColumns() || received.reader.statistics.columns.blockCount == 0 else {
+            discard([received])
+            throw .unsupported(
+                UnsupportedFormatError(
+                    path: path,
+                    feature: "the column codec",
+                    supported: "it from feature level 9 on, which is not in force"
+                )
+            )
+        }
         guard let live = received.live() else {
             discard([received])
             return nil

@@ -108,10 +108,12 @@ package final class SSTablePart: @unchecked Sendable {  // Owner: the job that r
         let level = readers.map(\.statistics.level).max()
         // A dictionary must pay for itself within this part, not within the whole inputs.
         let partCount = max(readers.reduce(0) { $0 + $1.count } / estimatedSize, 1)
-        let dictionary = DictionaryTrainer.train(forMergeOf: readers, of: schema, level: level, fileCount: partCount)
+        let compression = files.compression(of: schema, level: level, from: readers) {
+            DictionaryTrainer.train(forMergeOf: readers, of: schema, level: level, fileCount: partCount)
+        }
         // Postings that exceed their memory are sorted in temporary files beside this path.
         let pipe = Pipe(path: try files.makeRoom(schema).path)
-        let options = files.writerOptions(schema, origin: .streaming, level: level, dictionary: dictionary)
+        let options = files.writerOptions(schema, origin: .streaming, level: level, compression)
         writer = SSTableWriter(to: pipe, fileSystem: files.environment.fileSystem, path: pipe.path, options: options)
         self.pipe = pipe
     }

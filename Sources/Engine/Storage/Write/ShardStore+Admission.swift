@@ -179,7 +179,9 @@ extension ShardStore {
     func hasRoom(for inputs: [SSTableFacts], _ choice: CompactionChoice, of table: TableStore) -> Bool {
         // Without a reserve nobody looks before the disk is full.
         guard disk.isFull || options.diskReserve > 0 else { return true }
-        let wanted = room(for: inputs, choice)
+        // Columns grow again if the table's options have since ruled them out.
+        let keepsColumns: Bool = ColumnOptions(table.schema, level: choice.reason.outputLevel, isLasting: true) != nil
+        let wanted = inputs.reduce(room(for: inputs, choice)) { $0 + (keepsColumns ? 0 : $1.savedSize) }
         // The other half is for what is written meanwhile.
         if wanted + files.tasks.room <= disk.free / 2, !files.compactionReserve.isInUse, fitsAtPeak(inputs) { return true }
         let now = environment.clock.monotonicNanoseconds()

@@ -204,7 +204,12 @@ package enum SchemaText {
             options.append("CLUSTERING ORDER BY (\(order.joined(separator: ", ")))")
         }
         for (name, value) in table.options.all {
-            options.append("\(name) = " + optionText(name, value))
+            let text: String = optionText(name, value)
+            // Cassandra must accept the statement, and does not have the column codec.
+            let isForeign: Bool = name == "compression" && table.asksForColumns
+            options.append(
+                "\(name) = " + (isForeign ? optionText(name, .map(TableOptions.defaultCompression)) + " /* \(text) */" : text)
+            )
         }
         return options
     }

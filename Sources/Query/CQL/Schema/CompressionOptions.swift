@@ -15,6 +15,7 @@ enum CompressionOptions {
 
     /// What each compressor may be told.
     private static let compressors: [String: Set<String>] = [
+        CompressionSettings.columnCompressor: [],
         "DeflateCompressor": [],
         "LZ4Compressor": ["lz4_compressor_type", "lz4_high_compressor_level"],
         "NoopCompressor": [],
@@ -49,9 +50,9 @@ enum CompressionOptions {
             throw .configuration("Missing sub-option 'class' for the 'compression' option.")
         }
         let className = try fullName(name)
-        let shortName = String(className.dropFirst(package.count))
+        let shortName = CompressionSettings.shortName(className)
         let levels = try map.removeValue(forKey: "levels").map(levels)
-        let chunkLength = try chunkLength(map.removeValue(forKey: "chunk_length_in_kb"))
+        let chunkLength = try chunkLength(map.removeValue(forKey: "chunk_length_in_kb"), of: shortName)
         let ratio = try minCompressRatio(map.removeValue(forKey: "min_compress_ratio"))
         for (key, value) in map.sorted(by: { $0.key < $1.key }) {
             guard compressors[shortName]?.contains(key) == true else {
@@ -94,20 +95,21 @@ enum CompressionOptions {
                     + " \(known)"
             )
         }
-        return package + shortName
+        return shortName == CompressionSettings.columnCompressor ? shortName : package + shortName
     }
 
     /// The compressors of the first levels, checked, by their short names.
     private static func levels(_ list: String) throws(CQLError) -> String {
         var names: [String] = []
         for name in CompressionSettings.names(list) {
-            names.append(String(try fullName(name).dropFirst(package.count)))
+            names.append(CompressionSettings.shortName(try fullName(name)))
         }
         return names.joined(separator: ",")
     }
 
-    private static func chunkLength(_ text: String?) throws(CQLError) -> Int32 {
-        guard let text else { return 16 }
+    private static func chunkLength(_ text: String?, of compressor: String) throws(CQLError) -> Int32 {
+        let isOfColumns: Bool = compressor == CompressionSettings.columnCompressor
+        guard let text else { return isOfColumns ? 8 : 16 }
         guard let number = Int32(text) else {
             throw .configuration("Invalid value '\(text)' for chunk_length_in_kb: it must be a power of 2, such as 16")
         }
@@ -118,6 +120,9 @@ enum CompressionOptions {
             throw .configuration(
                 "Value of chunk_length_in_kb is too large (\(number)): it must be at most \(1 << 20)"
             )
+        }
+        guard number <= 128 || !isOfColumns else {
+            throw .configuration("Value of chunk_length_in_kb is too large (\(number)): for \(compressor) it must be at most 128")
         }
         guard number & (number - 1) == 0 else {
             throw .configuration("chunk_length_in_kb must be a power of 2 (got \(number))")

@@ -54,6 +54,7 @@ extension TableOptions {
         }
         if let map = try properties.map("compression") {
             compression = try CompressionOptions.check(map)
+            insistsOnLZ4 = compression == Self.defaultCompression
         }
         if let map = try properties.map("tombstone_gc") { tombstoneGC = try Self.tombstoneGC(map) }
         if let map = try properties.map(PartitionRateLimit.optionName) {

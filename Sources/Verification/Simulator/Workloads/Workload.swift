@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Cluster
 internal import Environment
 internal import Model
 
@@ -138,6 +139,8 @@ final class WorkloadContext {
 
     /// Whether there are several nodes, and so replicas.
     var isCluster: Bool { nodeCount > 1 }
+
+    var hasColumnCodec: Bool { operations.featureLevel >= ClusterFeature.columnCodec.level }
 
     /// A level that sees what was written at any other that it gives: where there are several data centers, not always the
     /// same.

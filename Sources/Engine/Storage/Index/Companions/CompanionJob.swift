@@ -40,7 +40,9 @@ final class CompanionJob: @unchecked Sendable {  // Owner: the background step t
 
     private func makeWriter(_ index: IndexSchema, among count: Int) throws(StorageError) -> SSTableWriter {
         let level: Int = sstable.statistics.level
-        var options = files.writerOptions(table.changing(indexes: [index]), origin: .compaction, level: level, dictionary: nil)
+        let indexed: TableSchema = table.changing(indexes: [index])
+        let compression: FileCompression = files.compression(of: indexed, level: level, from: [sstable])
+        var options = files.writerOptions(indexed, origin: .compaction, level: level, compression)
         options.identity = Companion.identity(of: sstable, index: index.id)
         options.stripeBits = nil
         options.postingMemory /= count

@@ -96,10 +96,10 @@ private struct ScanWindow: ~Copyable {
     /// Whether a trailer may stand at `place`, of a block that begins at `first`.
     @inline(__always)
     private func hasTrailer(_ view: ByteView, at place: Int, from first: Int) -> Bool {
-        guard let codec = Codec(rawValue: view[place]) else { return false }
+        guard view[place] <= StoredBlock.columnCodec else { return false }
         let count = Int(view.loadLittleEndian(place + 1, as: UInt32.self))
         let payload = place - first
-        guard codec != .none else { return count == payload }
+        guard view[place] != Codec.none.rawValue else { return count == payload }
         // Compressed blocks are kept only if they save something.
         return count > payload && count <= SSTableFormat.blockCountMax
             && payload <= count - count / SSTableFormat.savingDivisor
@@ -147,7 +147,7 @@ private struct ScanWindow: ~Copyable {
         var trailer = low
         while trailer <= last, work > 0 {
             defer { trailer += 1 }
-            guard view[trailer] < 4 else { continue }
+            guard view[trailer] <= StoredBlock.columnCodec else { continue }
             let count = Int(view.loadLittleEndian(trailer + 1, as: UInt32.self))
             guard count > 0, count <= SSTableFormat.blockCountMax else { continue }
             // The damaged block's own trailer: the next block begins behind it.

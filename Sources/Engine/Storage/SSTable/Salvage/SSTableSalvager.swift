@@ -156,6 +156,14 @@ package final class SSTableSalvager {
             options.origin = statistics.origin
             options.level = statistics.level
             options.createdAt = statistics.createdAt
+            if statistics.columns.blockCount > 0,
+                let table = try? options.schema.withView({ view in
+                    var reader = ByteReader(view)
+                    return try TableSchema.decode(from: &reader)
+                })
+            {
+                options.columns = ColumnOptions(table, level: nil, isLasting: true)
+            }
             if options.codec == .zstd, let dictionary = parts.dictionary {
                 let writing = dictionary.bytes.withView { ZstdDictionary($0, compressionLevel: 3) }
                 options.dictionary = writing.map {

@@ -159,7 +159,7 @@ struct SalvageParts {
             case .topIndex, .statistics, .schema, .dictionary, .columnRanges:
                 if let block = try attempt(section.handle) { take(id, block, section.handle) }
             // Checked below.
-            case .filter: break
+            case .filter, .columnCodec: break
             // Postings are made again from the rows by the node that takes the file.
             case .postings, .postingsTop, .indexes, .multikey, .termFilter, .traits: break
             }
@@ -188,7 +188,8 @@ struct SalvageParts {
         case .dictionary:
             dictionary = ZstdDictionary(block.view)
             if dictionary == nil { note(handle.place, "a dictionary", "something else") }
-        case .region, .filter, .columnRanges, .postings, .postingsTop, .indexes, .multikey, .termFilter, .traits: break
+        case .region, .filter, .columnRanges, .postings, .postingsTop, .indexes, .multikey, .termFilter, .traits, .columnCodec:
+            break
         }
     }
 

@@ -38,6 +38,7 @@ private enum Field: UInt64 {
     case partitionExtremes = 25
     case paxos = 26
     case stripe = 27
+    case columns = 28
 }
 
 extension SSTableStatistics {
@@ -138,6 +139,10 @@ extension SSTableStatistics {
             field.appendLittleEndian(stripe.highest)
             put(.stripe, &writer, &field)
         }
+        if columns != ColumnStatistics() {
+            for count in [columns.blockCount, columns.savedSize, columns.mismatchCount] { field.appendVarint(count) }
+            put(.columns, &writer, &field)
+        }
     }
 
     /// Appends a field with what `field` holds, and empties that for the next one.
@@ -208,6 +213,12 @@ extension SSTableStatistics {
         case .replaced: replacedPercentage = try field.readSize()
         case .paxos: paxos = try PaxosSummary(from: &field)
         case .stripe: stripe = try field.readStripe()
+        case .columns:
+            columns = ColumnStatistics(
+                blockCount: try field.readSize(),
+                savedSize: try field.readSize(),
+                mismatchCount: try field.readSize()
+            )
         case .partitionExtremes:
             partitionRowHistogram.extremes = try field.readExtremes()
             partitionBytesHistogram.extremes = try field.readExtremes()

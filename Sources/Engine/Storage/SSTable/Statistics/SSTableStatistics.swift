@@ -106,6 +106,7 @@ package struct SSTableStatistics: Sendable, Equatable {
     package var uncompressedCount = 0
     package var storedCount = 0
     package var codec = Codec.lz4
+    package var columns: ColumnStatistics = ColumnStatistics()
     package var blockCount = 16_384
     /// How many bytes of blocks the file's dictionary was trained from; 0 without one.
     package var dictionarySampleCount = 0

@@ -108,6 +108,7 @@ final class UnitAssembly: Sendable {
     }
 
     private func isAdoptable(_ reader: SSTableReader, _ transfers: FileTransfers) async -> Bool {
+        guard reader.statistics.columns.blockCount == 0 || node.files.allowsColumns() else { return false }
         guard let written = try? reader.schema.decodeAll(TableSchema.decode).first, translation.keepsFile(writtenAs: written),
             let memory = try? await transfers.reserve(reader.adoptionMemory(for: table))
         else { return false }

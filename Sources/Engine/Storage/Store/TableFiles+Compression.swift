@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Model
+
+/// What a new file's blocks get beyond the codec that the table's options name.
+enum FileCompression {
+    case plain
+    case dictionary(TrainedDictionary)
+    case columns(ColumnOptions)
+}
+
+extension TableFiles {
+    /// How a file of a level is compressed; nil is the last one.
+    ///
+    /// Flushes and their first merges are soon merged again, and keep LZ4. But the first merge of documents already pays.
+    /// A merge of columns has columns too, or it would outgrow the room that was planned for it.
+    ///
+    /// - Parameters:
+    ///   - inputs: the files that it is made of.
+    ///   - train: makes a dictionary, if the file has no columns.
+    func compression(
+        of table: TableSchema,
+        level: Int?,
+        from inputs: [SSTableReader] = [],
+        train: () -> TrainedDictionary? = { nil }
+    ) -> FileCompression {
+        let isLasting: Bool =
+            level ?? .max >= (table.collection == nil ? 2 : 1) || inputs.contains { $0.statistics.columns.blockCount > 0 }
+        if allowsColumns(), let columns = ColumnOptions(table, level: level, isLasting: isLasting) { return .columns(columns) }
+        return train().map { .dictionary($0) } ?? .plain
+    }
+}
