@@ -37,7 +37,7 @@ import Testing
     }
 
     /// Each block is encoded here, also one that a file would leave to LZ4.
-    @Test(arguments: 0..<UInt64(TestEffort.seeds(48))) func everyBlockDecodesToItself(seed: UInt64) throws {
+    @Test(arguments: 0..<UInt64(Effort.seeds(48))) func everyBlockDecodesToItself(seed: UInt64) throws {
         var samples = ColumnSamples(seed: seed, isCollection: seed % 4 == 3, oddness: [0, 60, 5][Int(seed / 4 % 3)])
         let entries = samples.entries(300)
         let plain = try write(entries, of: samples.table, to: "plain", hasColumns: false)
@@ -87,6 +87,27 @@ import Testing
         let table = ColumnSamples(seed: 3, isCollection: true, oddness: 0).table
         let reader = try write(entries.sorted { $0.key.lexicographicallyPrecedes($1.key) }, of: table, to: "1")
         #expect(reader.statistics.columns == ColumnStatistics() && reader.dictionary == nil)
+    }
+
+    @Test(arguments: [false, true]) func theLossOfTheEndCostsOnlyItsRows(isCollection: Bool) throws {
+        var samples = ColumnSamples(seed: 9, isCollection: isCollection, oddness: 0)
+        let entries = samples.entries(4000)
+        let reader = try write(entries, of: samples.table, to: "1")
+        func salvage(_ bytes: [UInt8], to path: String) throws -> [TestEntry] {
+            try fileSystem.setContents("damaged", bytes)
+            _ = SSTableSalvager.salvage(fileSystem: fileSystem, path: "damaged", to: path, identity: 1)
+            return try read(SSTableReader.open(fileSystem: fileSystem, path: path))
+        }
+        let bytes = try fileSystem.contents("1")
+        let sections = reader.sections.filter { $0.id != SectionID.region.rawValue }.map(\.offset)
+        for place in sections + [bytes.count - 20] {
+            var damaged = bytes
+            damaged[place + 2] ^= 1
+            #expect(try salvage(damaged, to: "at \(place)") == entries)
+        }
+        let last = try #require(reader.sampleHandles(count: 1000).last)
+        let saved = try salvage(Array(bytes[..<last.offset]), to: "cut")
+        #expect(saved.count > entries.count * 9 / 10 && entries.starts(with: saved))
     }
 
     @Test func damageCostsOneBlock() throws {

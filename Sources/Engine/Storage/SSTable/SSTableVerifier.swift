@@ -246,10 +246,19 @@ package final class SSTableVerifier {
         }
     }
 
+    /// Whether the bytes from `position` to a block are the copy of the dictionary of a file with columns.
+    private func passesDictionaryCopy(before handle: BlockHandle) -> Bool {
+        guard handle.offset > position + SSTableFormat.trailerCount, let dictionary = reader.dictionary else { return false }
+        let copy = BlockHandle(offset: position, storedCount: handle.offset - position)
+        guard (try? blocks.block(copy, of: reader))?.array == dictionary.bytes else { return false }
+        report.byteCount += copy.storedCount
+        return true
+    }
+
     /// Checks a data block and gives the index entry that it should have.
     private func checkDataBlock(_ listed: IndexEntry) throws(StorageError) -> IndexEntry {
         let handle = listed.handle
-        if handle.offset != position {
+        if handle.offset != position, !passesDictionaryCopy(before: handle) {
             note(handle, "a block at offset \(position)", "one at \(handle.offset)")
         }
         position = handle.end

@@ -75,6 +75,7 @@ package final class SSTableWriter {
     private var data: BlockBuilder
     private var attempts = CompressionAttempts()
     private let columns: ColumnBlocks?
+    private var hasDictionaryCopy: Bool = false
     /// The size at which the block that is being built is closed.
     private var blockSize: Int
     private var index: BlockIndexBuilder
@@ -180,6 +181,7 @@ package final class SSTableWriter {
         guard count <= SSTableWriter.entryCountMax else { throw tooLarge(key, count) }
         if !data.isEmpty, count - BlockBuilder.uncounted(shared) >= blockSize { try cutDataBlock() }
         if dataEntry.isDead { try endDeletedRun(before: value) }
+        if data.isEmpty { try copyDictionary() }
         if !hasEntries || statistics.isFirst(key, shared: shared) { try beginPartition(key) }
         let facts: EntryFacts
         do throws(MalformedBytes) {
@@ -326,6 +328,13 @@ package final class SSTableWriter {
         storedCount += dataEntry.handle.storedCount
         data.removeAll()
         if try index.add(dataEntry, key: dataSeparator.view, to: &output) { endIndexBlock() }
+    }
+
+    /// Stores the columns' dictionary before the first block that uses it, so that no single damage costs all blocks.
+    private func copyDictionary() throws(StorageError) {
+        guard !hasDictionaryCopy, let dictionary = columnDictionary else { return }
+        hasDictionaryCopy = true
+        _ = try dictionary.bytes.withView { (view) throws(StorageError) in try output.store(view, codec: .lz4, level: 1) }
     }
 
     private func store(_ content: ByteView) throws(StorageError) -> BlockHandle {

@@ -158,6 +158,11 @@ extension ShardStore {
             sliceCount: levels.sliceCount(for: own, of: all)
         )
         let isTight: Bool = !hasRoom(for: own, choice, of: table)
+        if isTight, case let growth = growth(of: own, in: table), growth > max(disk.free - diskReserve, 0) {
+            let name: String = "\(table.schema.keyspace).\(table.schema.name)"
+            let files: String = "the files of \(name), which would grow by \(growth >> 20) MiB without columns"
+            return ShardStore.tell(request, .file(FileError(operation: .append, path: files, reason: .diskFull)))
+        }
         // Nobody knows how much of the inputs is deleted, so it is tried with all the room there is, once no others have any.
         guard !isTight || files.tasks.room == 0 && files.compactionReserve.tryAcquire() else {
             return executor.schedule(after: 100_000_000) { [self] in

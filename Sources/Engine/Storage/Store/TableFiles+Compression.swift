@@ -24,9 +24,12 @@ extension TableFiles {
         from inputs: [SSTableReader] = [],
         train: () -> TrainedDictionary? = { nil }
     ) -> FileCompression {
-        let isLasting: Bool =
-            level ?? .max >= (table.collection == nil ? 2 : 1) || inputs.contains { $0.statistics.columns.blockCount > 0 }
-        if allowsColumns(), let columns = ColumnOptions(table, level: level, isLasting: isLasting) { return .columns(columns) }
+        let mergesColumns: Bool = inputs.contains { $0.statistics.columns.blockCount > 0 }
+        let isLasting: Bool = mergesColumns || level ?? .max >= (table.collection == nil ? 2 : 1)
+        let columns: ColumnOptions? =
+            ColumnOptions(table, level: level, isLasting: isLasting)
+            ?? (mergesColumns ? ColumnOptions(table, level: nil, isLasting: true) : nil)
+        if let columns, allowsColumns() { return .columns(columns) }
         return train().map { .dictionary($0) } ?? .plain
     }
 }

@@ -179,9 +179,7 @@ extension ShardStore {
     func hasRoom(for inputs: [SSTableFacts], _ choice: CompactionChoice, of table: TableStore) -> Bool {
         // Without a reserve nobody looks before the disk is full.
         guard disk.isFull || options.diskReserve > 0 else { return true }
-        // Columns grow again if the table's options have since ruled them out.
-        let keepsColumns: Bool = ColumnOptions(table.schema, level: choice.reason.outputLevel, isLasting: true) != nil
-        let wanted = inputs.reduce(room(for: inputs, choice)) { $0 + (keepsColumns ? 0 : $1.savedSize) }
+        let wanted = room(for: inputs, choice) + growth(of: inputs, in: table)
         // The other half is for what is written meanwhile.
         if wanted + files.tasks.room <= disk.free / 2, !files.compactionReserve.isInUse, fitsAtPeak(inputs) { return true }
         let now = environment.clock.monotonicNanoseconds()
@@ -194,6 +192,11 @@ extension ShardStore {
                 + "\(disk.free >> 20) MiB that are free"
         )
         return false
+    }
+
+    /// About how many bytes a merge adds for good, since the table's options have ruled out the columns that its inputs have.
+    func growth(of inputs: [SSTableFacts], in table: TableStore) -> Int {
+        ColumnOptions(table.schema, level: nil, isLasting: true) == nil ? inputs.reduce(0) { $0 + $1.savedSize } : 0
     }
 
     /// Whether a merge leaves room for deletions even where its wide inputs are still there beside their outputs.

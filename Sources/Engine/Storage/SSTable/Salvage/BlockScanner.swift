@@ -127,7 +127,7 @@ private struct ScanWindow: ~Copyable {
         guard first >= 0, first <= last else { return nil }
         var checksum = RunningChecksum(seed: SSTableFormat.seed(salt: salt, offset: start + first))
         var summed = first
-        for trailer in first...last where view[trailer] < 4 && hasTrailer(view, at: trailer, from: first) {
+        for trailer in first...last where hasTrailer(view, at: trailer, from: first) {
             // That of a block is of its codec and size, too.
             checksum.add(view[summed..<trailer + 5])
             summed = trailer + 5

@@ -10,7 +10,7 @@ internal import Synchronization
 /// Each block is by itself: those of the index that can be read lead to theirs, and where the index is
 /// damaged the blocks are looked for (`BlockScanner`). One use, one thread; the file is only read.
 package final class SSTableSalvager {
-    private let parts: SalvageParts
+    private var parts: SalvageParts
     private(set) var report: SSTableSalvage
     /// Up to where the file's region has been gone through.
     private(set) var position: Int
@@ -303,7 +303,7 @@ package final class SSTableSalvager {
                 }
                 if isData(block) {
                     try take(.block(handle, block))
-                } else if !isIndex(block, before: handle.offset) {
+                } else if !isIndex(block, before: handle.offset), !parts.adopt(dictionary: block) {
                     try take(.lost(handle.place))
                 }
             }

@@ -140,6 +140,13 @@ struct SalvageParts {
         }
     }
 
+    /// Whether a block among the rows is the copy of the dictionary, which then stands in for a lost one.
+    mutating func adopt(dictionary block: Block) -> Bool {
+        guard let found = ZstdDictionary(block.view) else { return false }
+        dictionary = found
+        return true
+    }
+
     // MARK: Sections
 
     private mutating func readSections(_ footer: Footer) throws(StorageError) {
