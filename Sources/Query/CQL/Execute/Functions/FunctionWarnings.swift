@@ -14,6 +14,8 @@ struct FunctionWarnings: OptionSet {
     static let truncatedQuotient: Self = Self(rawValue: 8)
     static let roundedHalf: Self = Self(rawValue: 16)
     static let truncatedFunction: Self = Self(rawValue: 32)
+    static let truncatedCast: Self = Self(rawValue: 64)
+    static let naturalLogarithm: Self = Self(rawValue: 128)
 
     var texts: [String] {
         guard !isEmpty else { return [] }
@@ -25,6 +27,11 @@ struct FunctionWarnings: OptionSet {
             (.truncatedQuotient, remark + "a division of integers has dropped a fraction; use cast(… AS double) on an operand"),
             (.roundedHalf, remark + "round has taken a negative half towards zero; use round(cast(… AS decimal))"),
             (.truncatedFunction, remark + "log, log10 or exp of an integer has dropped a fraction; use cast(… AS double) inside"),
+            (
+                .truncatedCast,
+                remark + "a cast to an integer has cut off a half or more, or has overflowed; SQL would round or fail"
+            ),
+            (.naturalLogarithm, remark + "log is the natural logarithm, where SQL's has the base 10; log10 has it in both"),
         ]
         return all.filter { contains($0.warning) }.map(\.text)
     }
@@ -46,11 +53,21 @@ struct FunctionWarnings: OptionSet {
         }
     }
 
+    /// Compares the result of a cast to an integer with the nearest one.
+    mutating func check(castOf value: [UInt8], from: CQLType, result: [UInt8]?, to: CQLType) {
+        guard [.tinyint, .smallint, .int, .bigint, .varint].contains(to), from != to, let result else { return }
+        func number(_ bytes: [UInt8], _ type: CQLType) -> Double? {
+            (try? Cast.convert(bytes, from: type, to: .double)).flatMap { Arithmetic.floating($0, .double) }
+        }
+        if let exact = number(value, from), let given = number(result, to), !(abs(exact - given) < 0.5) { insert(.truncatedCast) }
+    }
+
     /// Checks a function of one number, whose result has that number's type.
     mutating func check(_ function: GenericFunction, of value: [UInt8], type: CQLType) {
         switch function {
         case .rounding: if Arithmetic.floating(value, type)?.truncatingRemainder(dividingBy: 1) == -0.5 { insert(.roundedHalf) }
         case .exponential, .logarithm, .decimalLogarithm:
+            if function == .logarithm { insert(.naturalLogarithm) }
             guard !value.isEmpty, type != .float, type != .double, type != .decimal else { return }
             // Only exp(0), log(1) and the log10 of a power of ten are whole.
             var number = value.withView { Int64(twosComplement: $0) } ?? .max

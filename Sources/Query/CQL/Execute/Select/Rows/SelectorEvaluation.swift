@@ -82,7 +82,9 @@ struct SelectorEvaluator {
             return try generic.call(values, types, result, warnings: &warnings)
         case .cast(let inner, let from, let to):
             guard let value = try evaluate(inner) else { return nil }
-            return try Cast.convert(value, from: from, to: to)
+            let result = try Cast.convert(value, from: from, to: to)
+            warnings.check(castOf: value, from: from, result: result, to: to)
+            return result
         case .part(.column(let slot), let part):
             guard let collection = try take(slot) else { return nil }
             return try counted(part.value(in: collection, noBindings))
