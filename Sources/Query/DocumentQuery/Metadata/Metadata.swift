@@ -6,15 +6,13 @@ internal import Bytes
 /// What `$meta` can tell of the documents of a query, such as their text score.
 struct Metadata: Sendable {
     enum Kind: String, CaseIterable {
-        case textScore, geoNearDistance, geoNearPoint, sortKey, indexKey, vectorSearchScore
-
-        init?(name: String) { self.init(rawValue: name == "score" ? "textScore" : name) }
+        case textScore, geoNearDistance, geoNearPoint, sortKey, indexKey, vectorSearchScore, score, scoreDetails
     }
 
     typealias Source = @Sendable (Document) throws(DocumentError) -> Value?
 
     /// MongoDB knows these, but no query here produces them.
-    private static let absentKinds: Set<String> = ["searchScore", "scoreDetails"]
+    private static let absentKinds: Set<String> = ["searchScore"]
     /// These are missing instead of an error.
     private static let optionalKinds: Set<String> = ["randVal", "searchHighlights", "searchScoreDetails", "searchSequenceToken"]
 
@@ -35,7 +33,7 @@ struct Metadata: Sendable {
         guard kind != "recordId" else {
             throw DocumentError(.notImplemented, "$meta \"recordId\" is not supported; documents are stored by _id")
         }
-        guard Kind(name: kind) != nil || absentKinds.contains(kind) else {
+        guard Kind(rawValue: kind) != nil || absentKinds.contains(kind) else {
             throw DocumentError(17308, "$meta does not support \(kind.excerpt)")
         }
         let source = try parser.context.metadata.source(kind)
@@ -43,11 +41,13 @@ struct Metadata: Sendable {
     }
 
     func source(_ name: String) throws(DocumentError) -> Source {
-        guard let source = Kind(name: name).flatMap({ sources[$0] }) else {
+        let searched: Source? = name == "score" ? sources[.textScore] ?? sources[.vectorSearchScore] : nil
+        guard let source = Kind(rawValue: name).flatMap({ sources[$0] }) ?? searched else {
             let needs = [
                 "textScore": "$text", "geoNearDistance": "$near or $geoNear", "geoNearPoint": "$near or $geoNear",
                 "sortKey": "the projection of a sorted find", "indexKey": "the projection of a find",
-                "vectorSearchScore": "$vectorSearch",
+                "vectorSearchScore": "$vectorSearch", "score": "a search or a fusion",
+                "scoreDetails": "a fusion with scoreDetails: true",
             ]
             let advice = needs[name].map { "; it needs \($0)" } ?? ""
             throw DocumentError(

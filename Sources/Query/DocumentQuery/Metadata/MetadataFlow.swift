@@ -11,12 +11,12 @@ enum MetadataFlow {
     private static let fieldName: String = "\u{1}metadata"
 
     /// - Parameter carried: what the input's documents have in their hidden field already.
-    static func stages(_ fields: some Collection<Field>, _ outer: QueryContext, carried: Metadata.Kind? = nil) throws -> [any Stage]
+    static func stages(_ fields: some Collection<Field>, _ outer: QueryContext, carried: [Metadata.Kind] = []) throws -> [any Stage]
     {
         var (context, rest, stages) = (outer, Array(fields)[...], [any Stage]())
         let isReturned = outer.metadata.isReturned
-        if let carried {
-            context.metadata = Metadata(sources: [carried: { value(carried, in: $0) }], isCarried: true)
+        if !carried.isEmpty {
+            context.metadata = Self.carried(carried)
             if !isReturned, !rest.contains(where: mentionsMetadata) { stages = finish(&context) }
         } else if !context.metadata.isInherited {
             if !context.metadata.isEmpty { context.metadata = Metadata() }
@@ -40,6 +40,24 @@ enum MetadataFlow {
             stages += context.metadata.isCarried ? parsed.map(keepingMetadata) : parsed
         }
         return isReturned ? stages : stages + finish(&context)
+    }
+
+    /// The metadata of documents that have these values in their hidden field.
+    static func carried(_ kinds: [Metadata.Kind]) -> Metadata {
+        var metadata: Metadata = Metadata(isCarried: true)
+        for kind in kinds { metadata.sources[kind] = { value(kind, in: $0) } }
+        return metadata
+    }
+
+    /// What the search at the start of a pipeline says of each document; nil if there is no search.
+    static func kind(searchedBy stages: [Field]) -> Metadata.Kind? {
+        guard let first = stages.first(where: { $0.name != "$match" || $0.subdocument?.isEmpty != true }) else { return nil }
+        switch first.name {
+        case "$match": return hasText(first) ? .textScore : nil
+        case "$geoNear": return .geoNearDistance
+        case VectorSearchStage.name: return .vectorSearchScore
+        default: return FusionStage.names.contains(first.name) ? .score : nil
+        }
     }
 
     /// The document with a hidden field of values by `Metadata.Kind`.
@@ -126,7 +144,7 @@ enum MetadataFlow {
     /// As in MongoDB, metadata outlasts `$unionWith` only if both sides have it.
     private static func isSearch(union: Field) -> Bool {
         guard let first = union.subdocument?.field("pipeline")?.elements?.first?.subdocument?.first else { return false }
-        return first.name == "$match" ? hasText(first) : ["$geoNear", VectorSearchStage.name].contains(first.name)
+        return kind(searchedBy: [first]) != nil
     }
 
     private static func hasText(_ filter: Field) -> Bool {

@@ -47,7 +47,7 @@ package struct Pipeline: Sendable {
             throw DocumentError(40601, "\(early.name) must be the last stage")
         }
         source = try fields.first.flatMap { try SourceStage.parsers[$0.name]?($0.value, context) }
-        let parsed = try MetadataFlow.stages(fields.dropFirst(source == nil ? 0 : 1), context, carried: source?.carries)
+        let parsed = try MetadataFlow.stages(fields.dropFirst(source == nil ? 0 : 1), context, carried: source?.carries ?? [])
         stages = try SortPushdown.apply(to: MatchPushdown.apply(to: parsed), context)
         dropProjectionsBeforeCounts()
         limitSorts()
@@ -79,6 +79,8 @@ package struct Pipeline: Sendable {
             return transform.keptFields?.contains("_id") ?? (transform.changedFields?.contains("_id") == false)
         }
     }
+
+    var lastSort: SortOrder? { (stages.last { $0 is SortStage } as? SortStage)?.order }
 
     var laterStages: ArraySlice<any Stage> { stages[leadingCount...] }
 

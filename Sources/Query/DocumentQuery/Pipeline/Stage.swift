@@ -73,7 +73,7 @@ enum StageTable {
 
     /// Stages of MongoDB that Tholos does not have.
     private static let unsupported: [String: ErrorCode] = [
-        "$listClusterCatalog": 115, "$listSampledQueries": 115, "$rankFusion": 115, "$scoreFusion": 115,
+        "$listClusterCatalog": 115, "$listSampledQueries": 115,
         "$search": 31082, "$searchMeta": 31082,
         "$listSessions": 115, "$listLocalSessions": 115,
         "$planCacheStats": 115, "$querySettings": 115, "$queryStats": 115,
@@ -104,7 +104,12 @@ enum StageTable {
         guard field.name != "$changeStreamSplitLargeEvent" else {
             throw DocumentError(.illegalOperation, "\(field.name) can only end a $changeStream pipeline")
         }
-        if SourceStage.parsers[field.name] != nil { throw DocumentError(40602, "\(field.name) must be the first stage") }
+        if SourceStage.parsers[field.name] != nil {
+            throw DocumentError(
+                FusionStage.names.contains(field.name) ? 10_170_100 : 40602,
+                "\(field.name) must be the first stage"
+            )
+        }
         throw DocumentError(40324, "Unrecognized pipeline stage name: \(field.name.excerpt)")
     }
 }

@@ -112,3 +112,18 @@ final class DeferredStream: DocumentStream {
         return try await stream?.next(wanted: wanted)
     }
 }
+
+/// The documents of one stream after those of the other. Each is freed at its end.
+final class Concatenation: DocumentStream {
+    private var streams: [any DocumentStream]
+
+    init(_ streams: [any DocumentStream]) { self.streams = streams }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        while let first = streams.first {
+            if let batch = try await first.next(wanted: wanted) { return batch }
+            streams.removeFirst()
+        }
+        return nil
+    }
+}

@@ -64,8 +64,7 @@ package struct VectorSearchStage: Sendable {
 
     static func parse(_ operand: Value, _: QueryContext) throws -> SourceStage {
         let stage: VectorSearchStage = try VectorSearchStage(operand)
-        return SourceStage(carrying: .vectorSearchScore) { collection, access in try await access.findNearest(stage, in: collection)
-        }
+        return SourceStage(carrying: [.vectorSearchScore]) { try await $1.findNearest(stage, in: $0) }
     }
 
     /// A found document with its score.

@@ -13,7 +13,9 @@ enum StableAPI {
     private static let excludedOfFind: Set<String> = [
         "awaitData", "max", "min", "noCursorTimeout", "oplogReplay", "returnKey", "showRecordId", "tailable",
     ]
-    private static let excludedStages: Set<String> = ["$currentOp", "$indexStats", "$listSearchIndexes", "$vectorSearch"]
+    private static let excludedStages: Set<String> = [
+        "$currentOp", "$indexStats", "$listSearchIndexes", "$vectorSearch", "$rankFusion", "$scoreFusion",
+    ]
 
     static func check(_ arguments: Arguments) throws(DocumentError) {
         guard let part = excludedPart(of: arguments.body, command: arguments.owner) else { return }

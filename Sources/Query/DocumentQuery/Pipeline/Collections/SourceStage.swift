@@ -10,23 +10,24 @@ struct SourceStage: Sendable {
     static let parsers: [String: Parse] = [
         "$documents": documents, "$collStats": collectionStatistics, "$indexStats": indexStatistics,
         "$currentOp": CurrentOpStage.parse,
+        "$rankFusion": FusionStage.parser("$rankFusion"), "$scoreFusion": FusionStage.parser("$scoreFusion"),
         VectorSearchStage.name: VectorSearchStage.parse, "$listSearchIndexes": VectorSearchStage.parseListing,
     ]
 
     let needsCollection: Bool
     /// What its documents have in the hidden field of `MetadataFlow`.
-    let carries: Metadata.Kind?
+    let carries: [Metadata.Kind]
     let stream: Read<any DocumentStream>
 
     init(needsCollection: Bool, documents: @escaping Read<[Document]>) {
         self.needsCollection = needsCollection
-        carries = nil
+        carries = []
         stream = { ArrayStream(try await documents($0, $1)) }
     }
 
-    init(carrying kind: Metadata.Kind, stream: @escaping Read<any DocumentStream>) {
+    init(carrying kinds: [Metadata.Kind], stream: @escaping Read<any DocumentStream>) {
         needsCollection = true
-        carries = kind
+        carries = kinds
         self.stream = stream
     }
 

@@ -22,19 +22,6 @@ struct UnionStage: Stage {
     func addFieldsRead(to _: inout FieldUse) {}
 
     func stream(over input: any DocumentStream, access: any CollectionAccess) -> any DocumentStream {
-        Concatenation(input, DeferredStream { try await pipeline.stream(in: collection, access: access) })
-    }
-
-    private final class Concatenation: DocumentStream {
-        private var first: (any DocumentStream)?
-        private let second: any DocumentStream
-
-        init(_ first: any DocumentStream, _ second: any DocumentStream) { (self.first, self.second) = (first, second) }
-
-        func next(wanted: Int) async throws(DocumentError) -> [Document]? {
-            if let batch = try await first?.next(wanted: wanted) { return batch }
-            first = nil
-            return try await second.next(wanted: wanted)
-        }
+        Concatenation([input, DeferredStream { try await pipeline.stream(in: collection, access: access) }])
     }
 }
