@@ -8,11 +8,17 @@ internal import Synchronization
 /// Its members are used from any thread.
 package protocol RunningRequest: AnyObject, Sendable {
     var summary: RequestSummary { get }
+    /// Whether it stays listed while it waits for its client or for events, so that its age says nothing of its cost.
+    var mayIdle: Bool { get }
 
     /// Asks the request to end with an error.
     ///
     /// It may be called again, and after the request has ended.
     func stop(_ reason: StopReason)
+}
+
+extension RunningRequest {
+    package var mayIdle: Bool { false }
 }
 
 package enum StopReason: Sendable {

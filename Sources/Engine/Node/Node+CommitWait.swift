@@ -12,7 +12,7 @@ extension Node {
         let now = environment.clock.microsecondsSinceEpoch()
         // The write clock can be ahead of the wall clock, and a ballot ahead of the write clock.
         guard timestamp / 1000 >= now / 1000, timestamp <= now + 2 * WriteClock.leadMax else { return answer() }
-        let shard = currentShard ?? shards[0]
+        let shard = homeShard
         shard.executor.schedule(after: UInt64(timestamp / 1000 * 1000 + 1000 - now) * 1000, answer)
     }
 }

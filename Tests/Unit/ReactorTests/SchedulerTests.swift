@@ -221,7 +221,8 @@ import Testing
                 loop.blame("large", for: 14_000_000)
             }
             #expect(turn(stepped) == ["large"])
-            #expect(loop.turnTimes.counts[try #require(TurnTimes.bounds.firstIndex(of: 25_000_000))] == 2)
+            let bucket = try #require(TurnTimes.bounds.firstIndex(of: 25_000_000))
+            #expect(loop.turnTimes.counts[bucket] == 2)
         }
     }
 

@@ -16,6 +16,9 @@ import Testing
     private final class HeldThread: Executor {
         let jobs = Mutex<[@Sendable () -> Void]>([])
         func execute(_ job: @escaping @Sendable () -> Void) { jobs.withLock { $0.append(job) } }
+        func schedule(after _: UInt64, _ job: @escaping @Sendable () -> Void) { execute(job) }
+        var isCurrent: Bool { false }
+        func enqueue(_: consuming ExecutorJob) { Issue.record("a task prefers the thread") }
     }
 
     private final class Echo: DocumentRequestHandler {

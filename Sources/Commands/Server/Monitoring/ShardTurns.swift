@@ -24,7 +24,7 @@ final class ShardTurns: Sendable {
                     (omitted, log) = (log.omitted, (now + Self.noticeInterval, 0))
                 }
                 guard let omitted else { return }
-                let oldest: (any RunningRequest)? = stall.cause == nil ? running.all.first?.request : nil
+                let oldest: (any RunningRequest)? = stall.cause == nil ? running.all.first { !$0.request.mayIdle }?.request : nil
                 // Describing a large request would be the next stall.
                 environment.computing.execute {
                     LogLevel.info.write(Self.line(stall, on: shard, oldest: oldest?.summary, omitted: omitted), to: notice)

@@ -88,6 +88,7 @@ package final class NodeServer: Sendable {
         let loops = try LoopGroup(shards: shardCount)
         let (environment, pools) = environment(configuration, descriptors, shardCount: shardCount, processorCount: processorCount)
         let longCommands = (0..<shardCount).map { ThreadPoolExecutor(threads: 1, name: "long-\($0)", priority: .low) }
+        for (shard, thread) in longCommands.enumerated() { thread.execute { Work.homeShard = shard } }
         let clients = ServedClients()
         let process = ServerProcess(configuration, processorCount: processorCount)
         let notice: @Sendable (String) -> Void = { line in

@@ -46,11 +46,18 @@ package enum Work {
 
     private static let key: pthread_key_t = makeKey()
     private static let longKey: pthread_key_t = makeKey()
+    private static let homeKey: pthread_key_t = makeKey()
 
     private static func makeKey() -> pthread_key_t {
         var key: pthread_key_t = pthread_key_t()
         invariant(pthread_key_create(&key, nil) == 0, "the system refused a thread-local value")
         return key
+    }
+
+    /// The shard whose long commands the thread runs; 0 on all other threads.
+    package static var homeShard: Int {
+        get { Int(bitPattern: pthread_getspecific(homeKey)) }
+        set { pthread_setspecific(homeKey, UnsafeRawPointer(bitPattern: newValue)) }
     }
 
     /// Whether the thread does long work: it has a low priority, or is a shard in a step or in a job of a long request.

@@ -17,6 +17,9 @@ extension NodeContext {
     /// The shard on whose executor the caller runs.
     var currentShard: Shard? { shards.first { $0.executor.isCurrent } }
 
+    /// The shard that coordinates the caller's requests, also when a long command has left it.
+    var homeShard: Shard { currentShard ?? shards[Work.homeShard % shards.count] }
+
     func shard(ofKey key: [UInt8]) -> Shard { shard(of: key.withView { Key.token(of: $0) }) }
 
     /// Groups items by the shards of their keys. Each share keeps their order.

@@ -71,7 +71,7 @@ extension Messenger {
     ///
     /// - Parameter timeout: in nanoseconds.
     package func readClock(_ message: ClockMessage, of id: NodeID, timeout: UInt64, done: @escaping @Sendable (Int64?) -> Void) {
-        let owner: Shard = node.currentShard ?? node.shards[0]
+        let owner: Shard = node.homeShard
         ask([id], message, in: view, owner: owner, timeout: timeout) { done($0[id]?.clock) }
     }
 

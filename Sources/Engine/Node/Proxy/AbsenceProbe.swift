@@ -12,7 +12,7 @@ extension StorageProxy {
     /// It takes one message for each node. False says nothing, and is the answer wherever the replicas form no chain.
     func areAbsent(_ partitions: [[UInt8]], from table: TableSchema) async -> [Bool] {
         await completion { done in
-            (node.currentShard ?? node.shards[0]).run { probe(partitions, of: table, on: $0, done: done) }
+            node.homeShard.run { probe(partitions, of: table, on: $0, done: done) }
         }
     }
 

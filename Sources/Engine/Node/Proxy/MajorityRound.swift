@@ -33,7 +33,7 @@ final class MajorityRound: @unchecked Sendable {  // Owner: the shard's executor
     init(_ groups: [[NodeID]], known: [NodeID], _ view: ClusterView, _ coordinator: Coordinator) {
         self.known = known
         self.groups = groups
-        owner = coordinator.node.currentShard ?? coordinator.node.shards[0]
+        owner = coordinator.node.homeShard
         self.view = view
         self.coordinator = coordinator
     }

@@ -9,7 +9,7 @@ extension StorageProxy {
     ///
     /// Rows are spread by hash, so the caller's shard is a fair sample, and asking it costs no message.
     package func estimate(_ ranges: [KeyBounds], of index: UInt32, in table: TableSchema) async -> IndexEstimate? {
-        let owner: Shard = node.currentShard ?? node.shards[0]
+        let owner: Shard = node.homeShard
         let now: Int64 = node.environment.clock.secondsSinceEpoch()
         var sample: IndexEstimate? = await withUnsafeContinuation { continuation in
             owner.run { shard in

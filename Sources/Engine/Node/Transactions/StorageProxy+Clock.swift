@@ -113,7 +113,7 @@ extension StorageProxy {
     }
 
     private func limitSharing(_ shared: TransactionRegistry.SharedClose, of tracked: TrackedKeyspace) {
-        let shard = node.currentShard ?? node.shards[0]
+        let shard = node.homeShard
         shard.executor.schedule(after: Self.sharingTimeout) { node.transactions.endClose(shared, of: tracked) }
     }
 

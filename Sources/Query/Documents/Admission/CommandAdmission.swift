@@ -131,6 +131,8 @@ extension Invocation: RunningRequest {
         return RequestSummary(.documents, connection.requester, table: table, shape: CommandShape(self).text)
     }
 
+    var mayIdle: Bool { arguments.owner == "getMore" }
+
     func stop(_: StopReason) { working.kill() }
 
     /// The operation that does its work: for a `getMore`, that of the command which opened the cursor.

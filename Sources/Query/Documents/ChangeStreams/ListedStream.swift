@@ -14,6 +14,8 @@ final class ListedStream: RunningRequest {
         return RequestSummary(.documents, own.requester, table: own.table, shape: "change stream: \(own.shape)")
     }
 
+    var mayIdle: Bool { true }
+
     func stop(_: StopReason) {
         opener.operation.kill()
         opener.service.cursors.close { $0.operation === opener.operation }

@@ -210,6 +210,8 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
 }
 
 extension Transaction: RunningRequest {
+    var mayIdle: Bool { true }
+
     var summary: RequestSummary {
         RequestSummary(
             .documents,

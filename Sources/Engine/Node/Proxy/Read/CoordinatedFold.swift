@@ -42,7 +42,7 @@ extension StorageProxy {
     /// `completion` gets nil if a replica is down or slow or cannot run the program. The rows must then be read, which can turn
     /// to other replicas.
     package func fold(_ ranges: [KeyBounds], _ query: FoldQuery, completion: @escaping @Sendable ([FoldedRange]?) -> Void) {
-        let owner: Shard = node.currentShard ?? node.shards[0]
+        let owner: Shard = node.homeShard
         owner.run { shard in
             guard let coordinator = coordinator(of: query.table.keyspace, on: shard) else {
                 return foldOwnStore(ranges, query, completion: completion)

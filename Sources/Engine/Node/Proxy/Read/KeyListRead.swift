@@ -45,7 +45,7 @@ extension ReplicaService {
         on node: Node,
         done: @escaping @Sendable (Result<KeyListAnswer, RequestFailure>) -> Void
     ) {
-        let owner: Shard = node.currentShard ?? node.shards[0]
+        let owner: Shard = node.homeShard
         owner.run { [self] shard in
             guard let table = shard.store.table(storageID: request.storageID)?.schema else {
                 return done(.failure(.unknownTable(request.storageID)))

@@ -64,7 +64,7 @@ final class KeyRead: Sendable {
         guard keys.count > 1, !level.isSerial, !proxy.isAlone, proxy.isEnabled(.keyLists) else {
             return batch.start(on: proxy.node, keyAt: { keys[$0] }, start)
         }
-        let owner: Shard = proxy.node.currentShard ?? proxy.node.shards[0]
+        let owner: Shard = proxy.node.homeShard
         owner.run { self.readList(from: 0, batch, owner: $0) }
     }
 

@@ -87,7 +87,7 @@ extension StorageProxy {
     ///
     /// Fewer rows than the limit come only if no more pass the filter. `.staleSchema` says that the index is gone.
     package func findNearest(_ search: NearestSearch, completion: @escaping NearestResult.Completion) {
-        let owner: Shard = node.currentShard ?? node.shards[0]
+        let owner: Shard = node.homeShard
         owner.run { shard in
             guard let coordinator = coordinator(of: search.table.keyspace, on: shard) else {
                 return LocalNearest(search.query, of: search.table.storageID, on: node, search.isCancelled, completion).start()
@@ -110,7 +110,7 @@ extension ReplicaService {
         on node: Node,
         done: @escaping @Sendable (Result<NearestAnswer, RequestFailure>) -> Void
     ) {
-        (node.currentShard ?? node.shards[0]).run { [self] shard in
+        node.homeShard.run { [self] shard in
             guard let table = shard.store.table(storageID: request.storageID)?.schema else {
                 return done(.failure(.unknownTable(request.storageID)))
             }

@@ -68,7 +68,7 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
             return done(.failure(RequestFailure(.unknown, "this node cannot run the program of the scan")))
         }
         guard let visit = sweep.visit else {
-            return (node.currentShard ?? node.shards[0]).executor.execute { [self] in finish(before: nil, done) }
+            return node.homeShard.executor.execute { [self] in finish(before: nil, done) }
         }
         read(visit.bounds, of: visit, done)
     }

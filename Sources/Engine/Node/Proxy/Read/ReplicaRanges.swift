@@ -65,8 +65,7 @@ package final class ReplicaRanges: Sendable {
     /// Applies `request` to the ranges from `first` on, with one message for each node and at most `bytesMax` of rows.
     package func prefetch(_ request: ReadRequest, _ ranges: KeyRangeList, from first: Int, bytesMax: Int) {
         prefetched.begin(first..<first + ranges.count)
-        let shards = source.coordinator.node.shards
-        (shards.first { $0.executor.isCurrent } ?? shards[0]).run { [self] owner in
+        source.coordinator.node.homeShard.run { [self] owner in
             ListRead.start(request, ranges, of: table, bytesMax: bytesMax, from: source, owner: owner, observe: observe) {
                 self.prefetched.answer(first + $0, $1)
             }

@@ -27,7 +27,7 @@ extension StorageProxy {
     ) async throws(ProxyError) -> RowCount {
         let request: RowCountRequest = RowCountRequest(storageID: table.storageID, column: column, options: options)
         let result: Result<RowCount, ProxyError> = await withUnsafeContinuation { continuation in
-            (node.currentShard ?? node.shards[0]).run { shard in
+            node.homeShard.run { shard in
                 guard let coordinator = coordinator(of: table.keyspace, on: shard) else {
                     return node.countRows(request) { continuation.resume(returning: $0.map { RowCount(tally: $0[0]) }) }
                 }
