@@ -16,6 +16,7 @@ final class GroupSource: CommitSource {
     private static let receiptSize: Int = 192
 
     let keyspaces: Set<String>
+    let writtenTables: Set<UUID>
     let tracked: [TrackedKeyspace]
     private let parts: [GroupPart]
     private let home: (id: [UInt8], row: RowKey)?
@@ -31,6 +32,7 @@ final class GroupSource: CommitSource {
         let tracked = names.compactMap { TrackedKeyspace($0, in: schema) }
         guard home == nil || tracked.count == names.count else { return nil }
         keyspaces = Set(names)
+        writtenTables = parts.reduce(into: []) { tables, part in for row in part.rows { tables.insert(row.table.storageID) } }
         self.tracked = tracked
         self.parts = parts
         self.home = home.map { ($0.id, tracked[0].lockRow(of: tracked[0].home(of: $0.id))) }

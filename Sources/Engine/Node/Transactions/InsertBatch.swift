@@ -49,6 +49,8 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
             tracked = TrackedKeyspace(batch.table.keyspace, in: schema).map { [$0] } ?? []
         }
 
+        var writtenTables: Set<UUID> { [batch.table.storageID] }
+
         func table(at position: Int) -> TableSchema { batch.table }
         func turnLength(of positions: ArraySlice<Int>) -> Int { min(positions.count, Self.rowsPerTurn) }
         func prerequisites(of position: Int) -> Range<Int>? { 0..<0 }

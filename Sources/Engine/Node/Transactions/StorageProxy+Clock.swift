@@ -3,7 +3,7 @@
 internal import Bytes
 internal import Cluster
 internal import Environment
-internal import Model
+package import Model
 internal import Storage
 import Synchronization
 
@@ -181,7 +181,11 @@ extension StorageProxy {
     }
 
     /// Waits for the groups that this node is applying in a keyspace, so that a lone node's plain reads see each whole.
-    package func awaitLocalCommits(in keyspace: String) async { await node.transactions.awaitCommits(in: keyspace) }
+    ///
+    /// - Parameter table: the only one that is read. Commits to others then cost no wait.
+    package func awaitLocalCommits(in keyspace: String, to table: TableSchema? = nil) async {
+        await node.transactions.awaitCommits(in: keyspace, to: table?.storageID)
+    }
 
     /// Returns the latest clock of a majority of every range, once this node has caught up with their epochs; nil on a lone node.
     ///

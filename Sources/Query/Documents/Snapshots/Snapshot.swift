@@ -244,6 +244,6 @@ extension Operation {
     /// Call it before a plain read, so that on a lone node it does not start in the midst of a commit.
     @inline(__always)
     func awaitCommits(to collection: Collection) async {
-        if collection.history != nil { await proxy.awaitLocalCommits(in: collection.table.keyspace) }
+        if collection.history != nil { await proxy.awaitLocalCommits(in: collection.table.keyspace, to: collection.table) }
     }
 }

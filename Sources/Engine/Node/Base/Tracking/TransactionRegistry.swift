@@ -8,6 +8,8 @@ import Synchronization
 final class TransactionRegistry: Sendable {
     private struct Commit {
         let keyspaces: Set<String>
+        /// The storage ids of the tables that it writes; nil if they are not known.
+        let tables: Set<UUID>?
         var readers: [@Sendable () -> Void] = []
     }
 
@@ -53,8 +55,8 @@ final class TransactionRegistry: Sendable {
         }
     }
 
-    func beginApplying(_ number: UInt64, in keyspaces: Set<String>) {
-        state.withLock { if $0.commits[number] == nil { $0.commits[number] = Commit(keyspaces: keyspaces) } }
+    func beginApplying(_ number: UInt64, in keyspaces: Set<String>, tables: Set<UUID>? = nil) {
+        state.withLock { if $0.commits[number] == nil { $0.commits[number] = Commit(keyspaces: keyspaces, tables: tables) } }
     }
 
     func endApplying(_ number: UInt64) {
@@ -64,8 +66,13 @@ final class TransactionRegistry: Sendable {
     func end(_ number: UInt64) { state.withLock { $0.starts[number] = nil } }
 
     /// Returns when the groups that are being applied in a keyspace now have ended.
-    func awaitCommits(in keyspace: String) async {
-        for number in state.withLock({ $0.commits.filter { $0.value.keyspaces.contains(keyspace) }.keys.sorted() }) {
+    ///
+    /// - Parameter table: the storage id of the only table that matters.
+    func awaitCommits(in keyspace: String, to table: UUID?) async {
+        func matters(_ commit: Commit) -> Bool {
+            commit.keyspaces.contains(keyspace) && table.flatMap { commit.tables?.contains($0) } != false
+        }
+        for number in state.withLock({ $0.commits.filter { matters($0.value) }.keys.sorted() }) {
             await withUnsafeContinuation { (continuation: UnsafeContinuation<Void, Never>) in
                 if state.withLock({ $0.commits[number]?.readers.append { continuation.resume() } }) == nil { continuation.resume() }
             }

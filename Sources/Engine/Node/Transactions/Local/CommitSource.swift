@@ -7,6 +7,8 @@ protocol CommitSource: AnyObject, Sendable {
     /// At least 1.
     var count: Int { get }
     var keyspaces: Set<String> { get }
+    /// The storage ids of the tables whose rows it is asked to write.
+    var writtenTables: Set<UUID> { get }
     /// Either all of `keyspaces` or none.
     var tracked: [TrackedKeyspace] { get }
 

@@ -327,7 +327,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         }
         if case .transaction = kind {
             let number = node.transactions.begin(at: .max)
-            node.transactions.beginApplying(number, in: source.keyspaces)
+            node.transactions.beginApplying(number, in: source.keyspaces, tables: source.writtenTables)
             applyingNumber = number
         }
         beginStep { $0.apply($1.chunks[...], of: $1) }
