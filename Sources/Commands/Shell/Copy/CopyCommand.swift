@@ -36,7 +36,13 @@ package struct CopyCommand: Equatable, Sendable {
             } while take(sign)
             return names
         }
-        if take("(") { throw InputError("COPY takes a table; to save a query, run: tholos export --query \"SELECT …\" FILE") }
+        if take("(") {
+            // The export takes only CQL.
+            let mayBeSQL: Bool = words.contains { ["WHERE", "GROUP", "ORDER", "JOIN", "DISTINCT", "OFFSET", "("].contains(where: $0.matches) }
+            let command: String =
+                mayBeSQL ? "tholos shell --sql --format csv -e \"SELECT …\" > FILE" : "tholos export --query \"SELECT …\" FILE"
+            throw InputError("COPY takes a table; to save a query, run: \(command)")
+        }
         let table = try names(separatedBy: ".").map { $0.kind == .bare ? $0.text : CQLIdentifier.quoted($0.text) }
         let columns = take("(") ? try names(separatedBy: ",").map(\.name) : []
         guard columns.isEmpty || take(")") else { throw expected(form) }

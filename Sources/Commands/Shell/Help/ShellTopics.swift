@@ -179,6 +179,21 @@ enum ShellTopics {
                 """
         ),
         .init(
+            name: "SQL",
+            summary: "queries that CQL lacks, such as joins and any GROUP BY",
+            text: """
+                At the prompt, and in scripts with --sql, the shell answers a SELECT that CQL refuses.
+                Such a query may read whole tables or collections, and says so first.
+
+                For one table, it knows DISTINCT, WHERE, GROUP BY, HAVING, ORDER BY, LIMIT and OFFSET.
+                Joins, subqueries, WITH, windows, CASE and most functions need DuckDB 1.4 or later on the
+                PATH, or in THOLOS_DUCKDB.
+
+                A statement that is valid CQL keeps CQL's meaning, and a warning says where SQL differs.
+                The columns of a collection are its fields, which DESCRIBE lists.
+                """
+        ),
+        .init(
             name: "TIMING",
             summary: "show how long each statement took",
             text: """

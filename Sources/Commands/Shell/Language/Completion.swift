@@ -74,6 +74,9 @@ package struct Completion: Sendable {
         {
             return ["(" + all.map(CQLIdentifier.quotedIfNeeded).joined(separator: ", ") + ") VALUES"]
         }
+        // The grammar is that of CQL, which has no joins.
+        let named = words.last?.matches(".") == true ? words.dropLast(2) : words[...]
+        if named.last?.matches("JOIN") == true { expected = named.count < words.count ? [.slot(.table)] : [.slot(.table), .slot(.keyspace)] }
         // The grammar leaves out some rare forms.
         if expected.isEmpty, !word.isEmpty { expected = [.slot(.column)] }
         let found = candidates(expected, at: words.count, in: words + rest, includesRare: !word.isEmpty)
@@ -191,11 +194,11 @@ package struct Completion: Sendable {
     private func columns(at index: Int, in words: [StatementWord]) -> [String] {
         let start = words[..<index].lastIndex { $0.matches(";") } ?? 0
         let tables = words.indices.dropFirst(start + 1).compactMap { place -> (place: Int, columns: [String])? in
-            guard ["FROM", "INTO", "UPDATE", "TABLE", "ON", "COPY", "VIEW", "EXISTS"].contains(where: words[place - 1].matches)
+            guard ["FROM", "JOIN", "INTO", "UPDATE", "TABLE", "ON", "COPY", "VIEW", "EXISTS"].contains(where: words[place - 1].matches)
             else { return nil }
             let isQualified = place + 2 < words.count && words[place + 1].matches(".")
             let table = isQualified ? "\(words[place].name).\(words[place + 2].name)" : "\(keyspace ?? "").\(words[place].name)"
-            return names.columns[table].map { (place, $0) }
+            return names.columns[table].map { (place, $0 + names.fields[table, default: []]) }
         }
         if let table = tables.last(where: { $0.place < index }) ?? tables.first { return table.columns }
         guard let keyspace, !words.contains(where: { $0.matches("FROM") }), words.prefix(3).contains(where: { $0.matches("SELECT") }) else { return [] }

@@ -15,6 +15,9 @@ final class SQLReader {
     private let runner: OperationRunner
     private var cursor: DocumentCursor?
     private var hasWarnedOfField: Bool = false
+    private var hasWarnedOfForm: Bool = false
+    /// The first fields of a collection's indexes.
+    private var indexedFields: [String]?
 
     init(_ source: SQLSource, _ shell: ShellSession) {
         self.source = source
@@ -46,6 +49,45 @@ final class SQLReader {
         return DocumentCursor(try await shell.documents.send(list, to: source.keyspace)).batch.first
     }
 
+    /// The filter with which an index finds the documents whose field is one of some texts or integers; nil if none does.
+    ///
+    /// It takes 5 for '5' too, so that a caller still meets the mixed types that would change its answer.
+    func lookup(of literals: [SQLSelect.Literal], in column: SQLSource.Column) async -> Value? {
+        guard source.isCollection, !column.isMixed, source.arrayField(column.name) == nil,
+            column.path.allSatisfy(SQLTranslation.isPlain)
+        else { return nil }
+        var values: [Value] = []
+        for literal in literals {
+            switch literal {
+            case .string(let text) where column.type == .text:
+                values += [.string(text)] + (Double(text).map { [Int64(text).map(Value.int64) ?? .double($0)] } ?? [])
+            case .number(let text) where column.kind == "number":
+                guard let number = Int64(text), number.magnitude < 1 << 53 else { return nil }
+                values += [.int64(number), .string(text)]
+            default: return nil
+            }
+        }
+        if indexedFields == nil {
+            let reply: Document? = try? await shell.documents.send(["listIndexes": .string(source.table)], to: source.keyspace)
+            let usable: [Document] =
+                reply.map { DocumentCursor($0).batch.filter { $0["partialFilterExpression"] == nil && $0["hidden"] != true } } ?? []
+            indexedFields = usable.compactMap { $0["key"]?.asDocument?.first }.filter(\.value.isNumber).map(\.name)
+        }
+        return indexedFields?.contains(column.name) == true ? [column.name: ["$in": .array(values)]] : nil
+    }
+
+    /// CQL's own columns of a collection hide the fields of the same names.
+    func warnOfHiddenFields(in statement: String, advice: String) {
+        let names = StatementWord.split(statement).filter(\.isName).map(\.name)
+        for name in SQLSource.collectionColumns where names.contains(name) {
+            guard let field = source.column(name) else { continue }
+            shell.warn(
+                "the shell cannot answer this as SQL, so \(name) means \(name == "id" ? "_id as JSON" : "the whole document"), "
+                    + "and not the field \(field.name) (\(field.kind ?? "null")); \(advice)"
+            )
+        }
+    }
+
     /// Looks in the whole collection for a field that has no value in the sample.
     func search(for name: String) async throws(ShellError) {
         // `$ne` alone would miss an array in which one element is null or lacks the field.
@@ -57,7 +99,7 @@ final class SQLReader {
     /// SQL has one value of one type for a column. Operators pass over other types, and each treats arrays in its own way.
     /// Neither must happen in silence.
     ///
-    /// - Parameter ids: a filter on `_id`, if the statement reads only those documents.
+    /// - Parameter ids: a filter on `_id` or an index, if the statement reads only those documents.
     func warnOfMixedTypes(in columns: [SQLSource.Column], among ids: Value?) async throws(ShellError) {
         guard !columns.allSatisfy(source.isUniform) else { return }
         let others = columns.compactMap { column -> Value? in
@@ -97,6 +139,12 @@ final class SQLReader {
         if selectsAll, source.isCollection, !hasWarnedOfField, let name = documents.lazy.compactMap(source.unknownField).first {
             hasWarnedOfField = true
             shell.warn("* shows the fields of the first documents; select others, such as \(name), by name")
+        }
+        if !source.isCollection, !hasWarnedOfForm, shell.settings.format != .table,
+            let column = columns.first(where: { $0.place.type.isComposed || $0.place.type == .duration })
+        {
+            hasWarnedOfForm = true
+            shell.warn("\(column.title) is given as text in Extended JSON, unlike by a statement that CQL answers")
         }
         let cells = documents.map { document in columns.map { Self.cell($0.place.value(in: document) ?? .null, of: $0.place.type) }
         }

@@ -17,10 +17,19 @@ struct SQLRoute {
     let shell: ShellSession
 
     func answer() async throws(ShellError) {
+        var isByCQL: Bool = false
+        try await answer(isByCQL: &isByCQL)
+        await shell.statementWarnings.checkRoute(of: text, isByCQL: isByCQL)
+    }
+
+    private func answer(isByCQL: inout Bool) async throws(ShellError) {
         guard let statement = await SQLStatement(text, shell) else { return try await answerByDuckDB(otherwise: refusal) }
         let misreading = await shell.statementWarnings.yearWarning(in: text)
         let canFilter = refusal.asksForFiltering && statement.filtersAsCQL && misreading == nil
-        if canFilter, statement.prefersCQL, let page = try await statement.filter() { return try await statement.show(page) }
+        if canFilter, statement.prefersCQL, let page = try await statement.filter() {
+            isByCQL = true
+            return try await statement.show(page)
+        }
         let obstacle: any Error
         do {
             return try await statement.answer(by: statement.translate(searches: true))
@@ -29,7 +38,10 @@ struct SQLRoute {
         } catch {
             obstacle = error
         }
-        if canFilter, !statement.prefersCQL, let page = try await statement.filter() { return try await statement.show(page) }
+        if canFilter, !statement.prefersCQL, let page = try await statement.filter() {
+            isByCQL = true
+            return try await statement.show(page)
+        }
         try await answerByDuckDB(otherwise: misreading.map(ShellError.usage) ?? statement.explain(obstacle, after: refusal))
     }
 

@@ -17,6 +17,7 @@ struct SQLSource {
         var hasArray: Bool = false
         /// Whether any value seen so far is of another `kind`.
         var isMixed: Bool = false
+        var firstText: String?
 
         var name: String { path.joined(separator: ".") }
 
@@ -130,6 +131,7 @@ struct SQLSource {
                 columns[place].kind = kind
                 columns[place].type = Self.type(of: value)
             }
+            if columns[place].firstText == nil { columns[place].firstText = value.asString }
             if value.type == .array { columns[place].hasArray = true }
             if columns[place].kind != kind { (isExact, columns[place].isMixed) = (false, true) }
         }

@@ -94,7 +94,7 @@ final class SQLStatement {
         } catch let stop as Stop {
             throw stop.error
         } catch {
-            warnOfHiddenFields()
+            reader.warnOfHiddenFields(in: text, advice: "values and functions must fit that field's type")
             return false
         }
     }
@@ -104,13 +104,14 @@ final class SQLStatement {
         guard !translation.columns.isEmpty else { throw SQLSelect.Unsupported() }
         var isShown = false
         do throws(ShellError) {
-            try await announce()
-            if await !namesKey(), let shortcut = await DuckDBShortcut(translation, reader, shell) {
+            let lookup: Value? = translation.idFilter == nil ? await indexedFilter() : nil
+            if lookup == nil { try await announce() }
+            if lookup == nil, await !namesKey(), let shortcut = await DuckDBShortcut(translation, reader, shell) {
                 isShown = true
                 if try await shortcut.answer() { return }
                 isShown = false
             }
-            try await reader.warnOfMixedTypes(in: translation.typedColumns, among: translation.idFilter)
+            try await reader.warnOfMixedTypes(in: translation.typedColumns, among: translation.idFilter ?? lookup)
             let size = shell.pageSize
             let first = try await reader.nextPage(of: translation, size: size)
             isShown = true
@@ -150,18 +151,6 @@ final class SQLStatement {
         return .usage("\(source.name) has no column \(unknown.name); it \(source.columnList)")
     }
 
-    /// CQL's own columns of a collection hide the fields of the same names.
-    private func warnOfHiddenFields() {
-        let names = (Self.words(of: text) ?? []).filter(\.isName).map(\.name)
-        for name in SQLSource.collectionColumns where names.contains(name) {
-            guard let field = source.column(name) else { continue }
-            shell.warn(
-                "the shell cannot answer this as SQL, so \(name) means \(name == "id" ? "_id as JSON" : "the whole document"), "
-                    + "and not the field \(field.name) (\(field.kind ?? "null")); values and functions must fit that field's type"
-            )
-        }
-    }
-
     /// With `searches`, a field that the first documents lack is looked for in the whole collection.
     func translate(searches: Bool) async throws -> SQLTranslation {
         do {
@@ -192,6 +181,16 @@ final class SQLStatement {
 
     private func announce() async throws(ShellError) {
         if !select.readsFewRows, await !namesKey() { try await shell.announceRead(of: source) }
+    }
+
+    /// Finds the documents that may have the values which the filter lists for an indexed field; nil if it lists none.
+    private func indexedFilter() async -> Value? {
+        for case .test(.name(let name), .oneOf(let literals)) in select.filter?.conjuncts ?? [] {
+            if let column = source.column(select.unqualified(name)), let filter = await reader.lookup(of: literals, in: column) {
+                return filter
+            }
+        }
+        return nil
     }
 
     /// Whether the filter lists the partitions or the documents to read.

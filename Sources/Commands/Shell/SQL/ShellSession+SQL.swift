@@ -46,8 +46,20 @@ extension ShellSession {
             try await SQLRoute(text: statement, refusal: error, shell: self).answer()
             return nil
         }
-        guard await mayMeanFields(words, result) else { return result }
-        return try await SQLStatement(statement, self)?.answerAboutFields() == true ? nil : result
+        // A statement that is too long for the shell's parser may still name a field.
+        guard await mayMeanFields(words.isEmpty ? StatementWord.split(statement) : words, result) else {
+            await statementWarnings.checkRoute(of: statement, isByCQL: true)
+            return result
+        }
+        if let parsed = await SQLStatement(statement, self) { return try await parsed.answerAboutFields() ? nil : result }
+        if case .rows(let rows) = result.body, let first = rows.columns.first,
+            let source = try? await SQLSource.find([first.keyspace, first.table], self), source.isCollection
+        {
+            let reader: SQLReader = SQLReader(source, self)
+            try? await reader.sample()
+            reader.warnOfHiddenFields(in: statement, advice: "ORDER BY 1 makes DuckDB answer")
+        }
+        return result
     }
 
     /// Whether it begins as a SELECT does in SQL.

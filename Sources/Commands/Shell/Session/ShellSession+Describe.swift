@@ -28,6 +28,19 @@ extension ShellSession {
         }
     }
 
+    /// Lists the fields of a collection that was described alone. It is a note, since scripts replay what `DESCRIBE` prints.
+    func noteFields(describedBy rows: ShellRows) async {
+        guard settings.answersSQL, let row = rows.rows.first, rows.text(row, "type") == "table",
+            rows.rows.count(where: { rows.text($0, "type") == "table" }) == 1,
+            rows.text(row, "create_statement")?.hasPrefix("CREATE") == false,
+            let source = try? await SQLSource.find(["keyspace_name", "name"].compactMap { rows.text(row, $0) }, self)
+        else { return }
+        let reader: SQLReader = SQLReader(source, self)
+        guard (try? await reader.sample()) != nil, !reader.source.columns.isEmpty else { return }
+        let fields: [String] = reader.source.columns.map { "\($0.name) (\($0.isMixed ? "mixed" : $0.kind ?? "null"))" }
+        note(TerminalText.escaped("The first documents have these fields: " + fields.joined(separator: ", ")))
+    }
+
     /// A name as it is shown: on a terminal, its line feeds and tabs must not pass for the layout.
     private func shown(_ name: String) -> String { writesToTerminal ? TerminalText.escaped(name) : name }
 

@@ -180,7 +180,8 @@ extension ShellSession {
                 all += page.rows
                 state = page.pagingState
             }
-            return showDescription(ShellRows(columns: first.columns, rows: all))
+            showDescription(ShellRows(columns: first.columns, rows: all))
+            return await noteFields(describedBy: first)
         }
         try await show(pagesFrom: first) { (state) async throws(ShellError) in
             options.pagingState = state

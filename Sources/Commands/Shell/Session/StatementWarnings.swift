@@ -6,10 +6,14 @@ internal import ToolSupport
 
 /// Warns of valid statements that probably do something else than their author means.
 final class StatementWarnings {
-    private unowned let shell: ShellSession
+    /// One on the whole values of a column. An analyzer may make texts equal that differ, as in case.
+    typealias Index = (column: String, isAnalyzed: Bool)
+
+    unowned let shell: ShellSession
     /// A script has many statements for one table, so the schema is read once.
     private var checkedKeys: Set<TableName> = []
     private var columnTypes: [TableName: [String: String]] = [:]
+    private var knownIndexes: [TableName: [Index]] = [:]
 
     /// The name of an INSERT's table is within so many characters, and its values need not be split.
     private static let headSize: Int = 120
@@ -22,7 +26,7 @@ final class StatementWarnings {
         case "INSERT": await checkInserts(StatementWord.split(String(statement.prefix(Self.headSize).prefix { $0 != "(" })))
         case "BEGIN": await checkInserts(SQLStatement.words(of: statement) ?? [])
         case "SELECT", "DELETE": if let warning = await yearWarning(in: statement) { shell.warn(warning) }
-        case "CREATE", "ALTER", "DROP": (checkedKeys, columnTypes) = ([], [:])
+        case "CREATE", "ALTER", "DROP": (checkedKeys, columnTypes, knownIndexes) = ([], [:], [:])
         default: break
         }
     }
@@ -57,13 +61,10 @@ final class StatementWarnings {
         guard filter.contains(where: Self.beginsWithYear), let from = words.firstIndex(where: { $0.matches("FROM") }),
             let table = table(after: from, in: words)
         else { return nil }
-        if columnTypes[table] == nil {
-            let rows = await schema(["column_name", "type"], from: "columns", of: table)
-            columnTypes[table] = Dictionary(rows.map { ($0[0], $0[1]) }) { first, _ in first }
-        }
+        let types: [String: String] = await types(of: table)
         var column: (name: String, type: String)?
         for word in filter {
-            if word.isName, let type = columnTypes[table]?[word.name] { column = (word.name, type) }
+            if word.isName, let type = types[word.name] { column = (word.name, type) }
             guard Self.beginsWithYear(word), let (name, type) = column, type == "date" || type == "timestamp" else { continue }
             return "\(name) is a \(type), so CQL reads \(word.text) as a number of \(type == "date" ? "days" : "milliseconds"), "
                 + "and the filter may match all rows or none; write a whole date, such as '\(word.text.prefix(4))-01-01'"
@@ -77,14 +78,34 @@ final class StatementWarnings {
         return (1500...2200).contains(Int(word.text.prefix(4)) ?? 0)
     }
 
-    private func table(after index: Int, in words: [StatementWord]) -> TableName? {
+    /// By the names of its columns.
+    func types(of table: TableName) async -> [String: String] {
+        if let known = columnTypes[table] { return known }
+        let rows = await schema(["column_name", "type"], from: "columns", of: table)
+        let types: [String: String] = Dictionary(rows.map { ($0[0], $0[1]) }) { first, _ in first }
+        columnTypes[table] = types
+        return types
+    }
+
+    func indexes(of table: TableName) async -> [Index] {
+        if let known = knownIndexes[table] { return known }
+        let found: [Index] = await schema(["options['target']", "toJson(options)"], from: "indexes", of: table).compactMap { row in
+            guard case let target = StatementWord.split(row[0]), target.count == 1 else { return nil }
+            let analyzer = #/"case_sensitive": ?"false"|"(normalize|ascii)": ?"true"|"analyzer_class"|"mode": ?"CONTAINS"/#
+            return (target[0].name, row[1].contains(analyzer.ignoresCase()))
+        }
+        knownIndexes[table] = found
+        return found
+    }
+
+    func table(after index: Int, in words: [StatementWord]) -> TableName? {
         let next = Array(words.dropFirst(index + 1).prefix(3))
         if next.count == 3, next[1].matches(".") { return TableName(keyspace: next[0].name, table: next[2].name) }
         guard let keyspace = shell.settings.keyspace, let name = next.first?.name else { return nil }
         return TableName(keyspace: keyspace, table: name)
     }
 
-    private func schema(_ selectors: [String], from source: String, of table: TableName) async -> [[String]] {
+    func schema(_ selectors: [String], from source: String, of table: TableName) async -> [[String]] {
         let query =
             "SELECT \(selectors.joined(separator: ", ")) FROM system_schema.\(source) WHERE keyspace_name = "
             + "\(CQLIdentifier.stringLiteral(table.keyspace)) AND table_name = \(CQLIdentifier.stringLiteral(table.table))"

@@ -32,8 +32,8 @@ final class CollectionFeed: RowFeed {
     /// Nil for whole documents.
     private let projection: Document?
     private let namesID: Bool
-    /// The values of `_id` to read; nil for the whole collection.
-    private var ids: [Value]?
+    /// Of the documents to read; nil for the whole collection.
+    private var filter: Value?
     private let shell: ShellSession
 
     /// - Parameters:
@@ -70,13 +70,16 @@ final class CollectionFeed: RowFeed {
     }
 
     var source: SQLSource { reader.source }
-    var readsAll: Bool { ids == nil && rowLimit == nil }
+    var readsAll: Bool { filter == nil && rowLimit == nil }
 
     var losses: [String] {
         let texts = hasCollation ? root.fields.filter(\.hasText).map(\.name) : []
         let loss = "compares by bytes, since DuckDB lacks the collection's collation; COLLATE NOCASE ignores case"
         return root.fields.flatMap(\.losses) + (texts.isEmpty ? [] : ["the text of \(texts.joined(separator: ", ")) \(loss)"])
     }
+
+    /// The fields whose texts are all dates or all times, with the type of DuckDB that reads them.
+    var textTimes: [(name: String, type: String)] { root.fields.compactMap { field in field.timeType.map { (field.name, $0) } } }
 
     /// The fields with values that DuckDB orders otherwise than MongoDB does.
     var misordered: [String] { root.fields.filter(\.isMisordered).map(\.name) }
@@ -100,18 +103,21 @@ final class CollectionFeed: RowFeed {
         hasCollation = collation.map { $0["locale"] != "simple" } ?? false
     }
 
-    /// Reads only the documents that the query names, if it names them wherever it uses the collection.
+    /// Reads only the documents that the query names by `_id` or an indexed field, if it names them wherever it uses the collection.
     func narrow(to uses: [QuerySyntax.TableUse]) async throws {
-        guard let id = source.column("_id"), !id.isMixed else { return }
-        var values: [Value] = []
-        for use in uses {
-            guard let literals = use.values(of: "_id") else { return }
-            for literal in literals {
-                guard let value = Self.value(of: literal, for: id) else { return }
-                values.append(value)
+        let fields: [SQLSource.Column] = source.columns.filter { $0.path.count == 1 && !$0.isMixed }
+        for field in fields.filter({ $0.name == "_id" }) + fields.filter({ $0.name != "_id" }) where filter == nil {
+            let lists: [[SQLSelect.Literal]] = uses.compactMap { $0.values(of: field.name) }
+            guard lists.count == uses.count, source.columns.count(where: { $0.name.foldingCase == field.name.foldingCase }) == 1
+            else { continue }
+            let literals: [SQLSelect.Literal] = Array(lists.joined())
+            if field.name != "_id" {
+                filter = await reader.lookup(of: literals, in: field)
+            } else if case let ids = literals.compactMap({ Self.value(of: $0, for: field) }), ids.count == literals.count {
+                filter = ["_id": ["$in": .array(ids)]]
             }
         }
-        ids = values
+        guard filter != nil else { return }
         // The fields need their types even if those documents lack them.
         try await reader.readSample { root.append(fieldsOf: $0, to: &rows.out) }
     }
@@ -155,7 +161,7 @@ final class CollectionFeed: RowFeed {
     private func open() async throws(ShellError) -> DocumentCursor {
         var find: Document = ["find": .string(source.table), "batchSize": Self.batchSize]
         if let projection, cqlColumns.isEmpty { find = find.merging(["projection": .document(projection)]) }
-        if let ids { return try await reader.open(find.merging(["filter": ["_id": ["$in": .array(ids)]]])) }
+        if let filter { return try await reader.open(find.merging(["filter": filter])) }
         if let rowLimit { find = find.merging(["limit": .integer(rowLimit)]) }
         guard !needsOrder else { return try await reader.open(find) }
         do {

@@ -21,6 +21,8 @@ final class DuckDBQuery {
     private var started: DuckDBSession?
     /// The columns whose integers have 64 bits, in folded case.
     private var widened: Set<String> = []
+    /// Whether texts that are dates or times are read as those.
+    private var readsTimes: Bool = false
     /// When DuckDB must have answered, on the monotonic clock.
     private var deadline: UInt64 = .max
 
@@ -115,6 +117,10 @@ final class DuckDBQuery {
                 if error.kind == "Out of Range" {
                     guard widened.isEmpty, try widenIntegers() else { throw error }
                 } else if error.kind != "Binder" || !addNullColumn(missedBy: error) {
+                    if error.kind == "Binder", !readsTimes, inputs.contains(where: { !$0.textTimes.isEmpty }) {
+                        readsTimes = true
+                        continue
+                    }
                     guard orders.query != nil, error.kind != "Out of Memory" else { throw error }
                     orders.giveUp()
                 }
@@ -127,7 +133,7 @@ final class DuckDBQuery {
         keyed: [CQLType] = [],
         in session: DuckDBSession
     ) throws -> [(name: String, type: String)] {
-        for input in inputs { try input.define(in: session, keyed: keyed, widened: widened) }
+        for input in inputs { try input.define(in: session, keyed: keyed, widened: widened, readsTimes: readsTimes) }
         return try session.columns(of: query.text)
     }
 

@@ -37,6 +37,8 @@ final class FieldShape {
     private var firstType: BSONType = .null
     private var scalars: ScalarWriter = ScalarWriter()
     private var hasDecimals: Bool = false
+    /// The size of its longest text, while all are dates or times.
+    private var timeSize: Int? = 0
     /// Set once all of its values are written as text.
     private var reasonForText: String?
     private var isOutdated: Bool = false
@@ -77,6 +79,11 @@ final class FieldShape {
         case .text, .objectID, .document, .other: .scalar(.text)
         case .none: .scalar(.null)
         }
+    }
+
+    /// The type for its texts, if they are all dates or times.
+    var timeType: String? {
+        kind == .text && reasonForText == nil ? timeSize.map { $0 > ISOText.dateSize ? "TIMESTAMPTZ" : "DATE" } : nil
     }
 
     var isObjectID: Bool { kind == .objectID && reasonForText == nil }
@@ -190,7 +197,10 @@ final class FieldShape {
     }
 
     private func appendText(_ field: Field, to out: inout ByteWriter) {
-        if let text = field.stringBytes { return scalars.append(text: text, to: &out) }
+        if let text = field.stringBytes {
+            if let size = timeSize { timeSize = ISOText.isTime(text) ? max(size, text.count) : nil }
+            return scalars.append(text: text, to: &out)
+        }
         if field.type == .objectID { return ScalarWriter.append(hex: field.payload, to: &out) }
         let value = field.value
         if case .decimal(let number) = value { return JSONString.plain.append(number.description, to: &out) }

@@ -15,6 +15,11 @@ struct QueryInput {
     /// The names in the query that may be its columns.
     var names: [String] { uses.flatMap(\.paths).map { $0[0] } }
 
+    /// The fields that the query names, and that have dates or times as text.
+    var textTimes: [(name: String, type: String)] {
+        collection?.textTimes.filter { names.map(\.foldingCase).contains($0.name.foldingCase) } ?? []
+    }
+
     /// Finds the tables of a query, and reads no more than a sample.
     ///
     /// - Parameter refusal: CQL's error, which may be the better one for a table that does not exist.
@@ -140,14 +145,19 @@ struct QueryInput {
     /// - Parameters:
     ///   - keyed: the types whose columns are the records of `OrderKey`.
     ///   - widened: the columns whose integers have 64 bits.
-    func define(in session: DuckDBSession, keyed: [CQLType], widened: Set<String>) throws {
+    ///   - readsTimes: whether the named fields of `textTimes` are dates and timestamps.
+    func define(in session: DuckDBSession, keyed: [CQLType], widened: Set<String>, readsTimes: Bool) throws {
         let columns = try feed.columns(spelledAs: names).kept.map { column -> RowFile.Column in
             if let record = keyed.lazy.compactMap({ table?.keyed(column, of: $0) }).first { return record }
             guard widened.contains(column.field.name.foldingCase) else { return column }
             return (column.key, .init(column.field.name, column.field.type.widened))
         }
         let dotted = Self.dottedFields(of: source, among: names).map { ", \($0.quotedPath) AS \(CQLIdentifier.quoted($0.name))" }
-        let query = "SELECT *\(dotted.joined()) FROM (\(feed.rows.query(for: columns))) AS t"
+        let casts: [String] = (readsTimes ? textTimes : []).filter { time in columns.contains { $0.field.name == time.name } }.map {
+            "CAST(\(CQLIdentifier.quoted($0.name)) AS \($0.type)) AS \(CQLIdentifier.quoted($0.name))"
+        }
+        let replaced: String = casts.isEmpty ? "" : " REPLACE (\(casts.joined(separator: ", ")))"
+        let query = "SELECT *\(replaced)\(dotted.joined()) FROM (\(feed.rows.query(for: columns))) AS t"
         for name in Set(uses.map(\.viewName)) { try session.define(name, as: query) }
     }
 }

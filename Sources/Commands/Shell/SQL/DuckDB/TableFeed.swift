@@ -5,11 +5,14 @@ internal import CQLProtocol
 internal import Model
 internal import Parquet
 import ShellLanguage
+internal import ToolSupport
 
 /// Reads a table through CQL, which applies the role's masks.
 final class TableFeed: RowFeed {
     /// Each partition takes a request, so a longer list is left to a scan.
     private static let partitionCountMax: Int = 10_000
+    /// Each value of an index asks every node.
+    private static let lookupCountMax: Int = 100
 
     let source: SQLSource
     let rows: RowFile
@@ -17,7 +20,7 @@ final class TableFeed: RowFeed {
     var cutoff: SortCutoff?
     /// The columns of these types are written a second time, as the records of `OrderKey`.
     var keyedTypes: [CQLType] = []
-    /// The WHERE clause of each partition to read; nil for the whole table.
+    /// The WHERE clause of each partition or indexed value to read; nil for the whole table.
     private var partitions: [String]?
     let sent: [SQLSource.Column]
     /// The columns whose cells go to the stored rows, as the fields of a tuple.
@@ -54,24 +57,42 @@ final class TableFeed: RowFeed {
         return ("f\(sent.count + place)", .init(column.field.name, OrderKey.recordType(for: type)))
     }
 
-    /// Reads only the partitions that the query names, if it names them wherever it uses the table.
+    /// Reads only the partitions, or the values of an index, that the query names wherever it uses the table.
     func narrow(to uses: [QuerySyntax.TableUse]) async {
-        let key = await shell.keyColumns(of: source).partition
-        guard !key.isEmpty else { return }
+        partitions = clauses(for: await shell.keyColumns(of: source).partition, in: uses)
+        guard partitions == nil, uses.allSatisfy({ use in source.columns.contains { use.values(of: $0.name) != nil } }) else {
+            return
+        }
+        let table = TableName(keyspace: source.keyspace, table: source.table)
+        // The query must see the masked values, and an index has the clear ones.
+        guard await shell.statementWarnings.schema(["column_name"], from: "column_masks", of: table).isEmpty else { return }
+        for index in await shell.statementWarnings.indexes(of: table) where !index.isAnalyzed && partitions == nil {
+            guard let found = clauses(for: source.columns.filter { $0.name == index.column }, in: uses), let first = found.first,
+                found.count <= Self.lookupCountMax
+            else { continue }
+            // The index may still be in its build.
+            let probe: String = "SELECT \(CQLIdentifier.quoted(index.column)) FROM \(source.quotedName)\(first) LIMIT 1"
+            if (try? await shell.backend.rows(probe, options: StatementOptions())) != nil { partitions = found }
+        }
+    }
+
+    /// One for each combination of values that the query lists for some columns; nil if it does not list them all.
+    private func clauses(for key: [SQLSource.Column], in uses: [QuerySyntax.TableUse]) -> [String]? {
+        guard !key.isEmpty else { return nil }
         var all: Set<[[UInt8]]> = []
         for use in uses {
             var keys: [[[UInt8]]] = [[]]
             for column in key {
                 guard source.columns.count(where: { $0.name.foldingCase == column.name.foldingCase }) == 1,
                     let literals = use.values(of: column.name), keys.count * literals.count <= Self.partitionCountMax
-                else { return }
+                else { return nil }
                 let values = literals.compactMap { Self.value(of: $0, as: column.type) }
-                guard values.count == literals.count else { return }
+                guard values.count == literals.count else { return nil }
                 keys = keys.flatMap { start in values.map { start + [$0] } }
             }
             all.formUnion(keys)
         }
-        partitions = all.map { values in
+        return all.map { values in
             let tests = zip(key, values).map { "\(CQLIdentifier.quoted($0.name)) = \($1.withView($0.type.literal))" }
             return " WHERE " + tests.joined(separator: " AND ")
         }.sorted()

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+
+/// Recognizes dates and times that are stored as text, as JSON has them.
+enum ISOText {
+    static let dateSize: Int = 10
+
+    /// Whether it is like 2024-05-14, or begins like 2024-05-14T08:30.
+    static func isTime(_ text: ByteView) -> Bool {
+        let pattern: StaticString = "0000-00-00T00:00"
+        guard text.count == dateSize || (pattern.utf8CodeUnitCount...40).contains(text.count) else { return false }
+        return text.buffer.enumerated().allSatisfy { place, byte in
+            let isDigit: Bool = byte &- 0x30 < 10
+            guard place < pattern.utf8CodeUnitCount else { return isDigit || ":.+-Z".utf8.contains(byte) }
+            let wanted: UInt8 = pattern.utf8Start[place]
+            return wanted == 0x30 ? isDigit : byte == wanted || place == dateSize && byte == 0x20
+        }
+    }
+
+    /// Its spelling, with 0 for each digit; nil if it is no time.
+    static func form(of text: String) -> String? {
+        Array(text.utf8).withView(isTime) ? String(text.map { $0.isNumber ? "0" : $0 }) : nil
+    }
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Model
+import ShellLanguage
+internal import ToolSupport
+
+/// Warns of the queries whose meaning depends on who answers them. The node warns of the values that CQL selects.
+extension StatementWarnings {
+    /// Call it for a query that has been answered while the shell accepts SQL.
+    func checkRoute(of statement: String, isByCQL: Bool) async {
+        let words: [StatementWord] = SQLStatement.words(of: statement) ?? []
+        let tables: [TableName] = words.indices.filter { words[$0].matches("FROM") || words[$0].matches("JOIN") }
+            .compactMap { table(after: $0, in: words) }
+        let filter: [StatementWord] = Array(words.drop { !$0.matches("WHERE") })
+        var warnings: [String?] = [
+            words.isEmpty ? nil : await doubleSlash(in: statement, tables), await timeAsText(in: filter, tables),
+        ]
+        if isByCQL {
+            warnings += [Self.truncatedQuotient(in: filter), Self.hiddenAlias(in: words)]
+        } else {
+            warnings.append(await ignoredAnalyzer(in: filter, tables))
+        }
+        warnings.compactMap { $0 }.forEach(shell.warn)
+    }
+
+    private func doubleSlash(in statement: String, _ tables: [TableName]) async -> String? {
+        guard statement.contains("//") else { return nil }
+        for match in statement.replacing(#/'[^']*'/#, with: "''").matches(of: #/[\w)"][ \t]*\/\/[ \t]*(\(|\w+)/#) {
+            var isOperand: Bool = match.1 == "(" || match.1.first?.isNumber == true
+            for table in tables where !isOperand { isOperand = await types(of: table)[match.1.lowercased()] != nil }
+            if isOperand { return "// begins a comment, so the rest of its line is ignored; write divide(a, b) to divide integers" }
+        }
+        return nil
+    }
+
+    private static func truncatedQuotient(in filter: [StatementWord]) -> String? {
+        func integer(at index: Int, beside outer: Int) -> Int? {
+            guard filter.indices.contains(index), filter[index].kind == .bare else { return nil }
+            return filter.indices.contains(outer) && filter[outer].matches(".") ? nil : Int(filter[index].text)
+        }
+        for index in filter.indices where filter[index].matches("/") {
+            guard let left = integer(at: index - 1, beside: index - 2), let right = integer(at: index + 1, beside: index + 2),
+                right > 0, left % right != 0
+            else { continue }
+            return "CQL has answered, in which \(left) / \(right) is \(left / right); write \(left).0 to keep the fraction"
+        }
+        return nil
+    }
+
+    private static func hiddenAlias(in words: [StatementWord]) -> String? {
+        let order: [String] = words.drop { !$0.matches("ORDER") }.filter(\.isName).map(\.name)
+        let selectors: [StatementWord] = Array(words.prefix { !$0.matches("FROM") })
+        for index in selectors.indices.dropFirst().dropLast() where selectors[index].matches("AS") {
+            let alias: String = selectors[index + 1].name
+            guard order.contains(alias), selectors[index - 1].name != alias else { continue }
+            return "CQL has answered, which sorts by the column \(alias) and not by that alias; choose another alias"
+        }
+        return nil
+    }
+
+    private func ignoredAnalyzer(in filter: [StatementWord], _ tables: [TableName]) async -> String? {
+        guard filter.contains(where: { $0.kind == .string }) else { return nil }
+        for table in tables {
+            for index in await indexes(of: table)
+            where index.isAnalyzed && filter.contains(where: { $0.isName && $0.name == index.column }) {
+                return "SQL has answered, which compares \(index.column) byte by byte, unlike its index; lower(…) ignores case"
+            }
+        }
+        return nil
+    }
+
+    /// A space sorts before a T, so the same time in another spelling is another text.
+    private func timeAsText(in filter: [StatementWord], _ tables: [TableName]) async -> String? {
+        func isOperator(_ word: StatementWord) -> Bool {
+            ["=", "<", ">", "!", "NOT", "BETWEEN", "IN"].contains(where: word.matches)
+        }
+        var subject: String?
+        var checked: Set<[String]> = []
+        for index in filter.indices.dropFirst() {
+            let (word, before): (StatementWord, StatementWord) = (filter[index], filter[index - 1])
+            if isOperator(word), !isOperator(before) { subject = before.isName ? before.text : nil }
+            guard word.kind == .string, let name = subject, let form = ISOText.form(of: word.text), form.count > ISOText.dateSize,
+                isOperator(before) || ["AND", ",", "("].contains(where: before.matches), checked.insert([name, form]).inserted
+            else { continue }
+            for table in tables {
+                guard let stored = await firstText(of: name, in: table), ISOText.form(of: stored).map({ $0 != form }) == true else {
+                    continue
+                }
+                return "\(name) is text such as '\(stored)', so it is compared with '\(word.text)' letter by letter; "
+                    + "spell the time alike, or write \(name)::timestamptz"
+            }
+        }
+        return nil
+    }
+
+    private func firstText(of name: String, in table: TableName) async -> String? {
+        let types: [String: String] = await types(of: table)
+        guard types.keys.sorted() != SQLSource.collectionColumns.sorted() else {
+            guard let source = try? await SQLSource.find([table.keyspace, table.table], shell), source.isCollection else {
+                return nil
+            }
+            let reader: SQLReader = SQLReader(source, shell)
+            try? await reader.sample()
+            return reader.source.columns.first { $0.path.last?.foldingCase == name.foldingCase }?.firstText
+        }
+        guard let column = [name, name.lowercased()].first(where: { types[$0] == "text" }) else { return nil }
+        return await shell.schemaRows("SELECT \(CQLIdentifier.quoted(column)) FROM \(table.cql) LIMIT 20", 1).first?[0]
+    }
+}

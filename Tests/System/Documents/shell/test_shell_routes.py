@@ -1,0 +1,109 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A statement means the same on every route, or gets a warning."""
+
+import json
+import os
+
+import duckdb_cli
+import pytest
+from command_line import Tools
+from nodes import BINARY
+
+TABLES = """CREATE KEYSPACE test WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; USE test;
+    CREATE TABLE users (id int PRIMARY KEY, name text, email text, age int, price double, tags list<text>, seen text);
+    CREATE INDEX ON users (name) USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'}; CREATE INDEX ON users (email);
+    INSERT INTO users (id, name, email, age, price, tags, seen) VALUES (1, 'Ann', 'a@x', 7, 19.99, ['a'], '2024-05-14T08:00:00');
+    INSERT INTO users (id, name, email, age, price, tags, seen) VALUES (2, 'ann', 'b@x', 8, 2.25, ['b'], '2024-05-15T08:00:00');
+    CREATE TABLE laps (race int, lap int, speed int, PRIMARY KEY (race, lap));
+    INSERT INTO laps (race, lap, speed) VALUES (1, 1, 9); INSERT INTO laps (race, lap, speed) VALUES (1, 2, 5);"""
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("THOLOS_DUCKDB", os.environ.get("THOLOS_DUCKDB") or duckdb_cli.__path__[0] + "/duckdb")
+        tools = Tools(tmp_path_factory.mktemp("routes"), "test")
+        tools.shell("-e", TABLES)
+        events = [
+            {"id": str(1000 + n), "code": n, "created": f"2024-05-{13 + n % 3}T08:30:00Z", "by": {"name": "u"}} for n in range(300)
+        ]
+        (tools.folder / "events.jsonl").write_text("".join(json.dumps(event) + "\n" for event in events))
+        tools.run([BINARY, "import", *tools.import_place, "events.jsonl"])
+        tools.shell("-e", "db.events.createIndex({code: 1})")
+        yield tools
+
+
+def ask(tools, statement):
+    """The rows, and what the shell has said about them."""
+    done = tools.shell("--sql", "-k", "test", "--format", "json", "-e", statement)
+    return [list(json.loads(line).values()) for line in done.stdout.splitlines()], done.stderr
+
+
+@pytest.mark.parametrize(
+    ("statement", "warning", "harmless"),
+    [
+        ("SELECT cast(price AS int) FROM users", "cut off a half", "SELECT cast(price AS int) FROM users WHERE id = 2"),
+        ("SELECT log(price) FROM users", "natural logarithm", "SELECT log10(price) FROM users"),
+        ("SELECT id,\n age // 2 AS half\nFROM users", "divide(a, b)", "SELECT id // the key\nFROM users WHERE email = 'a//1'"),
+        ("SELECT id FROM users WHERE age >= 15 / 2 ALLOW FILTERING", "15 / 2 is 7", "SELECT id FROM users WHERE age >= 15 / 2"),
+        (
+            "SELECT speed AS lap FROM laps WHERE race = 1 ORDER BY lap DESC",
+            "not by that alias",
+            "SELECT speed AS pace FROM laps WHERE race = 1 ORDER BY lap DESC",
+        ),
+        ("SELECT id FROM users WHERE name = 'ann' ORDER BY id", "unlike its index", "SELECT id FROM users WHERE name = 'ann'"),
+        ("SELECT tags FROM users ORDER BY id", "as text in Extended JSON", "SELECT tags FROM users"),
+        ("SELECT count(0), max(id) FROM events", "not the field id", "SELECT count(*), max(id) FROM events"),
+        (
+            "SELECT count(*) FROM events WHERE created BETWEEN '2024-05-14 00:00:00' AND '2024-05-14 23:59:59'",
+            "letter by letter",
+            "SELECT count(*) FROM events WHERE created >= '2024-05-14' AND created < '2024-05-14T23:59:59Z'",
+        ),
+        (
+            "SELECT id FROM users WHERE seen < '2024-05-14 12:00:00'",
+            "letter by letter",
+            "SELECT id FROM users WHERE seen::timestamptz < '2024-05-14 12:00:00'",
+        ),
+    ],
+)
+def test_a_difference_gets_a_warning_and_its_neighbour_none(folder, statement, warning, harmless):
+    assert warning in ask(folder, statement)[1]
+    assert warning not in ask(folder, harmless)[1]
+
+
+def test_a_list_of_ids_beyond_the_shells_parser_gets_the_warning_too(folder):
+    listed = ", ".join(f"'{n}'" for n in range(1000, 3500))
+    assert "not the field id" in ask(folder, f"SELECT * FROM events WHERE id IN ({listed})")[1]
+
+
+@pytest.mark.parametrize(
+    ("statement", "rows"),
+    [
+        ("SELECT upper(email) FROM users WHERE email = 'b@x'", [["B@X"]]),
+        ("SELECT created FROM events WHERE code = 298", [["2024-05-14T08:30:00Z"]]),
+        ("SELECT code * 2 FROM events WHERE code IN (7, 299) ORDER BY 1", [[14], [598]]),
+    ],
+)
+def test_an_index_narrows_the_read(folder, statement, rows):
+    found, notes = ask(folder, statement)
+    assert found == rows and "whole" not in notes
+
+
+def test_an_index_that_ignores_case_does_not(folder):
+    found, notes = ask(folder, "SELECT upper(name) FROM users WHERE name = 'ann'")
+    assert found == [["ANN"]] and "whole table" in notes
+
+
+def test_text_is_read_as_times_only_where_it_must_be(folder):
+    assert ask(folder, "SELECT day(created), count(*) FROM events GROUP BY 1 ORDER BY 1")[0] == [[13, 100], [14, 100], [15, 100]]
+    assert ask(folder, "SELECT DISTINCT substr(created, 11, 3) FROM events")[0] == [["T08"]]
+
+
+def test_describe_lists_the_fields_of_a_collection(folder):
+    assert "code (number), created (string), by.name (string)" in folder.shell("--sql", "-e", "DESCRIBE test.events").stderr
+
+
+def test_the_advice_on_copying_a_query_works(folder):
+    query = "SELECT age, count(*) AS n FROM test.users GROUP BY age ORDER BY age"
+    assert "tholos shell --sql --format csv -e" in folder.shell("-e", f"COPY ({query}) TO 'a.csv'", code=1).stderr
+    assert folder.shell("--sql", "--format", "csv", "-e", query).stdout.split() == ["age,n", "7,1", "8,1"]
