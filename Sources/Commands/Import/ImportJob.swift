@@ -19,6 +19,8 @@ package struct ImportJob: Sendable {
     var place: [String] = []
     /// What a table or collection that it creates is to remember.
     var notes: TableExtensions = TableExtensions()
+    /// What an `--append` leaves as the recipe of its table, if that has changed.
+    var laterRecipe: Recipe?
     var appendLock: AppendLock?
 
     package init(
@@ -77,6 +79,7 @@ package struct ImportJob: Sendable {
         var (job, files) = (self, files)
         try await job.followRecipe(&files)
         for file in files { file.sheet?.warnings.forEach { output.warn("\(file.path): \($0)") } }
+        files.compactMap { $0.totalsWarning(job.options, environment) }.forEach(output.warn)
         return try await AppendLock.holding(for: job) { (job) async throws(ImportError) in
             try await job.write(files, sample: sample, keeping: kept)
         }

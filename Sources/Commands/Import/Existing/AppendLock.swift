@@ -45,7 +45,7 @@ final class AppendLock: Sendable {
         do throws(ImportError) {
             let summary = try await lock.renewing { () async throws(ImportError) in try await body(holder) }
             try await lock.check(otherwise: "the two may have replaced each other's rows; compare the count with the files'")
-            await lock.release()
+            await lock.release(noting: job.laterRecipe)
             return summary
         } catch {
             // A run that can be resumed still needs its numbers.
@@ -224,10 +224,12 @@ final class AppendLock: Sendable {
         return try result.get()
     }
 
-    private func release() async {
+    private func release(noting recipe: Recipe? = nil) async {
         do throws(ImportError) {
             guard let stored = try await StoredTable(job), stored.isLocked(by: note) else { return }
-            try await job.execute(statement(setting: nil, in: stored.extensions))
+            var extensions: TableExtensions = stored.extensions
+            if let recipe { extensions[.recipe] = recipe.json }
+            try await job.execute(statement(setting: nil, in: extensions))
         } catch {
             job.output.warn("the next --append to \(job.options.table) may have to wait for this one's lock: \(error)")
         }

@@ -16,21 +16,24 @@ extension ImportJob {
         let stored = try await StoredTable(self)
         var json = stored?.extensions[.recipe]
         if stored == nil, options.isDocuments { json = try await collection(options.table)?.recipe() }
+        if stored?.isCollection == false, json == nil || json.flatMap(Recipe.init(json:)) != nil {
+            laterRecipe = Recipe.remembering(options, files: files, in: json.flatMap(Recipe.init(json:)))
+        }
         guard let json else { return }
         if files.allSatisfy({ SnapshotFile.isName(FilePath.name(of: $0.path)[...]) }) { return notes[.recipe] = json }
         guard let recipe = Recipe(json: json) else {
             return output.warn("this release cannot read the recipe of \(options.table), so pass its options yourself: \(json)")
         }
         let fit = try RecipeFit(recipe, files: files, table: stored?.isCollection == false ? stored?.table : nil, job: self)
-        func subject(_ steps: [Recipe.Step]) -> String {
-            "\(options.table) was imported with \(steps.map(\.text).joined(separator: " "))"
-        }
-        let unused = fit.doubtful + (options.appends ? [] : fit.options.reusedSteps)
+        func subject(_ texts: [String]) -> String { "\(options.table) was imported with \(texts.joined(separator: " "))" }
+        let unused: [String] =
+            (fit.doubtful + (options.appends ? [] : fit.options.reusedSteps)).map(\.text)
+            + recipe.reminders(missedBy: options, files: files)
         if !unused.isEmpty {
             output.warn("\(subject(unused)), which this import does not use; pass that again if it applies, or else --no-recipe")
         }
         guard options.appends, !fit.options.reusedSteps.isEmpty else { return }
-        output.warn("\(subject(fit.options.reusedSteps)), which this import uses too; --no-recipe turns that off")
+        output.warn("\(subject(fit.options.reusedSteps.map(\.text))), which this import uses too; --no-recipe turns that off")
         options = fit.options
         files = try reopen(files)
     }

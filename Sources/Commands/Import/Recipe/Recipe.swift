@@ -35,11 +35,14 @@ struct Recipe: Equatable {
     /// That of its first file, if it was CSV.
     let delimiter: String?
     let steps: [Step]
+    /// Further options about reading that some run was given, as on a command line. Later runs name them, but do not use them.
+    private(set) var reminders: [String]
 
     /// Nil if no such option is given.
     init?(_ options: ImportOptions, files: [InputFile]) {
         steps = Self.steps(of: options)
-        guard !steps.isEmpty, let file = files.first else { return nil }
+        reminders = Self.layoutOptions(of: options)
+        guard !steps.isEmpty || !reminders.isEmpty, let file = files.first else { return nil }
         input = Self.kind(of: file)
         delimiter = Self.delimiterText(of: file)
     }
@@ -51,6 +54,7 @@ struct Recipe: Equatable {
         else { return nil }
         self.input = input
         delimiter = document["delimiter"]?.asString
+        reminders = document["reminders"]?.asArray?.compactMap(\.asString) ?? []
         steps = list.compactMap { entry in
             guard let step = entry.asDocument, let option = step["option"]?.asString.flatMap(Option.init) else { return nil }
             return Step(option: option, field: step["field"]?.asString, value: step["value"]?.asString)
@@ -65,7 +69,41 @@ struct Recipe: Equatable {
         }
         var members: [(String, Value)] = [("version", .int64(Self.version)), ("input", .string(input)), ("steps", .array(list))]
         if let delimiter { members.append(("delimiter", .string(delimiter))) }
+        if !reminders.isEmpty { members.append(("reminders", .array(reminders.map(Value.string)))) }
         return ExtendedJSON.text(Value.document(Document(members)))
+    }
+
+    /// The recipe with reminders of a later run's options about reading; nil if it knows them all.
+    static func remembering(_ options: ImportOptions, files: [InputFile], in stored: Recipe?) -> Recipe? {
+        guard let file = files.first else { return nil }
+        var recipe: Recipe = stored ?? Recipe(input: kind(of: file))
+        let known: Set<Substring> = Set((recipe.steps.map(\.text) + recipe.reminders).map(name))
+        let added: [String] = readingOptions(of: options).filter { !known.contains(name(of: $0)) }
+        recipe.reminders += added
+        return added.isEmpty || recipe.input != kind(of: file) ? nil : recipe
+    }
+
+    private init(input: String) { (self.input, delimiter, steps, reminders) = (input, nil, [], []) }
+
+    /// The reminders that a run with files of the same kind lacks.
+    func reminders(missedBy options: ImportOptions, files: [InputFile]) -> [String] {
+        let given: Set<Substring> = Set(Self.readingOptions(of: options).map(Self.name))
+        let hasSheets: Bool = files.contains { $0.sheet != nil }
+        guard files.contains(where: { Self.kind(of: $0) == input && !$0.isRejectFile }) else { return [] }
+        return reminders.filter { !given.contains(Self.name(of: $0)) && (hasSheets || Self.name(of: $0) != "--sheet") }
+    }
+
+    private static func name(of option: String) -> Substring { option.prefix { $0 != " " } }
+
+    private static func readingOptions(of options: ImportOptions) -> [String] {
+        steps(of: options).filter { $0.field == nil && $0.value != nil }.map(\.text) + layoutOptions(of: options)
+    }
+
+    /// Those that find a file's records and fields. Another file may well need others, so they are no steps.
+    private static func layoutOptions(of options: ImportOptions) -> [String] {
+        let quote: String? = options.quote.map { $0 == 0 ? "none" : String(Unicode.Scalar($0)) }
+        return [("array", options.arrayPath), ("sheet", options.sheet), ("quote", quote), ("file-name", options.fileNameField)]
+            .compactMap { name, value in value.map { "--\(name) \(TableProposal.argument($0))" } }
     }
 
     static func delimiterText(of file: InputFile) -> String? {
