@@ -71,6 +71,12 @@ struct MissingFiles {
     }
 
     private mutating func check(snapshot folder: String) throws {
+        guard !SavedFiles.isBackup(folder, fileSystem) else {
+            for path in SavedFiles(in: folder, fileSystem)?.ranges.keys.sorted() ?? [] where try fileSystem.kind(path) == nil {
+                add(path, expected: "the SSTable that the backup's manifest names", advice: "use another backup")
+            }
+            return
+        }
         let named = SnapshotRanges.read(in: folder, fileSystem) ?? [:]
         let absent = try named.keys.map { FilePath.join(folder, $0) }.filter { try fileSystem.kind($0) == nil }
         let schema = Result { try SnapshotRanges.table(in: folder, fileSystem) }

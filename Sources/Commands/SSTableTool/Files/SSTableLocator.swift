@@ -2,7 +2,7 @@
 
 package import Environment
 
-/// Finds the SSTables that paths mean: files themselves, and all files `*.sst` below folders.
+/// Finds the SSTables that paths mean: files themselves, and those of a backup, and all files `*.sst` below other folders.
 package enum SSTableLocator {
     /// A path that names no SSTable.
     package struct Failure: Error, CustomStringConvertible {
@@ -28,7 +28,7 @@ package enum SSTableLocator {
             case .file where path.hasSuffix("-Data.db"): throw ForeignFile(path: path)
             case .file: files.append(path)
             case .directory:
-                let found = try below(path, fileSystem, withSnapshots)
+                let found = try SavedFiles(in: path, fileSystem)?.ranges.keys.sorted() ?? below(path, fileSystem, withSnapshots)
                 if found.isEmpty, !allowsNone {
                     if let name = try fileSystem.list(path).first(where: { $0.hasSuffix("-Data.db") }) {
                         throw Failure(description: ForeignFile(path: FilePath.join(path, name)).description)

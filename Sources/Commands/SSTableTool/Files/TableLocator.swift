@@ -8,7 +8,7 @@ internal import Storage
 /// Groups the SSTables below some paths by table, and opens them as a node would.
 ///
 /// In a data folder, the manifest says which files are live and the metadata log has the current schema. A snapshot has its
-/// own of both. Elsewhere each file counts, with the newest schema among the files.
+/// own of both, and a backup a manifest. Elsewhere each file counts, with the newest schema among the files.
 final class TableLocator {
     /// The files of one table in one folder.
     private struct Source {
@@ -41,6 +41,8 @@ final class TableLocator {
     private var byID: [UUID: Table] = [:]
     /// The schemas of the folders that are snapshots.
     private var snapshots: [String: TableSchema] = [:]
+    /// The live tokens of the files of backups, by path.
+    private var savedRanges: [String: [TokenRange]] = [:]
     /// Unreadable files outside of data folders; their table is unknown.
     private var unidentified: [String] = []
 
@@ -51,10 +53,22 @@ final class TableLocator {
         dataFolders = DataFolders(fileSystem, errors: errors)
         var owners: [String: (root: String, table: TableSchema)?] = [:]
         for path in paths {
+            let saved: SavedFiles? = SavedFiles(in: path, fileSystem)
+            savedRanges.merge(saved?.ranges ?? [:]) { first, _ in first }
+            if saved?.hasLaterWrites == true {
+                errors.note("warning: the backup \(path) also has writes outside its SSTables, which only a restore applies")
+            }
             for file in try SSTableLocator.files([path], fileSystem: fileSystem, withSnapshots: false) {
                 let folder: String = FilePath.parent(of: file) ?? "."
                 let owner: (root: String, table: TableSchema)? = owners[folder] ?? dataFolders.owner(of: folder)
-                if owners.updateValue(owner, forKey: folder) == nil {
+                let isNew: Bool = owners.updateValue(owner, forKey: folder) == nil
+                if isNew, SavedFiles.isBackup(folder, fileSystem) {
+                    if saved == nil {
+                        errors.note(
+                            "warning: \(folder) is read without a manifest, so deleted rows may reappear; name one backup's folder"
+                        )
+                    }
+                } else if isNew {
                     do { snapshots[folder] = try SnapshotRanges.table(in: folder, fileSystem) } catch {
                         errors.note("warning: \(error). Its files are read with their own schemas: dropped values may reappear")
                     }
@@ -174,7 +188,7 @@ final class TableLocator {
         return names.sorted().map { name in
             let path: String = source.folder == "." ? name : FilePath.join(source.folder, name)
             let result: Result<OpenFile, StorageError> = Result { () throws(StorageError) in
-                var file: OpenFile = try OpenFile(path, ranges: ranges[name] ?? [.all], fileSystem)
+                var file: OpenFile = try OpenFile(path, ranges: ranges[name] ?? savedRanges[path] ?? [.all], fileSystem)
                 file.isSelected = source.isWhole || named.contains(name)
                 return file
             }
