@@ -78,7 +78,7 @@
 # Values: true or false.
 # accept_missed_deletions: false
 
-# The highest feature level that is enabled automatically. 6 keeps a downgrade possible until
+# The highest feature level that is enabled automatically. 8 keeps a downgrade possible until
 # tholos admin raisefeaturelevel.
 # Values: a whole number from 3 to 9, or auto.
 # feature_level: auto

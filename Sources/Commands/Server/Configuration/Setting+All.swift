@@ -123,8 +123,8 @@ extension Setting {
                     \.featureLevel,
                     NodeOptions.featureLevelLimits,
                     absent: "auto",
-                    "The highest feature level that is enabled automatically. 6 keeps a downgrade possible until tholos admin"
-                        + " raisefeaturelevel."
+                    "The highest feature level that is enabled automatically. \(NodeOptions.featureLevelLimits.upperBound - 1)"
+                        + " keeps a downgrade possible until tholos admin raisefeaturelevel."
                 ),
                 .choice(
                     "auto_repair",
