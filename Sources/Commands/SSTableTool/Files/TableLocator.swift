@@ -55,6 +55,12 @@ final class TableLocator {
         for path in paths {
             let saved: SavedFiles? = SavedFiles(in: path, fileSystem)
             savedRanges.merge(saved?.ranges ?? [:]) { first, _ in first }
+            if saved != nil {
+                for (file, error) in try MissingFiles(below: [path], fileSystem).problems.sorted(by: { $0.key < $1.key }) {
+                    isSound = false
+                    opening.report(file, error)
+                }
+            }
             if saved?.hasLaterWrites == true {
                 errors.note("warning: the backup \(path) also has writes outside its SSTables, which only a restore applies")
             }

@@ -24,3 +24,4 @@ def test_each_backup_has_its_own_rows_and_their_pool_gets_a_warning(new_node, tm
     for lost in (tmp_path / "alone").glob("*.sst"):
         lost.unlink()
     tools.run([BINARY, "sstable", "verify", "alone"], code=1)
+    tools.run([BINARY, "sstable", "dump", "--merged", "alone"], code=1)
