@@ -206,6 +206,7 @@ import Testing
         try SteppedLoop.run { stepped in
             let (loop, clock) = (stepped.loop, stepped.clock)
             loop.onStall { log.append($0.cause ?? "nobody") }
+            clock.advance(nanoseconds: 1_000_000_000)
             loop.execute { clock.advance(nanoseconds: 20_000_000) }
             #expect(turn(stepped).isEmpty)
             loop.execute {

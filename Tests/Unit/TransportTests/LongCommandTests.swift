@@ -46,8 +46,10 @@ import Testing
             let small = try send(size: 100)
             try stepped.settle { small.received.count > 100 }
             #expect(large.received.isEmpty && thread.jobs.withLock { $0.count } == 1)
-            thread.jobs.withLock { $0.removeFirst() }()
-            try stepped.settle { large.received.count > 100_000 }
+            try stepped.settle {
+                for job in thread.jobs.withLock({ exchange(&$0, with: []) }) { job() }
+                return large.received.count > 100_000
+            }
         }
     }
 }

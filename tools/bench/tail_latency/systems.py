@@ -364,7 +364,7 @@ class TholosCQL(Tholos):
                 answer = file.read(int.from_bytes(head[5:], "big"))
                 if head[4] == 0:
                     raise Refused(answer[6:].decode(errors="replace"))
-            return answer
+            return bytes(answer)
 
     def cancel(self) -> None:
         self.end_helpers()
