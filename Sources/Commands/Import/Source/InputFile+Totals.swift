@@ -34,7 +34,7 @@ extension InputFile {
         totals.finish(firstRecord: 0)
         guard !totals.certain.isEmpty else { return nil }
         let lines: String = totals.certain.prefix(10).map { String($0) }.joined(separator: ", ")
-        return "\(path): the totals in line\(totals.certain.count > 1 ? "s" : "") \(lines) are imported as records, "
-            + "so sums will be too high; delete them in the file"
+        return "\(path): the totals in line\(totals.certain.count > 1 ? "s" : "") \(lines) are read as records, "
+            + "so unless they are rejected, sums will be too high; delete them in the file"
     }
 }

@@ -51,7 +51,7 @@ final class SQLReader {
 
     /// The filter with which an index finds the documents whose field is one of some texts or integers; nil if none does.
     ///
-    /// It takes 5 for '5' too, so that a caller still meets the mixed types that would change its answer.
+    /// It is nil too if the field has values of another type, which may change the answer or call for a warning.
     func lookup(of literals: [SQLSelect.Literal], in column: SQLSource.Column) async -> Value? {
         guard source.isCollection, !column.isMixed, source.arrayField(column.name) == nil,
             column.path.allSatisfy(SQLTranslation.isPlain)
@@ -60,10 +60,10 @@ final class SQLReader {
         for literal in literals {
             switch literal {
             case .string(let text) where column.type == .text:
-                values += [.string(text)] + (Double(text).map { [Int64(text).map(Value.int64) ?? .double($0)] } ?? [])
+                values.append(.string(text))
             case .number(let text) where column.kind == "number":
                 guard let number = Int64(text), number.magnitude < 1 << 53 else { return nil }
-                values += [.int64(number), .string(text)]
+                values.append(.int64(number))
             default: return nil
             }
         }
@@ -73,7 +73,13 @@ final class SQLReader {
                 reply.map { DocumentCursor($0).batch.filter { $0["partialFilterExpression"] == nil && $0["hidden"] != true } } ?? []
             indexedFields = usable.compactMap { $0["key"]?.asDocument?.first }.filter(\.value.isNumber).map(\.name)
         }
-        return indexedFields?.contains(column.name) == true ? [column.name: ["$in": .array(values)]] : nil
+        guard indexedFields?.contains(column.name) == true else { return nil }
+        let kinds: [String] = ["number", "string", "object", "binData", "objectId", "bool", "date", "regex", "timestamp"]
+        let others: Value = [column.name: ["$type": .array(kinds.filter { $0 != column.kind }.map(Value.string))]]
+        let probe: DocumentCursor? = try? await open([
+            "find": .string(source.table), "filter": others, "limit": 1, "singleBatch": true,
+        ])
+        return probe?.batch.isEmpty == true ? [column.name: ["$in": .array(values)]] : nil
     }
 
     /// CQL's own columns of a collection hide the fields of the same names.

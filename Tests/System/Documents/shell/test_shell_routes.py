@@ -89,6 +89,20 @@ def test_an_index_narrows_the_read(folder, statement, rows):
     assert found == rows and "whole" not in notes
 
 
+def test_an_index_hides_neither_a_late_field_nor_another_type(folder):
+    documents = [{"_id": n, "s": f"s{n}", "k": n} for n in range(250)] + [{"_id": 250, "late": 1, "k": "007"}]
+    folder.query(f"db.m.insertMany({json.dumps(documents)}); db.m.createIndexes([{{s: 1}}, {{k: 1}}])")
+    assert ask(folder, "SELECT (SELECT late FROM m WHERE m.s = 's7')")[0] == [[None]]
+    assert "mixes types" in ask(folder, "SELECT count(*) FROM m WHERE k = 7")[1]
+
+
+def test_only_the_fields_that_need_it_are_read_as_times(folder):
+    folder.query("db.e.insertOne({on: '2024-05-31', ts: '2024-05-31T23:30:00-05:00'})")
+    assert ask(folder, 'SELECT ts FROM e WHERE year("on") = 2024')[0] == [["2024-05-31T23:30:00-05:00"]]
+    rows, notes = ask(folder, "SELECT month(ts) FROM e")
+    assert rows == [[6]] and "times in UTC" in notes
+
+
 def test_an_index_that_ignores_case_does_not(folder):
     found, notes = ask(folder, "SELECT upper(name) FROM users WHERE name = 'ann'")
     assert found == [["ANN"]] and "whole table" in notes

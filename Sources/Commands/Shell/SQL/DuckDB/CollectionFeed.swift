@@ -112,7 +112,7 @@ final class CollectionFeed: RowFeed {
             else { continue }
             let literals: [SQLSelect.Literal] = Array(lists.joined())
             if field.name != "_id" {
-                filter = await reader.lookup(of: literals, in: field)
+                if knowsFields(of: uses) { filter = await reader.lookup(of: literals, in: field) }
             } else if case let ids = literals.compactMap({ Self.value(of: $0, for: field) }), ids.count == literals.count {
                 filter = ["_id": ["$in": .array(ids)]]
             }
@@ -120,6 +120,16 @@ final class CollectionFeed: RowFeed {
         guard filter != nil else { return }
         // The fields need their types even if those documents lack them.
         try await reader.readSample { root.append(fieldsOf: $0, to: &rows.out) }
+    }
+
+    /// Whether the sample has all fields that the query may mean. Others are known only from reading all documents.
+    private func knowsFields(of uses: [QuerySyntax.TableUse]) -> Bool {
+        let known: [[String]] = source.columns.filter { $0.kind != nil }.map { $0.path.map(\.foldingCase) }
+        return uses.allSatisfy { use in
+            let paths: [[String]] = use.paths.map { $0.map(\.foldingCase) }
+            let own: [[String]] = paths.map { $0.count > 1 && $0[0] == use.alias.foldingCase ? Array($0.dropFirst()) : $0 }
+            return !use.needsAllColumns && own.allSatisfy(known.contains)
+        }
     }
 
     private static func value(of literal: SQLSelect.Literal, for id: SQLSource.Column) -> Value? {

@@ -21,8 +21,8 @@ final class DuckDBQuery {
     private var started: DuckDBSession?
     /// The columns whose integers have 64 bits, in folded case.
     private var widened: Set<String> = []
-    /// Whether texts that are dates or times are read as those.
-    private var readsTimes: Bool = false
+    /// The fields whose texts are read as dates or times.
+    private var times: Set<String> = []
     /// When DuckDB must have answered, on the monotonic clock.
     private var deadline: UInt64 = .max
 
@@ -93,6 +93,9 @@ final class DuckDBQuery {
         }
         let answer = try runUntilAccepted(orders: &orders)
         orders.warnings.forEach(shell.warn)
+        for (name, type) in inputs.flatMap(\.textTimes) where times.contains(name) && type != "DATE" {
+            shell.warn("\(name) is text, which this statement reads as times in UTC, so one with an offset may get another day")
+        }
         for input in inputs {
             guard let names = input.collection?.nullColumns, !names.isEmpty else { continue }
             shell.warn("\(input.source.name) is empty, so the statement takes \(names.joined(separator: ", ")) for its fields")
@@ -117,10 +120,7 @@ final class DuckDBQuery {
                 if error.kind == "Out of Range" {
                     guard widened.isEmpty, try widenIntegers() else { throw error }
                 } else if error.kind != "Binder" || !addNullColumn(missedBy: error) {
-                    if error.kind == "Binder", !readsTimes, inputs.contains(where: { !$0.textTimes.isEmpty }) {
-                        readsTimes = true
-                        continue
-                    }
+                    if error.kind == "Binder", orders.query == nil, times.isEmpty, try readTextAsTimes() { continue }
                     guard orders.query != nil, error.kind != "Out of Memory" else { throw error }
                     orders.giveUp()
                 }
@@ -133,7 +133,7 @@ final class DuckDBQuery {
         keyed: [CQLType] = [],
         in session: DuckDBSession
     ) throws -> [(name: String, type: String)] {
-        for input in inputs { try input.define(in: session, keyed: keyed, widened: widened, readsTimes: readsTimes) }
+        for input in inputs { try input.define(in: session, keyed: keyed, widened: widened, times: times) }
         return try session.columns(of: query.text)
     }
 
@@ -170,6 +170,21 @@ final class DuckDBQuery {
             }
         }
         return !widened.isEmpty
+    }
+
+    /// Finds the fewest fields of text with which, as dates or times, DuckDB accepts the statement. Returns whether there are such.
+    private func readTextAsTimes() throws -> Bool {
+        let names: [String] = Array(Set(inputs.flatMap(\.textTimes).map(\.name)).sorted().prefix(5))
+        for choice in (1..<1 << names.count).sorted(by: { ($0.nonzeroBitCount, $0) < ($1.nonzeroBitCount, $1) }) {
+            times = Set(names.indices.filter { choice >> $0 & 1 == 1 }.map { names[$0] })
+            do {
+                _ = try withSession { try columns(of: query, in: $0) }
+                return true
+            } catch is DuckDBSession.Refusal {
+                times = []
+            }
+        }
+        return false
     }
 
     /// An empty collection has whatever field DuckDB misses. Returns whether one has been added.

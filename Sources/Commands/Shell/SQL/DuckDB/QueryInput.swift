@@ -145,15 +145,17 @@ struct QueryInput {
     /// - Parameters:
     ///   - keyed: the types whose columns are the records of `OrderKey`.
     ///   - widened: the columns whose integers have 64 bits.
-    ///   - readsTimes: whether the named fields of `textTimes` are dates and timestamps.
-    func define(in session: DuckDBSession, keyed: [CQLType], widened: Set<String>, readsTimes: Bool) throws {
+    ///   - times: the names of the `textTimes` that are read as dates and timestamps.
+    func define(in session: DuckDBSession, keyed: [CQLType], widened: Set<String>, times: Set<String>) throws {
         let columns = try feed.columns(spelledAs: names).kept.map { column -> RowFile.Column in
             if let record = keyed.lazy.compactMap({ table?.keyed(column, of: $0) }).first { return record }
             guard widened.contains(column.field.name.foldingCase) else { return column }
             return (column.key, .init(column.field.name, column.field.type.widened))
         }
         let dotted = Self.dottedFields(of: source, among: names).map { ", \($0.quotedPath) AS \(CQLIdentifier.quoted($0.name))" }
-        let casts: [String] = (readsTimes ? textTimes : []).filter { time in columns.contains { $0.field.name == time.name } }.map {
+        let casts: [String] = textTimes.filter { times.contains($0.name) }.filter { time in
+            columns.contains { $0.field.name == time.name }
+        }.map {
             "CAST(\(CQLIdentifier.quoted($0.name)) AS \($0.type)) AS \(CQLIdentifier.quoted($0.name))"
         }
         let replaced: String = casts.isEmpty ? "" : " REPLACE (\(casts.joined(separator: ", ")))"
