@@ -157,17 +157,21 @@ extension ShardStore {
             inputs: Array(inputs),
             sliceCount: levels.sliceCount(for: own, of: all)
         )
+        let growth: Int = growth(of: own, in: table)
+        // What stays on the disk must be judged by its present room.
+        if growth > 0, options.diskReserve > 0, environment.clock.monotonicNanoseconds() > disk.checkedAt + 2_000_000_000 {
+            checkDisk()
+            return retry(request, of: table)
+        }
         let isTight: Bool = !hasRoom(for: own, choice, of: table)
-        if isTight, case let growth = growth(of: own, in: table), growth > max(disk.free - diskReserve, 0) {
+        if isTight, growth > max(disk.free - diskReserve, 0) {
             let name: String = "\(table.schema.keyspace).\(table.schema.name)"
-            let files: String = "the files of \(name), which would grow by \(growth >> 20) MiB without columns"
-            return ShardStore.tell(request, .file(FileError(operation: .append, path: files, reason: .diskFull)))
+            let files: String = "new files of \(name), which would grow by \(growth >> 20) MiB without columns"
+            return ShardStore.tell(request, .file(FileError(operation: .create, path: files, reason: .diskFull)))
         }
         // Nobody knows how much of the inputs is deleted, so it is tried with all the room there is, once no others have any.
         guard !isTight || files.tasks.room == 0 && files.compactionReserve.tryAcquire() else {
-            return executor.schedule(after: 100_000_000) { [self] in
-                self.request(request.kind, of: table) { ShardStore.tell(request, $0) }
-            }
+            return retry(request, of: table)
         }
         let pass: CompactionChoice? = firstPass(of: choice, in: table, all)
         compact(table, pass ?? choice, isTight: isTight) { [self] error in
@@ -178,6 +182,10 @@ extension ShardStore {
             guard pass != nil, error == nil else { return ShardStore.tell(request, error) }
             compactAll(table) { ShardStore.tell(request, $0) }
         }
+    }
+
+    private func retry(_ request: CompactionRequest, of table: TableStore) {
+        executor.schedule(after: 100_000_000) { [self] in self.request(request.kind, of: table) { ShardStore.tell(request, $0) } }
     }
 
     private func keep(

@@ -227,6 +227,7 @@ extension ShardStore {
     }
 
     private func noteFreeSpace(_ free: Int) {
+        disk.checkedAt = environment.clock.monotonicNanoseconds()
         disk.isChecking = false
         disk.free = free
         let account: DiskAccount = files.diskAccount
@@ -305,6 +306,8 @@ struct DiskState {
     /// Bytes, when last looked.
     var free = Int.max
     var isChecking = false
+    /// When `free` was measured, on the monotonic clock.
+    var checkedAt: UInt64 = 0
     /// Whether it will be looked again in a second.
     var isTimed = false
     /// Bytes that were written since.

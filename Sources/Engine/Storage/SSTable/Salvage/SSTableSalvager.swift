@@ -228,13 +228,22 @@ package final class SSTableSalvager {
         let index = BlockCursor()
         if try block(handle, "an index block", { index.attach($0) }) != nil {
             var hasBlock = index.seekToFirst()
+            // Between two blocks that one index block lists stands no row, but perhaps the copy of the dictionary.
+            var followsListed: Bool = false
             while hasBlock {
                 if let entry = try? IndexEntry(index.value), entry.handle.offset >= position,
                     entry.handle.end <= handle.offset
                 {
-                    try scan(position..<entry.handle.offset)
+                    let gap = BlockHandle(offset: position, storedCount: entry.handle.offset - position)
+                    if !followsListed {
+                        try scan(gap.place)
+                    } else if gap.storedCount > 0, let copy = try block(gap, "a dictionary", { _ in true }) {
+                        _ = parts.adopt(dictionary: copy)
+                    }
                     try read(entry, separator: index.key.array)
-                    position = entry.handle.end
+                    (position, followsListed) = (entry.handle.end, true)
+                } else {
+                    followsListed = false
                 }
                 hasBlock = index.next()
             }
