@@ -234,6 +234,8 @@ package struct PipelineSample: Sendable {
         $collStats = {'storageStats':{'scale':1},'count':{}}
         $indexStats $listSearchIndexes = {}
         $currentOp = {'allUsers':true}
+        $rankFusion = {'input':{'pipelines':{'a':[{'$sort':{'n':1}}],'b':[{'$sort':{'s':1}}]}},'combination':{'weights':{'a':2}}}
+        $scoreFusion = {'input':{'pipelines':{'a':[{'$match':{'$text':{'$search':'a'}}}]},'normalization':'sigmoid'}}
         $vectorSearch = {'index':'v','path':'a','queryVector':[1,2],'numCandidates':2,'limit':1,'filter':{'n':1}}
         """
 

@@ -87,8 +87,7 @@ package final class NodeServer: Sendable {
         )
         let loops = try LoopGroup(shards: shardCount)
         let (environment, pools) = environment(configuration, descriptors, shardCount: shardCount, processorCount: processorCount)
-        let longCommands = (0..<shardCount).map { ThreadPoolExecutor(threads: 1, name: "long-\($0)", priority: .low) }
-        for (shard, thread) in longCommands.enumerated() { thread.execute { Work.homeShard = shard } }
+        let longCommands = (0..<shardCount).map(longCommandThread)
         let clients = ServedClients()
         let process = ServerProcess(configuration, processorCount: processorCount)
         let notice: @Sendable (String) -> Void = { line in
@@ -97,15 +96,8 @@ package final class NodeServer: Sendable {
         }
         for finding in configuration.securityFindings { notice(finding.line) }
         let tls = try ServerTLS.start(configuration, environment, notice: notice)
-        var languages = Database.Settings(configuration)
-        languages.documents.process = process
-        languages.documents.notice = notice
+        var languages = languageSettings(configuration, process, descriptors, notice: notice)
         languages.documents.replicaSet = replicaSet
-        if configuration.documentTestCommands { notice("document_test_commands is on: clients can make commands fail") }
-        if descriptors.clients.limit < process.connectionLimit {
-            languages.documents.process.connectionLimit = descriptors.clients.limit
-            notice("At most \(descriptors.clients.limit) clients can connect (\(descriptors.clients.origin))")
-        }
         let live = LiveSettings(configuration, log: log)
         languages.system = live.systemContext
         languages.onSchemaChange = { clients.tell($0) }
@@ -177,6 +169,29 @@ package final class NodeServer: Sendable {
             reports: reports,
             quiesceTimeout: quiesceTimeout
         )
+    }
+
+    private static func longCommandThread(of shard: Int) -> ThreadPoolExecutor {
+        let thread = ThreadPoolExecutor(threads: 1, name: "long-\(shard)", priority: .low)
+        thread.execute { Work.homeShard = shard }
+        return thread
+    }
+
+    private static func languageSettings(
+        _ configuration: Configuration,
+        _ process: ServerProcess,
+        _ descriptors: DescriptorBudget,
+        notice: @escaping @Sendable (String) -> Void
+    ) -> Database.Settings {
+        var languages = Database.Settings(configuration)
+        languages.documents.process = process
+        languages.documents.notice = notice
+        if configuration.documentTestCommands { notice("document_test_commands is on: clients can make commands fail") }
+        if descriptors.clients.limit < process.connectionLimit {
+            languages.documents.process.connectionLimit = descriptors.clients.limit
+            notice("At most \(descriptors.clients.limit) clients can connect (\(descriptors.clients.origin))")
+        }
+        return languages
     }
 
     /// Keeps what drivers are told of the replica set up to date. That of a lone node changes only when it is forced to step down.

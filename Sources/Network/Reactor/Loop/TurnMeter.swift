@@ -48,6 +48,7 @@ struct TurnMeter {
 
     private static var cpuTime: UInt64 {
         var time: timespec = timespec()
+        // tidy: time: the simulator replaces the event loop, and has no CPU time
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
         return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
     }

@@ -67,9 +67,15 @@ struct FusionStage: Sendable {
             let key: [UInt8]? = try input.order?.key(of: document)
             let score: Double? = try input.score?(document)?.asDouble
             let stored: Document = MetadataFlow.stripped(document)
+            guard let name = stored["_id"] else {
+                throw DocumentError(
+                    .badValue,
+                    "a fusion tells documents apart by _id, which one lacks; keep that field in the view"
+                )
+            }
             // As bytes, since the request's collation must not join two documents.
             var id: [UInt8] = []
-            try OrderedKey.meteredAppend(stored["_id"] ?? .null, descending: false, collator: nil, to: &id)
+            try OrderedKey.meteredAppend(name, descending: false, collator: nil, to: &id)
             try charge(document: stored)
             count += 1
             if key == nil || key != lastKey { (rank, lastKey) = (count, key) }
