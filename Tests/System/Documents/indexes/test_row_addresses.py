@@ -32,4 +32,5 @@ def test_files_have_addresses_from_level_7(new_node):
         node.admin("compact", "app")
         assert list(items.find(hint="a_1")) == documents[::-1]
     assert node.terminate() == 0
-    assert 5 in minor_versions(node)
+    # The compaction has also given it the column codec.
+    assert 7 in minor_versions(node)

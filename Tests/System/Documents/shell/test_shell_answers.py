@@ -211,7 +211,7 @@ def test_bare_years_and_logarithms_of_integers_have_a_warning(tmp_path):
 
     said = warnings(["day >= '2021'", "n > 1 AND at < 20210305", "at > '2021' ALLOW FILTERING"], "SELECT log10(n) FROM t", 1)
     assert said.count("such as '2021-01-01'") == 6 and "of an integer has dropped a fraction" in said
-    exact = "SELECT log10(n), log(cast(n AS double)) FROM t WHERE id = 2"
+    exact = "SELECT log10(n), log10(cast(n AS double)) FROM t WHERE id = 2"
     assert "Warning" not in warnings(["day > '2021-01-01' AND n < 2021", "day > '2021-01-01' LIMIT 2000"], exact)
 
 

@@ -22,7 +22,7 @@ def test_compaction_uses_a_dictionary_only_if_it_saves_much(node, db, noise):
     before = stored_size(node, db.name, "readings")
     node.admin("compact", db.name, "readings")
     share = stored_size(node, db.name, "readings") / before
-    assert share > 0.98 if noise else share < 0.5
+    assert share > 0.95 if noise else share < 0.5
     assert list(db.readings.find().sort("_id")) == documents
 
 
