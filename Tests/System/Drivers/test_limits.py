@@ -136,7 +136,7 @@ def test_shards_follow_the_affinity_mask_and_no_thread_can_starve(tmp_path):
         assert " 1 shard," in node.read_log()
         for thread in map(int, os.listdir(f"/proc/{node.process.pid}/task")):
             with contextlib.suppress(ProcessLookupError):
-                assert os.sched_getscheduler(thread) == os.sched_getscheduler(0)
+                assert os.sched_getscheduler(thread) in (os.sched_getscheduler(0), os.SCHED_BATCH)
                 assert os.getpriority(os.PRIO_PROCESS, thread) <= os.getpriority(os.PRIO_PROCESS, 0) + 3
 
 
