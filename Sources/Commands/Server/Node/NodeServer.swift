@@ -172,8 +172,9 @@ package final class NodeServer: Sendable {
     }
 
     private static func longCommandThread(of shard: Int) -> ThreadPoolExecutor {
-        let thread = ThreadPoolExecutor(threads: 1, name: "long-\(shard)", priority: .low)
-        thread.execute { Work.homeShard = shard }
+        // A command changes threads often, and at a low priority each change would wait for a compaction's whole time slice.
+        let thread = ThreadPoolExecutor(threads: 1, name: "long-\(shard)", priority: .normal)
+        thread.execute { (Work.homeShard, Work.isLong) = (shard, true) }
         return thread
     }
 

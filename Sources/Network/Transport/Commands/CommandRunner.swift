@@ -96,7 +96,7 @@ final class CommandRunner: TaskExecutor, TaskJobRunner, @unchecked Sendable {  /
 
     private func place(_ job: UnownedJob) {
         if mayLeaveShard, isLarge || spent >= Work.quantum, let thread = pool.longCommands {
-            // From a thread of low priority, the way back to the shard would cost as much.
+            // From a thread for long work, the way back to the shard would cost as much.
             let isOffShard: Bool = Work.isLong && EventLoop.currentShard == nil
             if isOffShard || isLong && credit >= Self.timePerTrip {
                 if !isOffShard { credit -= Self.timePerTrip }
