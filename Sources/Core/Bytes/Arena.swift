@@ -14,11 +14,13 @@ package final class Arena: @unchecked Sendable {  // Owner: one shard writes; re
     private let capacityMax: Int
     /// The bytes given out so far.
     @usableFromInline package internal(set) var used: Int
-    /// Allocations end here at the latest: where small pages do at first, and then at `capacity`.
+    /// Allocations end here at the latest: where small pages do at first, and then with each large page.
     @usableFromInline var limit: Int
     /// The most that was given out at a time before something was taken back.
     private var usedBefore = 0
     private var space: ArenaSpace
+    /// What was last asked of the system for `space`.
+    private var hasLargePages: Bool?
     private let reserve: ArenaReserve?
     /// How much was given out when idle memory was last given back.
     private var usedAtLook: Int?
@@ -80,8 +82,13 @@ package final class Arena: @unchecked Sendable {  // Owner: one shard writes; re
     @usableFromInline
     func raiseLimit(to end: Int) {
         invariant(end <= capacity, "the arena is full")
-        space.preferLargePages()
-        limit = capacity
+        // The limit moves only to the next large page, so that the size is chosen before each one's first touch.
+        let wantsLargePages: Bool = !LargePage.isAvoided
+        if end > space.touched, hasLargePages != wantsLargePages {
+            space.preferPages(large: wantsLargePages)
+            hasLargePages = wantsLargePages
+        }
+        limit = min(capacity, (LargePage.number(of: base + end) + 1) * LargePage.byteCount - Int(bitPattern: base))
     }
 
     /// Takes back what was given out last, if that is `count` bytes at `offset`; else does nothing.

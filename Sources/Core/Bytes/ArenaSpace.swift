@@ -60,12 +60,12 @@ struct ArenaSpace: @unchecked Sendable {  // Whoever has it is its only owner.
         return tholos_grow_mapping(base, count, larger, alignment).map { ArenaSpace(base: $0, count: larger, touched: touched) }
     }
 
-    /// Asks for large pages under what wasn't touched yet.
+    /// Asks for large pages under what wasn't touched yet, or for small ones again.
     ///
     /// Call it only when they are needed: the mappings of small arenas merge with their neighbors, and a process may have
     /// only `vm.max_map_count` mappings. The advice covers the whole space, since a mapping that is split cannot grow.
-    func preferLargePages() {
-        if !isOnHeap { tholos_prefer_large_pages_in(base, count) }
+    func preferPages(large: Bool) {
+        if !isOnHeap { tholos_prefer_pages_in(base, count, large) }
     }
 
     /// Gives it back, to a reserve if much of it is memory; the arena has written to nothing beyond `touched` bytes.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CIntrinsics
+internal import Synchronization
 
 /// Pages of memory of 2 MiB.
 ///
@@ -9,6 +10,18 @@ import CIntrinsics
 /// system has none to give, nothing changes.
 package enum LargePage {
     package static let byteCount = 2 << 20
+    private static let avoiderCount: Atomic<Int> = Atomic(0)
+
+    static var isAvoided: Bool { avoiderCount.load(ordering: .relaxed) > 0 }
+
+    /// Has arenas grow in small pages while `body` runs.
+    ///
+    /// Under a hypervisor, the first touch of a large page can take 10 ms. Work that fills many in a row would keep stalling its shard.
+    package static func avoid(during body: () -> Void) {
+        avoiderCount.add(1, ordering: .relaxed)
+        body()
+        avoiderCount.subtract(1, ordering: .relaxed)
+    }
 
     /// The number of the large page in which an address lies.
     package static func number(of address: UnsafeRawPointer) -> Int {

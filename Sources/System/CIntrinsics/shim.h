@@ -37,7 +37,9 @@ static inline void *tholos_grow_mapping(void *start, size_t count, size_t new_co
     return NULL;
 }
 
-static inline void tholos_prefer_large_pages_in(void *start, size_t count) { madvise(start, count, MADV_HUGEPAGE); }
+static inline void tholos_prefer_pages_in(void *start, size_t count, _Bool large) {
+    madvise(start, count, large ? MADV_HUGEPAGE : MADV_NOHUGEPAGE);
+}
 
 static inline void tholos_heap_set_thresholds(int mapping, int trim) {
     mallopt(M_MMAP_THRESHOLD, mapping);

@@ -349,7 +349,8 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
                 }
             }
             guard size < Self.bytesPerTurn else { return executor.yield { self.apply(chunks[index...], of: share) } }
-            record.withView { share.shard.store.applyShared($0[chunk], from: segment) }
+            let write: () -> Void = { self.record.withView { share.shard.store.applyShared($0[chunk], from: segment) } }
+            if record.count > LargePage.byteCount { LargePage.avoid(during: write) } else { write() }
             size += chunk.count
             if preemption.isDue(after: chunk.count / 64, on: executor) { size = Self.bytesPerTurn }
         }
