@@ -161,6 +161,10 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case loadWinningClaim = "load-winning-claim"
     /// A read of one index key asks the term filter of the SSTable, although the postings are in its companion.
     case filterCompanionBySSTable = "filter-companion-by-sstable"
+    /// The deletion of a partition masks no rows of a word index.
+    case keepDeletedWords = "keep-deleted-words"
+    /// A new SSTable masks no rows of the others' word indexes.
+    case keepReplacedWords = "keep-replaced-words"
 }
 
 /// A set of planted bugs in two words, so that asking for one costs next to nothing.

@@ -31,6 +31,9 @@ extension Node {
             case .nearest:
                 let request = try NearestRequest(decoding: message.body)
                 replica.findNearest(request, terms(request.timeout), on: self) { $0.tell(as: .nearestAnswer, answer) }
+            case .words:
+                let request = try WordRequest(decoding: message.body)
+                replica.search(request, terms(request.timeout), on: self) { $0.tell(as: .wordsAnswer, answer) }
             case .clock: replica.serve(try ClockMessage(decoding: message.body), epoch: message.epoch, on: self, answer: answer)
             case .intent: replica.serve(try IntentMessage(decoding: message.body), on: self, answer: answer)
             case .report: report(message.body) { answer(.reportAnswer, $0 ?? []) }

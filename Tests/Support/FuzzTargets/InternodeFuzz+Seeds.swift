@@ -3,6 +3,7 @@
 internal import Bytes
 internal import Model
 internal import Storage
+internal import Words
 
 @testable internal import Cluster
 
@@ -111,8 +112,18 @@ extension InternodeFuzz {
             message(.repair, repair), message(.transfer, TransferMessage.fetch(movement: 7)),
             message(.orderedRead, OrderedReadRequest(storageID: table.storageID, index: 1, ranges: read.parts, tokens: [range])),
             message(.nearest, NearestRequest(storageID: table.storageID, index: 1, vector: [63, 128, 0, 0], limit: 3, now: 0)),
+            message(.words, WordRequest(.rank(wordQuery, limit: 3, after: nil), storageID: table.storageID, index: 1)),
+            message(.words, WordRequest(.count([[1, 2]]), storageID: table.storageID, index: 1)),
         ]
         return single + paxos.map { message(.paxos, $0) } + streams.map { message(.stream, $0) }
+    }
+
+    private static var wordQuery: WordQuery {
+        var query = WordQuery()
+        query.add(.term([1, 0, 97]), scoredIn: [1])
+        query.add(phrase: [([1, 0, 98], 0), ([1, 0, 99], 1)], slop: 1, in: [1])
+        query.combine(2, matching: 1)
+        return query
     }
 
     private static var answers: [InternodeMessage] {
@@ -144,7 +155,7 @@ extension InternodeFuzz {
             message(.fragmentAnswer, Fragment(message: 1, size: 9, offset: 2)),
             message(.repairAnswer, repair), message(.streamAnswer, offer), message(.transfer, fetched),
             message(.orderedReadAnswer, OrderedReadAnswer(.page)),
-            message(.nearestAnswer, NearestAnswer(hits: [])),
+            message(.wordsAnswer, WordAnswer()), message(.nearestAnswer, NearestAnswer(hits: [])),
             message(.proofs, bytes: ClusterSeeds.bytes { ClusterSeeds.repairs.encode(to: &$0) }),
             message(.lease, bytes: LeaseMessage(.request, time: 1).bytes),
             message(.schemaTurn, SchemaTurnMessage(SchemaTurns.Claim(ticket: 1))),

@@ -4,6 +4,7 @@ internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
+internal import Words
 
 /// Feeds arbitrary bytes to what reads connections of other nodes, and to the machines of gossip and the metadata log.
 enum InternodeFuzz {
@@ -49,6 +50,8 @@ enum InternodeFuzz {
             read(body, as: DigestAnswer.self)
         case .orderedRead: read(body, as: OrderedReadRequest.self)
         case .orderedReadAnswer: read(body, as: OrderedReadAnswer.self)
+        case .words: read(body, as: WordRequest.self)
+        case .wordsAnswer: read(body, as: WordAnswer.self)
         case .nearest: read(body, as: NearestRequest.self)
         case .nearestAnswer: read(body, as: NearestAnswer.self)
         case .survey: read(body, as: PaxosSurvey.self)

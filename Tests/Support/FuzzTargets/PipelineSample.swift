@@ -237,6 +237,7 @@ package struct PipelineSample: Sendable {
         $rankFusion = {'input':{'pipelines':{'a':[{'$sort':{'n':1}}],'b':[{'$sort':{'s':1}}]}},'combination':{'weights':{'a':2}}}
         $scoreFusion = {'input':{'pipelines':{'a':[{'$match':{'$text':{'$search':'a'}}}]},'normalization':'sigmoid'}}
         $vectorSearch = {'index':'v','path':'a','queryVector':[1,2],'numCandidates':2,'limit':1,'filter':{'n':1}}
+        $search $searchMeta = {'index':'s','compound':{'must':[{'text':{'query':'a b','path':'s','fuzzy':{'maxEdits':1}}}]}}
         """
 
     private static let filters: String = """

@@ -148,6 +148,8 @@ extension PipelineTrial: CollectionAccess {
     func publish(_: OutputResult) {}
     func indexStatistics(of collection: String) -> [Document] { [] }
 
+    func searchSource(named _: String, in _: String) -> (any SearchSource)? { nil }
+
     func findNearest(_ stage: VectorSearchStage, in collection: String) -> any DocumentStream {
         ArrayStream(documents.map { VectorSearchStage.result($0, score: 1) })
     }

@@ -144,6 +144,7 @@ import Testing
 
         func publish(_: OutputResult) {}
 
+        func searchSource(named _: String, in _: String) -> (any SearchSource)? { nil }
         func findNearest(_: VectorSearchStage, in _: String) -> any DocumentStream { ArrayStream([]) }
 
         func indexStatistics(of collection: String) -> [Document] { [] }

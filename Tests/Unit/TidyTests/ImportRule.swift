@@ -8,7 +8,7 @@ enum ImportRule {
         "FoundationEssentials": ["TholosClient", "TholosDocuments"],
         "Glibc": tools.union([
             "BSON", "Bytes", "Client", "ClientOptions", "DocumentQuery", "Environment", "Parquet", "Simulator", "TLS", "ToolSupport",
-            "Arguments", "ColumnCodec", "Reactor", "Transport",
+            "Arguments", "ColumnCodec", "Reactor", "Transport", "Words",
         ]),
     ]
 

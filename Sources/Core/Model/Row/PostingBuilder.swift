@@ -51,6 +51,11 @@ package final class PostingBuilder {
     package init(_ table: TableSchema, indexes: [IndexSchema]? = nil, extractors: TermExtractorFactory? = nil) {
         self.table = table
         for index in indexes ?? table.indexes where !table.isVectorIndex(index) {
+            if index.isWordIndex {
+                // Storage makes its postings in another way.
+                if index.definition.map({ extractors?($0) != nil }) != false { covered.append(index.id) }
+                continue
+            }
             if let definition = index.definition {
                 guard let extractor = extractors?(definition) else { continue }
                 extracted.append(ExtractedTarget(id: index.id, column: index.column, extractor: extractor))

@@ -54,7 +54,18 @@ package struct IndexSchema: Hashable, Sendable {
     }
 
     /// Whether several indexes of this kind answer a query together, and ranges too.
-    package var isAttached: Bool { implementation != nil }
+    package var isAttached: Bool { implementation != nil && !isWordIndex }
+
+    /// ScyllaDB's class of a word index on a column.
+    package static let fulltextClass: String = "fulltext_index"
+    /// Marks a word index that has a definition.
+    package static let wordsOption: String = "words"
+
+    /// Whether it serves ranked searches, and no conditions (docs/internals/search.md).
+    package var isWordIndex: Bool {
+        guard definition == nil else { return options[Self.wordsOption] != nil }
+        return implementation?.utf8.elementsEqual(Self.fulltextClass.utf8) { $0 == $1 || $0 | 0x20 == $1 } == true
+    }
 }
 
 extension TableSchema {

@@ -61,6 +61,9 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     /// `Fragment`, and its acknowledgement.
     case fragment = 64
     case fragmentAnswer = 65
+    /// `WordRequest`, and what answers it.
+    case words = 66
+    case wordsAnswer = 67
 
     /// Whether it is an answer with rows. Nobody needs its epoch, so its stamp is the replica's hybrid clock.
     package var carriesClock: Bool {

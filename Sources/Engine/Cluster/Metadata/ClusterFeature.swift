@@ -126,6 +126,7 @@ package enum ClusterFeature: String, Sendable {
     case scanStages = "stages and projections within the scans of replicas"
     case commandReceipts = "one receipt for the unchanged documents of a command"
     case columnCodec = "the column codec (ColumnCompressor)"
+    case wordIndexes = "search indexes for text, and fulltext indexes"
 
     package var level: FeatureLevel {
         switch self {
@@ -137,7 +138,7 @@ package enum ClusterFeature: String, Sendable {
         case .transferUnits, .unitLoads, .fragments, .digestLists, .repairMarks: .fileTransfers
         case .emptyDataCenters, .preferredPrimaries, .distantTurns, .unorderedDigests: .fileTransfers
         case .peeks, .repairTurns, .orderByData, .backupChecks, .companions, .scanStages, .commandReceipts: .fairTurns
-        case .columnCodec: .fairTurns
+        case .columnCodec, .wordIndexes: .fairTurns
         case .historyDeltas: .majorities
         case .paxosSurveys, .mixedBatches, .turns: .majorities
         case .sharedRounds, .confirmations: .safeguards
@@ -209,6 +210,7 @@ extension ClusterMetadata {
         case .setting: return .clusterSettings
         case .putTable(let table):
             if table.asksForColumns { return .columnCodec }
+            if table.indexes.contains(where: \.isWordIndex) { return .wordIndexes }
             if table.hasPositionsAsRecordIDs { return .cappedRecordIDs }
             if table.isTimeSeries {
                 return table.indexes.contains { $0.options[IndexSchema.ordinaryIDOption] != nil }

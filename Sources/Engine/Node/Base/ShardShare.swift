@@ -18,7 +18,7 @@ extension NodeContext {
     var currentShard: Shard? { shards.first { $0.executor.isCurrent } }
 
     /// The shard that coordinates the caller's requests, also when a long command has left it.
-    var homeShard: Shard { currentShard ?? shards[Work.homeShard % shards.count] }
+    package var homeShard: Shard { currentShard ?? shards[Work.homeShard % shards.count] }
 
     func shard(ofKey key: [UInt8]) -> Shard { shard(of: key.withView { Key.token(of: $0) }) }
 

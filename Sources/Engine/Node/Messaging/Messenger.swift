@@ -168,7 +168,7 @@ package final class Messenger: Sendable {
     private func receive(_ message: InternodeMessage, from address: NodeAddress) {
         switch message.kind {
         case .writeAnswer, .readAnswer, .failure, .paxosAnswer, .counterAnswer, .repairAnswer, .streamAnswer, .reportAnswer,
-            .orderedReadAnswer, .nearestAnswer, .clockAnswer, .surveyAnswer, .intentAnswer:
+            .orderedReadAnswer, .nearestAnswer, .wordsAnswer, .clockAnswer, .surveyAnswer, .intentAnswer:
             let index = PendingRequests.shard(of: message.request)
             guard index < node.shards.count else { return }
             let requests = pending[index]
@@ -176,7 +176,8 @@ package final class Messenger: Sendable {
             // What comes on the shard's own loop is a turn of its own.
             if executor.isCurrent { return requests.answer(message, from: address) }
             executor.execute { requests.answer(message, from: address) }
-        case .write, .read, .paxos, .paxosBatch, .counter, .repair, .stream, .orderedRead, .nearest, .clock, .survey, .intent:
+        case .write, .read, .paxos, .paxosBatch, .counter, .repair, .stream, .orderedRead, .nearest, .words, .clock, .survey,
+            .intent:
             // The sender may know tables and nodes that this one has yet to hear of.
             if serves(message.epoch) { return serve(message, from: address) }
             // A node with a bad disk is unlikely to catch up.

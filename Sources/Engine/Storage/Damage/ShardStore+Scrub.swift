@@ -149,7 +149,7 @@ extension ShardStore {
         noteWritten(file.reader?.count ?? 0)
         // What is lost was no write, and the next repair must look at it all the same.
         table.changes.forget()
-        table.segmentCounts = nil
+        table.noteLostRows()
         table.tombstoneRuns.removeAll()
         publishIndexes(table)
         startCompaction(table)

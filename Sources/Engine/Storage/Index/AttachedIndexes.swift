@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import Model
+internal import Words
 
 /// What an open SSTable knows of the postings in it: which indexes they are of, and where they are.
 ///
@@ -23,14 +24,21 @@ package struct AttachedIndexes: Sendable {
     private var multikey: [(index: UInt32, fields: UInt32)] = []
     /// The section of that name.
     private let traits: [UInt8]
+    /// The word indexes that other analyzers have made. They count as missing.
+    private var outdated: [UInt32] = []
 
     init(
         top: Block,
         topHandle: BlockHandle,
         list: ByteView,
         multikey: [UInt8] = [],
-        traits: [UInt8] = []
+        traits: [UInt8] = [],
+        words: [UInt8] = []
     ) throws(MalformedBytes) {
+        outdated = words.withView { list in
+            stride(from: 0, through: list.count - 12, by: 12).filter { list.loadBigEndian($0 + 4, as: UInt64.self) != Analyzer.fingerprint }
+                .map { list.loadBigEndian($0, as: UInt32.self) }
+        }
         self.traits = traits
         self.top = top
         self.topHandle = topHandle
@@ -68,7 +76,7 @@ package struct AttachedIndexes: Sendable {
     }
 
     /// What is known of an index; nil when the file has no postings of it.
-    package func entry(_ index: UInt32) -> Entry? { entries.first { $0.index == index } }
+    package func entry(_ index: UInt32) -> Entry? { outdated.contains(index) ? nil : entries.first { $0.index == index } }
 }
 
 /// Walks the postings of an SSTable.

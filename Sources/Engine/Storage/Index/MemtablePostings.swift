@@ -38,7 +38,7 @@ package final class MemtablePostings {
     package init?(_ table: TableSchema, arenaCapacity: Int, extractors: TermExtractorFactory? = nil) {
         guard !table.indexes.isEmpty else { return nil }
         indexes = table.indexes
-        hasExtractedTerms = indexes.contains { $0.definition != nil }
+        hasExtractedTerms = indexes.contains { $0.definition != nil && !$0.isWordIndex }
         builder = PostingBuilder(table, extractors: extractors)
         covered = Set(builder.covered)
         self.arenaCapacity = arenaCapacity
@@ -58,7 +58,7 @@ package final class MemtablePostings {
     /// Whether `maps[0]` has the postings of the rows in a table's indexes, and no stale ones.
     func isExact(for table: TableSchema) -> Bool {
         maps.count == 1 && unsettled.byteCount == 0 && deferred.queue.isEmpty && indexes == table.indexes
-            && indexes.allSatisfy { $0.definition != nil }
+            && indexes.allSatisfy { $0.definition != nil && !$0.isWordIndex }
     }
 
     /// The bytes that the postings take.

@@ -3,6 +3,7 @@
 internal import Bytes
 internal import Environment
 internal import Model
+internal import Words
 
 /// The postings of an SSTable's rows: written with the rows, in sections of their own.
 ///
@@ -14,9 +15,11 @@ internal import Model
 ///                      id (varint) multikey fields (varint)
 ///     term-filter    = pages of a `TermFilter` of those
 ///     traits         = one block, for each index with a `CoveringExtractor`: id (4 bytes) traits (8 bytes)
+///     words          = one block, for each word index: id (4 bytes) `Analyzer.fingerprint` (8 bytes)
 ///
 /// The blocks are those of the region: entries are postings (`PostingKey`), the value is the offset of
 /// the place and perhaps a `RowAddress`; the counts of index entries are those of postings. The reader is `AttachedIndexes`.
+/// A word index has other entries (`WordEntry`), in blocks of their own.
 enum PostingSection {
     /// The uncompressed size at which a block of postings is closed, in bytes.
     static let blockCount = 16_384
@@ -35,6 +38,8 @@ final class PostingCollector {
     /// The covered indexes that have a definition.
     private let extracted: [UInt32]
     private let traits: TraitsCollector?
+    private let words: [WordCollector]
+    private let chunker: WordChunker = WordChunker()
     private let table: TableSchema
     private let extractors: TermExtractorFactory?
     /// The postings of all rows that will be added, if a memtable has them. They then need no extracting and sorting.
@@ -61,14 +66,20 @@ final class PostingCollector {
         let builder = PostingBuilder(table, extractors: extractors)
         guard !builder.covered.isEmpty else { return nil }
         (self.builder, self.table, self.extractors) = (builder, table, extractors)
-        extracted = table.indexes.filter { $0.definition != nil && builder.covered.contains($0.id) }.map(\.id)
+        extracted = table.indexes.filter { $0.definition != nil && !$0.isWordIndex && builder.covered.contains($0.id) }.map(\.id)
+        let readers = table.indexes.compactMap { index in WordReader(index, of: table, extractors: extractors).map { (index.id, $0) } }
         // Rows that share a token get no address, so it would not pay in a history.
         let hasClustering = table.columns.contains { $0.kind == .clustering }
-        self.writesAddresses = writesAddresses && !hasClustering && extracted.count == builder.covered.count
+        self.writesAddresses = writesAddresses && !hasClustering && !extracted.isEmpty
+            && extracted.count + readers.count == builder.covered.count
         self.columns = columns.map { ColumnBlocks($0, arePostings: true) }
         traits = TraitsCollector(table, extractors: extractors)
-        sorter = PostingSorter(fileSystem: fileSystem, path: path, memoryMax: sortMemory)
+        let sorter = PostingSorter(fileSystem: fileSystem, path: path, memoryMax: readers.isEmpty ? sortMemory : sortMemory / 2)
+        self.sorter = sorter
+        words = readers.map { WordCollector($0, $1, sorter, memoryMax: sortMemory / 2 / readers.count) }
     }
+
+    var hasWords: Bool { !words.isEmpty }
 
     /// Uses a memtable's postings in place of those of the entries. Call it before `add`.
     func adopt(_ postings: MemtablePostings, rowCount: Int) {
@@ -78,6 +89,7 @@ final class PostingCollector {
 
     /// Takes the postings of an entry.
     ///
+    /// - Parameter shadow: the deletion of a partition or a range in the same file that covers the row.
     /// - Parameter malformed: the error for an entry that can't be read: its key may come from a file or another node,
     ///   and is looked into nowhere else.
     func add(
@@ -85,8 +97,10 @@ final class PostingCollector {
         partitionLength: Int,
         value: ByteView,
         address: RowAddress,
+        shadow: Deletion?,
         malformed: (MalformedBytes) -> StorageError
     ) throws(StorageError) {
+        for collector in words { try collector.add(key: key, value: value, shadow: shadow, malformed: malformed) }
         traits?.add(value)
         knownAddresses?.insert(address, of: key)
         guard known == nil else { return }
@@ -132,6 +146,7 @@ final class PostingCollector {
         level: Int,
         budget: Int
     ) throws(StorageError) -> [Section]? {
+        if pausedWriter == nil { for collector in words { try collector.finish() } }
         // A block of columns takes several times as long to read.
         let blockSize: Int = extracted.isEmpty && columns == nil ? PostingSection.blockCount : PostingSection.orderedBlockSize
         let postingCount: Int = known?.maps[0].count ?? sorter.count
@@ -140,6 +155,15 @@ final class PostingCollector {
         var filter: TermFilter =
             pausedFilter.take() ?? TermFilter(indexes: table.indexes.filter { extracted.contains($0.id) }, postingCount: postingCount, memory: sorter.memoryMax)
         let isDone: Bool = try forEachPosting(budget: budget) { (key, placeOffset, address) throws(StorageError) in
+            if !words.isEmpty {
+                let id: UInt32 = key.loadBigEndian(0, as: UInt32.self)
+                guard !words.contains(where: { $0.index == id }) else {
+                    return try chunker.add(key, keySize: placeOffset) { (key, value) throws(StorageError) in
+                        try writer.add(wordEntry: key, value, to: &output)
+                    }
+                }
+                try chunker.finish { (key, value) throws(StorageError) in try writer.add(wordEntry: key, value, to: &output) }
+            }
             try writer.add(key, placeOffset: placeOffset, address: address, to: &output)
             filter.add(key, placeOffset: placeOffset)
         }
@@ -149,7 +173,8 @@ final class PostingCollector {
             return nil
         }
         sorter.discard()
-        let sections = try writer.finish(builder.covered, to: &output)
+        try chunker.finish { (key, value) throws(StorageError) in try writer.add(wordEntry: key, value, to: &output) }
+        let sections = try writer.finish(builder.covered, to: &output) + writeFingerprints(to: &output)
         guard !extracted.isEmpty else { return sections }
         var list = ByteWriter()
         for id in extracted {
@@ -160,6 +185,17 @@ final class PostingCollector {
         let traits: [Section] = try traits?.write(to: &output) ?? []
         return sections + [Section(.multikey, offset: handle.offset, count: handle.storedCount, required: false)] + traits
             + (try filter.write(to: &output))
+    }
+
+    private func writeFingerprints(to output: inout BlockOutput) throws(StorageError) -> [Section] {
+        guard !words.isEmpty else { return [] }
+        var list = ByteWriter()
+        for collector in words {
+            list.appendBigEndian(collector.index)
+            list.appendBigEndian(Analyzer.fingerprint)
+        }
+        let handle = try output.store(list.view, codec: .none, level: 0)
+        return [Section(.words, offset: handle.offset, count: handle.storedCount, required: false)]
     }
 
     private func forEachPosting(
@@ -203,6 +239,8 @@ private final class PostingWriter {
     private var index: BlockIndexBuilder
     private var lastKey = ByteWriter(capacity: 256)
     private var lastTermLength = 0
+    /// Whether the present block has the entries of word indexes, which the column codec does not know.
+    private var holdsWords: Bool = false
     private var separator = ByteWriter(capacity: 256)
     private var scratch = ByteWriter(capacity: 64)
     private var counts: [(index: UInt32, postings: Int, terms: Int)] = []
@@ -222,23 +260,35 @@ private final class PostingWriter {
         address: RowAddress,
         to output: inout BlockOutput
     ) throws(StorageError) {
+        scratch.removeAll()
+        address.appendPosting(placeOffset: placeOffset, to: &scratch)
+        try append(key, scratch.view, placeOffset: placeOffset, to: &output)
+    }
+
+    func add(wordEntry key: ByteView, _ value: ByteView, to output: inout BlockOutput) throws(StorageError) {
+        try append(key, value, placeOffset: nil, to: &output)
+    }
+
+    /// - Parameter placeOffset: nil for an entry of a word index.
+    @inline(__always)
+    private func append(_ key: ByteView, _ value: ByteView, placeOffset: Int?, to output: inout BlockOutput) throws(StorageError) {
+        if holdsWords != (placeOffset == nil), !data.isEmpty { try cutData(&output) }
+        holdsWords = placeOffset == nil
         let shared = lastKey.view.commonPrefixCount(key)
         if data.isEmpty {
             separator.removeAll()
             separator.append(key.prefix(min(shared + 1, key.count)))
         }
         count(key, placeOffset, shared)
-        scratch.removeAll()
-        address.appendPosting(placeOffset: placeOffset, to: &scratch)
-        data.append(key: key, shared: shared, value: scratch.view)
+        data.append(key: key, shared: shared, value: value)
         lastKey.truncate(to: shared)
         lastKey.append(key.dropFirst(shared))
-        if data.fill >= blockSize { try cutData(&output) }
+        if data.fill >= (holdsWords ? PostingSection.orderedBlockSize : blockSize) { try cutData(&output) }
     }
 
-    private func count(_ key: ByteView, _ placeOffset: Int, _ shared: Int) {
-        let isNewTerm = shared < placeOffset || lastTermLength != placeOffset
-        lastTermLength = placeOffset
+    private func count(_ key: ByteView, _ placeOffset: Int?, _ shared: Int) {
+        let isNewTerm = placeOffset.map { shared < $0 || lastTermLength != $0 } ?? false
+        lastTermLength = placeOffset ?? 0
         let id = key.loadBigEndian(0, as: UInt32.self)
         if counts.last?.index != id { counts.append((id, 0, 0)) }
         counts[counts.count - 1].postings += 1
@@ -248,7 +298,7 @@ private final class PostingWriter {
     private func cutData(_ output: inout BlockOutput) throws(StorageError) {
         let content: ByteView = data.finish()
         let handle: BlockHandle =
-            if let payload = columns?.payload(of: content) {
+            if !holdsWords, let payload = columns?.payload(of: content) {
                 try output.store(columns: payload, contentSize: content.count)
             } else {
                 try output.store(content, codec: codec, level: level)

@@ -23,6 +23,9 @@ final class PostingVerifier {
     private var tieBreakLengths: [UInt32: Int] = [:]
     /// A hash of the key and the address of each row that may have one.
     private var addresses: [UInt64] = []
+    private var words: [UInt32: WordVerifier] = [:]
+    /// A hash of each row's key, if there are word indexes.
+    private var keys: [UInt64] = []
 
     private struct Sum: Equatable {
         var count = 0
@@ -48,7 +51,8 @@ final class PostingVerifier {
             throw reader.corruption(indexes.topHandle, "the schema of the postings' table", "none")
         }
         builder = PostingBuilder(table)
-        extracted = Set(table.indexes.filter { $0.definition != nil }.map(\.id))
+        extracted = Set(table.indexes.filter { $0.definition != nil || $0.isWordIndex }.map(\.id))
+        for index in table.indexes where index.isWordIndex && listed.contains(index.id) { words[index.id] = WordVerifier() }
         for index in table.indexes { tieBreakLengths[index.id] = index.tieBreakLength }
         if let (section, shape) = reader.termFilter {
             termFilter = try FilterPages.read(section, shape, of: reader.file, salt: reader.salt)
@@ -58,6 +62,7 @@ final class PostingVerifier {
     /// Takes note of a row's postings.
     func add(key: ByteView, partitionLength: Int, value: ByteView, address: RowAddress) throws(MalformedBytes) {
         if address != .none, !extracted.isEmpty { addresses.append(Checksum.xxh3(key, seed: address.bits)) }
+        if !words.isEmpty { keys.append(Checksum.xxh3(key)) }
         try builder.build(key: key, partitionLength: partitionLength, value: value)
         hashes.removeAll(keepingCapacity: true)
         for number in 0..<builder.count {
@@ -83,6 +88,7 @@ final class PostingVerifier {
             throw reader.corruption(indexes.topHandle, "a section of postings", "none")
         }
         addresses.sort()
+        keys.sort()
         var walk = Walk(position: section.offset)
         let top = BlockCursor()
         guard top.attach(indexes.top) else { throw malformed(indexes.topHandle) }
@@ -98,7 +104,7 @@ final class PostingVerifier {
         for entry in indexes.entries {
             let found = walk.sums[entry.index] ?? Sum()
             guard extracted.contains(entry.index) || found == expected[entry.index] ?? Sum(), found.count == entry.postingCount,
-                walk.terms[entry.index] ?? 0 == entry.termCount
+                walk.terms[entry.index] ?? 0 == entry.termCount, words[entry.index]?.isComplete != false
             else {
                 throw reader.corruption(
                     section.handle,
@@ -172,6 +178,15 @@ final class PostingVerifier {
         _ walk: inout Walk
     ) throws(StorageError) {
         let posting = data.key
+        if posting.count > 4, case let index = posting.loadBigEndian(0, as: UInt32.self), words[index] != nil {
+            let isSound: Bool? = words[index]?.accepts(key: posting, value: data.value) { [keys] key in
+                let hash: UInt64 = Checksum.xxh3(key)
+                return keys.dropFirst(keys.prefixCount { $0 < hash }).first == hash
+            }
+            guard isSound == true, walk.last.withView({ posting.compare($0) > 0 }) else { throw malformed(handle) }
+            walk.sums[index, default: Sum()].count += 1
+            return walk.last.refill(posting)
+        }
         var value = ByteReader(data.value)
         guard let place = try? value.readCount(max: posting.count), place > 4,
             posting[place - 1] == PostingKey.endTerm,

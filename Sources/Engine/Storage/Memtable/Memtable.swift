@@ -23,6 +23,8 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     package let postings: MemtablePostings?
     /// The vectors of the table's vector indexes; nil without any.
     let vectors: MemtableVectors?
+    /// What the `RecentWords` of its table have taken while it was the newest.
+    var wordBytes: Int = 0
     /// What reads have noted of deleted rows.
     var deletedRuns = DeletedRuns()
     private var tokens: TokenFilter = TokenFilter()
@@ -124,10 +126,10 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     }
 
     /// The bytes that the memtable takes.
-    package var byteCount: Int { arena.used + (postings?.byteCount ?? 0) + (vectors?.byteCount ?? 0) }
+    package var byteCount: Int { arena.used + (postings?.byteCount ?? 0) + (vectors?.byteCount ?? 0) + wordBytes }
 
     /// The same, with the memory that it has taken over from an earlier memtable and not used yet.
-    var residentCount: Int { arena.touchedCount + tokens.byteCount + (postings?.byteCount ?? 0) + (vectors?.byteCount ?? 0) }
+    var residentCount: Int { byteCount - arena.used + arena.touchedCount + tokens.byteCount }
 
     /// Whether nothing has been written.
     package var isEmpty: Bool { rows.count == 0 && markers.count == 0 }

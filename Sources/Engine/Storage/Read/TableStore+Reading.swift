@@ -428,7 +428,7 @@ extension TableStore {
     }
 
     /// Throws if something of `range` may be in a file that can't be opened, or is withheld.
-    private func checkReadable(_ range: TokenRange) throws(StorageError) {
+    func checkReadable(_ range: TokenRange) throws(StorageError) {
         try checkServed(range)
         for file in unreadable {
             if let failure = file.failure(of: range) { throw failure }

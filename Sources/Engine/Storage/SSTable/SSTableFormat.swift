@@ -20,7 +20,7 @@ package enum SSTableFormat {
     package static let majorVersion: UInt16 = 1
     /// A greater minor version only adds what older readers may pass over.
     package static let minorVersion: UInt16 = 7
-    /// That of a file that is written without the column codec.
+    /// That of a file that is written without the column codec and word indexes.
     static let minorVersionWithoutColumns: UInt16 = 6
     /// That of one without `SSTableStatistics.stripe` either.
     static let minorVersionWithoutStripe: UInt16 = 5
@@ -113,6 +113,8 @@ package enum SectionID: UInt16, Sendable, CaseIterable {
     case traits = 14
     /// Makes releases without the column codec refuse the file, and not take its blocks for damage.
     case columnCodec = 15
+    /// The analyzers that have made the word indexes.
+    case words = 16
     /// The dictionary with which data blocks were compressed.
     case dictionary = 9
     /// Between what the columns' values lie, by index block.

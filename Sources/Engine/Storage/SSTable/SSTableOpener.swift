@@ -221,13 +221,16 @@ struct SSTableOpener: ~Copyable {
         }
         var traits: [UInt8] = []
         if let section = sections.first(where: { $0.id == SectionID.traits.rawValue }) { traits = try block(of: section.handle).array }
+        var words: [UInt8] = []
+        if let section = sections.first(where: { $0.id == SectionID.words.rawValue }) { words = try block(of: section.handle).array }
         do throws(MalformedBytes) {
             return try AttachedIndexes(
                 top: topBlock,
                 topHandle: top.handle,
                 list: listBlock.view,
                 multikey: multikey,
-                traits: traits
+                traits: traits,
+                words: words
             )
         } catch {
             throw corruption(list.handle, error.expected, "something else")

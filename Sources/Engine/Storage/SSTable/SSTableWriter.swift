@@ -90,6 +90,8 @@ package final class SSTableWriter {
     private(set) var highestRank: PartitionRank = PartitionRank(.empty)
     /// The range deletion that is open after the last entry.
     private var openDeletion: Deletion?
+    /// That of the last entry's partition.
+    private var partitionDeletion: Deletion?
     /// The index entry of the block that is being built, and its key.
     private var dataEntry = IndexEntry.none
     private var dataSeparator = ByteWriter(capacity: 256)
@@ -142,7 +144,7 @@ package final class SSTableWriter {
         let plainVersion: UInt16 =
             postings?.writesAddresses == true ? SSTableFormat.minorVersionWithoutStripe : SSTableFormat.minorVersionWithoutAddresses
         let rowVersion: UInt16 = options.stripeBits == nil ? plainVersion : SSTableFormat.minorVersionWithoutColumns
-        minorVersion = options.columns == nil ? rowVersion : SSTableFormat.minorVersion
+        minorVersion = options.columns == nil && postings?.hasWords != true ? rowVersion : SSTableFormat.minorVersion
         filter = FilterBuilder(fileSystem: fileSystem, path: path, memory: options.postingMemory)
         data = BlockBuilder(
             restartInterval: SSTableFormat.dataRestartInterval,
@@ -189,6 +191,7 @@ package final class SSTableWriter {
             if facts.kind == .row { try paxos?.add(key: key, partitionLength: statistics.currentPartitionLength, value: value) }
             if data.isEmpty { beginDataBlock(key, shared) }
             if facts.kind == .marker { openDeletion = try RangeMarker(value).after }
+            if facts.kind == .partitionDeletion { partitionDeletion = try EntryHeader.readPartitionDeletion(value) }
         } catch {
             throw malformedEntry(key, error)
         }
@@ -200,6 +203,7 @@ package final class SSTableWriter {
                 partitionLength: statistics.currentPartitionLength,
                 value: value,
                 address: facts.kind == .row && shared <= RowAddress.sharedMax ? address : .none,
+                shadow: Deletion.stronger(partitionDeletion, openDeletion),
                 malformed: { malformedEntry(key, $0) }
             )
         }
@@ -217,9 +221,17 @@ package final class SSTableWriter {
         partitionLength: Int,
         value: ByteView,
         address: RowAddress,
+        shadow: Deletion?,
         malformed: (MalformedBytes) -> StorageError
     ) throws(StorageError) {
-        try postings?.add(key: key, partitionLength: partitionLength, value: value, address: address, malformed: malformed)
+        try postings?.add(
+            key: key,
+            partitionLength: partitionLength,
+            value: value,
+            address: address,
+            shadow: shadow,
+            malformed: malformed
+        )
     }
 
     private func beginPartition(_ key: ByteView) throws(StorageError) {
@@ -229,6 +241,7 @@ package final class SSTableWriter {
             firstKey = key.array
         }
         statistics.beginPartition(key)
+        partitionDeletion = nil
         highestRank = max(highestRank, PartitionRank(key.prefix(statistics.currentPartitionLength)))
         guard openDeletion == nil else { throw misplaced(key, SSTableWriter.ending) }
         if options.filterFalsePositiveChance < 1 {

@@ -228,7 +228,7 @@ extension ShardStore {
                     table.eras.begin(eras)
                     // If the tokens come back to this node, a repair has to bring their rows.
                     table.changes.forget()
-                    table.segmentCounts = nil
+                    table.noteLostRows()
                     table.tombstoneRuns.removeAll()
                     publishIndexes(table)
                 }

@@ -71,6 +71,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
             deadTerms.removeAll()
             active?.postings?.alter(schema)
             active?.arrivals = heededArrivals
+            wordViews.removeAll { view in !schema.indexes.contains { $0.id == view.index.id } }
         }
     }
     /// What its options say of compaction; worked out when it is first asked for, since most tables of a node have no files.
@@ -102,6 +103,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     @ShardOwned var postingBacklog: PostingBacklog?
     /// Nil without vector indexes.
     @ShardOwned var vectors: TableVectors?
+    /// Of the word indexes that were searched.
+    @ShardOwned var wordViews: [WordView] = []
 
     /// Takes the writes; made with the first one.
     @ShardOwned private(set) var active: Memtable?
@@ -117,6 +120,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
             rowVersions?.noteChangeOfAll()
             wideRangeCounts = [:]
             firstTerms.removeAll()
+            for view in wordViews { view.noteFiles(self) }
         }
     }
     /// What compactions go by of each of them and never changes, when it was asked for.
@@ -375,6 +379,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         if let active { active.undo?.save(key, of: active) }
         tombstoneRuns.noteWrite(key, value)
         rowVersions?.noteWrite(at: Key.token(of: key))
+        if !wordViews.isEmpty { for view in wordViews { try view.noteWrite(key, value, in: self) } }
         guard let active, active.hasRoom(keyCount: key.count, valueCount: value.count) else { return (0, false) }
         let before = active.byteCount
         let oldest = active.minTimestamps
@@ -435,6 +440,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         if !memtable.sharedSegments.isEmpty { sharedReplayable.append((memtable.sharedSegments, memtable.minTimestamps)) }
         memtable.unpinSegments()
         if written.count == 1 { vectors?.inherit(from: memtable, to: written[0], of: schema) }
+        for view in wordViews { view.noteFlush(self) }
         if !written.isEmpty { sstables.insert(contentsOf: written, at: 0) }
         // Only a deferred row gives the file postings that the memtable lacked.
         if memtable.postings?.deferred.queue.isEmpty != true { deadTerms.removeAll() }
@@ -470,6 +476,12 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         if let output { vectors?.inherit(from: removals.map(\.sstable), to: output, of: schema) }
         if let output { all.append(output) }
         sstables = all.sorted { $0.number > $1.number }
+    }
+
+    /// Forgets what was derived from the rows, after some have vanished other than by writes.
+    func noteLostRows() {
+        segmentCounts = nil
+        for view in wordViews { view.startOver(self) }
     }
 
     /// Gives each SSTable its present companions, and returns whether any has changed.

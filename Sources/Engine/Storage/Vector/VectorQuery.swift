@@ -50,9 +50,7 @@ package struct VectorQuery: Sendable {
         let token: Token = key.withView { Key.token(of: $0) }
         let place: Int = tokens.prefixCount { $0.last < token }
         guard place < tokens.count, tokens[place].contains(token) else { return false }
-        guard !bounds.isEmpty else { return true }
-        let count: Int = bounds.prefixCount { !key.lexicographicallyPrecedes($0.lower) }
-        return count > 0 && (bounds[count - 1].upper.isEmpty || key.lexicographicallyPrecedes(bounds[count - 1].upper))
+        return bounds.isEmpty || bounds.contains(key: key)
     }
 
     /// The runs of keys that are within both the tokens and the bounds.
@@ -73,9 +71,17 @@ package struct VectorQuery: Sendable {
     }
 }
 
-/// A live row that a vector search has found.
+extension [KeyBounds] {
+    /// They must be ascending and disjoint.
+    package func contains(key: [UInt8]) -> Bool {
+        let count: Int = prefixCount { !key.lexicographicallyPrecedes($0.lower) }
+        return count > 0 && (self[count - 1].upper.isEmpty || key.lexicographicallyPrecedes(self[count - 1].upper))
+    }
+}
+
+/// A live row that a search has found.
 package struct VectorMatch: Sendable {
-    /// See `VectorMetric.similarity`.
+    /// See `VectorMetric.similarity`. A search for words has its negated score here.
     package let distance: Double
     package let key: [UInt8]
     /// The merged row; empty beyond `VectorQuery.rowBytesMax`.

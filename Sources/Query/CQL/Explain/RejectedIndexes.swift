@@ -23,7 +23,7 @@ struct RejectedIndexes: Sendable {
     /// Nil if there is nothing to choose.
     init?(_ request: SelectRequest, _ remote: ReplicaSource?) {
         guard request.conditions.count + request.rowConditions.count > 1, let first = request.pieces.first,
-            request.plan.nearest == nil, remote?.level.isSerial != true
+            !request.plan.isTopK, remote?.level.isSerial != true
         else { return nil }
         table = request.plan.table
         conditions = request.conditions

@@ -25,17 +25,27 @@ struct SelectSteps {
         let request: SelectRequest =
             try SelectRequest(plan, text.bindings, parameters, shards, remote?.map, processor.memory, parts: shards.uncutParts)
         if let nearest = plan.nearest { _ = try NearestSelect(plan, nearest, text.bindings, parameters, remote, processor) }
+        if let words = plan.words { _ = try WordSelect(plan, words, text.bindings, parameters, processor) }
         let placement: PlacementSteps = try PlacementSteps(plan.restrictions, of: table, text.bindings, processor)
         // A serial read sends no conditions to the replicas.
         let isSerial: Bool = remote?.level.isSerial == true
         let asked: [UInt32] = request.conditions.map(\.index) + (isSerial ? [] : request.rowConditions.map(\.index.id))
         var steps: [PlanStep] = [placement.partitions]
         if !table.clustering.isEmpty { steps.append(try slice()) }
-        steps += try search((remote == nil ? plan.indexed : plan.testable).filter { asked.contains($0.index.id) })
+        steps += try search(
+            (remote == nil || plan.words != nil ? plan.indexed : plan.testable).filter { asked.contains($0.index.id) }
+        )
         if let nearest = plan.nearest {
             let vector: String = RestrictionText.literal(try nearest.bound(text.bindings), nearest.column.type)
             let order: String = "\(RestrictionText.name(nearest.column)) ANN OF \(vector)"
             steps.append(PlanStep("Nearest", "\(CQLIdentifier.quotedIfNeeded(nearest.index.name)) for \(order)"))
+        }
+        if let words = plan.words {
+            let call: String =
+                "BM25(\(RestrictionText.name(words.column)), \(RestrictionText.literal(try words.bound(text.bindings), .text)))"
+            let state: String =
+                processor.node.progress(of: words.index, table).isBuilt ? "" : "; still being built, so the search waits"
+            steps.append(PlanStep("Search", "\(CQLIdentifier.quotedIfNeeded(words.index.name)) for \(call)\(state)"))
         }
         let masked: [String] = isMasked ? plan.slots.filter(table.isMasked).map(RestrictionText.name) : []
         if !masked.isEmpty { steps.append(PlanStep("Mask", masked.joined(separator: ", ") + ", since the role lacks UNMASK")) }

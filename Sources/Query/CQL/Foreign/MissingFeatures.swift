@@ -59,12 +59,12 @@ enum MissingFeatures {
         ]
 
     private static let functions: Set<String> = [
-        "format_bytes", "format_time", "length", "octet_length", "set_intersection", "bm25", "geo_distance",
+        "format_bytes", "format_time", "length", "octet_length", "set_intersection", "geo_distance",
         "count_rows", "countrows", "scylla_timeuuid_list_index", "scylla_counter_shard_list",
     ]
 
     /// Words in the names of index classes.
-    private static let indexClasses: Set<String> = ["lucene", "solr", "fulltext_index", "elassandra"]
+    private static let indexClasses: Set<String> = ["lucene", "solr", "elassandra"]
     private static let indexOptions: Set<String> = ["index_analyzer", "query_analyzer", "equals_behaviour_when_analyzed"]
 
     /// The refusal of a statement that does not parse because of a missing feature; nil for other errors.

@@ -92,7 +92,7 @@ struct SelectorMasking {
         // These would tell which elements and fields exist.
         case .partTime(let slot, _, _), .fieldTime(let slot, _, _), .elementWriteTimes(let slot), .elementTimesToLive(let slot):
             return table.isMasked(slots[slot]) ? .constant(.null) : selector
-        case .writeTime, .timeToLive, .maxWriteTime, .livenessTime, .constant, .aggregate: return selector
+        case .writeTime, .timeToLive, .maxWriteTime, .livenessTime, .score, .constant, .aggregate: return selector
         }
     }
 

@@ -55,7 +55,7 @@ struct MaskPermissions {
         var names: [Identifier] = select.orderBy.filter { $0.nearest != nil }.map(\.column)
         for relation in select.relations {
             switch relation.subject {
-            case .column(let name), .element(let name, _), .field(let name, _): names.append(name)
+            case .column(let name), .element(let name, _), .field(let name, _), .score(let name, _): names.append(name)
             case .columns(let columns), .token(let columns): names += columns
             case .index: return table.columns
             }

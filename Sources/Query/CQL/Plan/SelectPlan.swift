@@ -18,6 +18,8 @@ indirect enum Selector: Sendable {
     /// The write time or TTL of the row's liveness.
     case livenessTime(CellTimeKind)
     case token
+    /// The row's score in a search with `BM25`.
+    case score
     case call(ScalarFunction, [Selector])
     case cast(Selector, from: CQLType, to: CQLType)
     /// An element or a slice of the collection that another selector gives.
@@ -149,6 +151,8 @@ final class SelectPlan: Sendable {
     let timeout: Expression?
     /// Set for `ORDER BY … ANN OF`.
     let nearest: NearestOrdering?
+    /// Set for `ORDER BY BM25(…)`.
+    let words: WordOrdering?
     /// Whether it names partitions whose reads have a rate limit.
     let limitsPartitions: Bool
     /// As `computesRows(_:slotCount:)` and `decodesDecimals(_:)` say.
@@ -173,7 +177,8 @@ final class SelectPlan: Sendable {
         limit: Expression?,
         perPartitionLimit: Expression?,
         timeout: Expression? = nil,
-        nearest: NearestOrdering? = nil
+        nearest: NearestOrdering? = nil,
+        words: WordOrdering? = nil
     ) {
         self.table = table
         self.slots = slots
@@ -195,10 +200,14 @@ final class SelectPlan: Sendable {
         self.perPartitionLimit = perPartitionLimit
         self.timeout = timeout
         self.nearest = nearest
+        self.words = words
         computesRows = Self.computesRows(selectors + aggregates.compactMap(\.argument), slotCount: slots.count)
         decodesDecimals = Self.decodesDecimals(slots)
         limitsPartitions = table.options.partitionRateLimit.reads > 0 && restrictions.namesPartitions
     }
+
+    /// Whether a vector index or a word index finds the best rows.
+    var isTopK: Bool { nearest != nil || words != nil }
 
     /// Whether the rows of several partitions are put in order together.
     var isMerged: Bool { mergedCount > 0 }

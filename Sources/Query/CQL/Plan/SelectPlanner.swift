@@ -14,6 +14,7 @@ struct SelectPlanner {
     private var needsTimes = false
     private var needsLiveness: Bool = false
     private var aggregates: [Aggregate] = []
+    private var scores: [WordOrdering.Call] = []
 
     init(table: TableSchema, types: UserTypes) {
         self.table = table
@@ -31,6 +32,13 @@ struct SelectPlanner {
             (selectors, aggregates) = (selectors.map(masking.masked), aggregates.map(masking.masked))
         }
         var bindsSelectors = !compiler.markers.isEmpty
+        let words = try WordOrdering(select, selected: scores, of: table, &compiler)
+        if words != nil {
+            if !aggregates.isEmpty { throw WordOrdering.aggregation }
+            select.relations.removeAll { if case .score = $0.subject { true } else { false } }
+            // Conditions are tested on the best rows, so no index could help them.
+            (select.orderBy, select.allowsFiltering, bindsSelectors) = ([], true, true)
+        }
         var restrictions = try restrict(select)
         let indexPlanner = IndexPlanner(table, restrictions)
         let nearest = try NearestOrdering(select, of: table, &compiler)
@@ -48,7 +56,7 @@ struct SelectPlanner {
         let grouping = try group(select, restrictions)
         if compiler.markers.count > markerCount { bindsSelectors = true }
         // Indexes give rows in one order only.
-        let indexed = restrictions.namesRows(table) || !select.orderBy.isEmpty ? [] : indexPlanner.indexed
+        let indexed = restrictions.namesRows(table) || !select.orderBy.isEmpty || words != nil ? [] : indexPlanner.indexed
         let isReversed = try order(select, restrictions, indexPlanner)
         if !select.allowsFiltering, indexPlanner.needsFiltering { throw Self.mightFilter }
         var mergedCount = 0
@@ -83,7 +91,8 @@ struct SelectPlanner {
             limit: limit,
             perPartitionLimit: perPartition,
             timeout: try compiler.timeout(of: select.using),
-            nearest: nearest
+            nearest: nearest,
+            words: words
         )
     }
 
@@ -211,6 +220,12 @@ struct SelectPlanner {
         let name = call.name.name.name.lowercased()
         switch name {
         case "writetime", "maxwritetime", "ttl": return try compileTime(name, call, term)
+        case "bm25":
+            guard call.arguments.count == 2, case .column(let column) = call.arguments[0].form else {
+                throw .invalid("\(term.position) BM25() takes a column and a search term")
+            }
+            scores.append(WordOrdering.Call(column: column, text: call.arguments[1]))
+            return (.score, .float)
         case "token":
             var names: [String] = []
             for argument in call.arguments {

@@ -36,6 +36,10 @@ extension SchemaPlanner {
         let isTwice = table.indexes.contains {
             isSAI($0) && isSAI(index) && $0.column == index.column && $0.part == index.part
         }
+        if index.isWordIndex, let other = table.indexes.first(where: { $0.isWordIndex && $0.column == index.column }) {
+            if statement.ifNotExists { return .nothing }
+            throw .invalid("Index \(index.name) is a duplicate of existing index \(other.name): a column has one fulltext index")
+        }
         if isTwice {
             throw .invalid(
                 "Cannot create more than one storage-attached index on the same column:"
@@ -111,6 +115,7 @@ struct IndexDefinition {
             )
         }
         let column = try table.resolve(target.column)
+        if kind == .fulltext { try FulltextIndexOptions.check(column) }
         try VectorIndexOptions.check(options, on: column, implementation: kind == .attached ? implementation : nil)
         self.column = column
         try column.type.requireOrder(for: "Secondary indexes")
@@ -146,7 +151,7 @@ struct IndexDefinition {
 
     // MARK: Kinds
 
-    private enum Kind { case plain, attached, sasi }
+    private enum Kind { case plain, attached, sasi, fulltext }
 
     private static func kind(_ statement: CreateIndexStatement) throws(CQLError) -> Kind {
         guard let name = statement.implementation else {
@@ -161,9 +166,10 @@ struct IndexDefinition {
             "org.apache.cassandra.index.sai.storageattachedindex":
             return .attached
         case _ where SASIOptions.isClass(name): return .sasi
+        case IndexSchema.fulltextClass: return .fulltext
         default:
             throw .configuration(
-                "Unable to find custom indexer class '\(name)'; there is 'StorageAttachedIndex'"
+                "Unable to find custom indexer class '\(name)'; there is 'StorageAttachedIndex', and 'fulltext_index' for ranked search"
             )
         }
     }
@@ -183,6 +189,7 @@ struct IndexDefinition {
         case .plain: throw .invalid("Cannot specify options for a non-CUSTOM index")
         case .attached:
             try check(options, known: VectorIndexOptions.names.union(["case_sensitive", "normalize", "ascii"]), "StorageAttachedIndex")
+        case .fulltext: try FulltextIndexOptions.check(options)
         case .sasi: try check(options, known: try SASIOptions.known(options), "SASIIndex")
         }
         for name in ["case_sensitive", "normalize", "ascii"] + SASIOptions.folding {

@@ -265,6 +265,7 @@ private struct ViewPlan {
             switch relation.subject {
             case .column(let name): conditions += try self.conditions(relation, try base.resolve(name))
             case .token: throw .invalid("Cannot use token relation when defining a materialized view")
+            case .score: throw .invalid("WHERE clause for materialized view '\(name)' cannot contain BM25()")
             case .index:
                 throw .invalid(
                     "WHERE clause for materialized view '\(name)' cannot contain custom index expressions"

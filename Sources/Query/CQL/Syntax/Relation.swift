@@ -17,6 +17,8 @@ package struct Relation: Sendable {
         case token([Identifier])
         /// `expr(index, …)`: a question to an index, in its own language.
         case index(QualifiedName)
+        /// `BM25(column, text)`.
+        case score(Identifier, Term)
     }
 
     /// How it is compared.

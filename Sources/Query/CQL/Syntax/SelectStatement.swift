@@ -17,6 +17,8 @@ package struct SelectStatement: Sendable {
         package let isDescending: Bool
         /// The vector of `ANN OF`, by distance from which rows are ordered.
         package let nearest: Term?
+        /// The text of `BM25(column, text)`, by whose score rows are ordered.
+        package var words: Term?
     }
 
     /// Whether each row is wanted as JSON text.

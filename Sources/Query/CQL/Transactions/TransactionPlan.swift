@@ -138,7 +138,7 @@ struct TransactionPlanner {
         try Self.check(table, "SELECT statement at \(select.table.position)")
         var planner: SelectPlanner = SelectPlanner(table: table, types: UserTypes(of: table.keyspace, in: schema))
         let plan: SelectPlan = try planner.plan(select)
-        guard plan.restrictions.namesPartitions, plan.nearest == nil else {
+        guard plan.restrictions.namesPartitions, !plan.isTopK else {
             throw .invalid("Range queries are not allowed for reads within a transaction; \(name) at \(select.table.position)")
         }
         note(planner.compiler, of: table)

@@ -10,7 +10,7 @@ internal import Storage
 
 /// Runs a SELECT with `ORDER BY … ANN OF`.
 ///
-/// As in Cassandra, all its rows come in one page. If memory is short, it searches for keys alone and reads their rows in steps.
+/// If memory is short, it searches for keys alone and reads their rows in steps.
 final class NearestSelect: @unchecked Sendable {  // Immutable; the request has no shared mutable state.
     private typealias Step = (rowCount: Int, cells: [UInt8])
 
@@ -48,8 +48,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
     private let level: Consistency
     private let processor: QueryProcessor
     private let node: Node
-    private let limits: QueryLimits
-    private let memory: StatementMemory
+    private let rows: TopRows
 
     init(
         _ plan: SelectPlan,
@@ -75,8 +74,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
         self.ordering = ordering
         self.processor = processor
         node = processor.node
-        limits = processor.limits
-        memory = processor.memory
+        rows = TopRows(request: request, column: ordering.column, limits: processor.limits, memory: processor.memory)
     }
 
     func start(_ origin: StatementOrigin, _ completion: @escaping QueryProcessor.Completion) {
@@ -98,7 +96,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
         nearest.rowBytesMax = keepsRows ? .max : 0
         nearest.timeout = min(origin.running?.timeout ?? 0, 600_000_000_000)
         nearest.isCancelled = { [running = origin.running] in running?.isOver() == true }
-        if isFiltered { nearest.makePredicate = { self.makePredicate() } }
+        if rows.isFiltered { nearest.makePredicate = { self.rows.makePredicate() } }
         let take: NearestResult.Completion = { [self] outcome in
             switch outcome {
             case .failure(.caller(let shortage)) where keepsRows && shortage is MemoryShortage:
@@ -112,14 +110,8 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
         if request.pieces.isEmpty { take(.success(NearestResult())) } else { node.proxy.findNearest(nearest, completion: take) }
     }
 
-    private var isFiltered: Bool {
-        !request.filters.isEmpty || request.scanEndings != nil || request.plan.table.dropTimes.affectsReads
-    }
-
-    private var kind: StatementKind { request.plan.restrictions.namesPartitions ? .read : .rangeRead }
-
     private func fail(_ error: CQLError, _ completion: QueryProcessor.Completion) {
-        completion(StatementOutcome(.failure(error), kind: kind))
+        completion(StatementOutcome(.failure(error), kind: rows.kind))
     }
 
     private func readRows(for answer: Answer) {
@@ -163,7 +155,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
         do throws(CQLError) {
             try processor.compute(answer.origin, answer.completion) { [self] (_) throws(CQLError) -> Step in
                 let kept = areReread ? try stillFound(among: matches, allowsMoves: answer.retryCount == 0) : matches
-                return (kept.count, try cells(of: kept))
+                return (kept.count, try rows.cells(of: kept))
             } then: { [self] (step: Step) throws(CQLError) in
                 if step.rowCount < matches.count, answer.retryCount > 0 {
                     return search(keepsRows: false, retryCount: answer.retryCount - 1, answer.origin, answer.completion)
@@ -171,7 +163,11 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
                 answer.rest.removeFirst(matches.count)
                 answer.rowCount += step.rowCount
                 if answer.cells.isEmpty { answer.cells = step.cells } else { answer.cells += step.cells }
-                if areReread { try reserveSpace(for: answer) } else { try memory.requireRoom(forResult: answer.cells.count) }
+                if areReread {
+                    try rows.reserve(answer.cells.count, space: &answer.space, overflow: &answer.overflow)
+                } else {
+                    try rows.memory.requireRoom(forResult: answer.cells.count)
+                }
                 if answer.rest.isEmpty { finish(answer) } else { readRows(for: answer) }
             }
         } catch {
@@ -179,28 +175,10 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
         }
     }
 
-    private func reserveSpace(for answer: Answer) throws(CQLError) {
-        let size = answer.cells.count
-        guard size <= limits.answerBytesMax else { throw .tooLongAnswer(max: limits.answerBytesMax) }
-        let space = answer.space ?? MemoryReservation(memory.budget, .responses)
-        answer.space = space
-        try memory.resize(overflow: &answer.overflow, forResult: size)
-        try memory.requireRoom(forResult: size, counted: space.size)
-        space.force(to: min(size, memory.answerSpace.ordinaryMax))
-    }
-
     private func finish(_ answer: Answer) {
         answer.space = nil
         answer.overflow = nil
-        let metadata = ResultMetadata(columns: request.plan.columns, omitsColumns: request.skipMetadata, pagingState: nil)
-        let rows = RowsResult(metadata: metadata, rowCount: answer.rowCount, cells: answer.cells)
-        var outcome = StatementOutcome(.success(.rows(rows)), kind: kind, figures: answer.found.usage?.figures)
-        if answer.rowCount > request.pageSize {
-            outcome.warnings.append(
-                "Top-K queries do not support paging; the page size \(request.pageSize) was raised to the LIMIT"
-            )
-        }
-        answer.completion(outcome)
+        answer.completion(rows.outcome(rowCount: answer.rowCount, cells: answer.cells, figures: answer.found.usage?.figures))
     }
 
     /// The matches whose rows still have a vector and pass the filter.
@@ -208,7 +186,7 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
     /// - Parameter allowsMoves: whether a row at another distance keeps its place.
     private func stillFound(among matches: [VectorMatch], allowsMoves: Bool) throws(CQLError) -> [VectorMatch] {
         let reader = VectorReader(ordering.index, of: request.plan.table, extractors: nil)
-        let predicate: VectorQuery.Predicate? = isFiltered ? makePredicate() : nil
+        let predicate: VectorQuery.Predicate? = rows.isFiltered ? rows.makePredicate() : nil
         var kept: [VectorMatch] = []
         for match in matches {
             let distance: Double? = match.fragment.withView { try? reader?.distance(of: $0, from: vector, now: request.now) }
@@ -235,88 +213,9 @@ final class NearestSelect: @unchecked Sendable {  // Immutable; the request has 
             guard let index = plan.indexed.first(where: { $0.index.id == condition.index })?.index else { continue }
             nearest.conditions.append(RowCondition(index, terms: condition.terms, ranges: condition.ranges))
         }
-        if plan.restrictions.namesPartitions || !plan.restrictions.token.isEmpty {
-            nearest.bounds = request.pieces.map(\.bounds).sorted { $0.lower.lexicographicallyPrecedes($1.lower) }
-        }
+        nearest.bounds = rows.bounds
         return nearest
     }
 
-    private func makePredicate() -> VectorQuery.Predicate {
-        let plan: SelectPlan = request.plan
-        // The vector of a column that was dropped and added again may be hidden.
-        let slots: [ColumnSchema] =
-            plan.slots.contains { $0.id == ordering.column.id } ? plan.slots : plan.slots + [ordering.column]
-        let vectorSlot: Int = slots.firstIndex { $0.id == ordering.column.id } ?? 0
-        let decoder: RowDecoder = RowDecoder(table: plan.table, slots: slots)
-        return { [request] (key, fragment, statics) throws(MalformedBytes) in
-            guard try decoder.decode(key: key, fragment: fragment, statics: statics, now: request.now),
-                decoder.values[vectorSlot] != nil
-            else { return false }
-            if let endings = request.scanEndings {
-                let ending: [UInt8] = key.dropFirst(Key.partitionLength(of: key) + 1).array
-                let count: Int = endings.prefixCount { !ending.lexicographicallyPrecedes($0.lower) }
-                guard count > 0, ending.lexicographicallyPrecedes(endings[count - 1].upper) else { return false }
-            }
-            // A filter that fails for a row passes it, so that the client gets the error with the rows.
-            return request.filters.allSatisfy { (try? $0.filter.passes(decoder.values[$0.slot])) ?? true }
-        }
-    }
-
-    private func cells(of matches: [VectorMatch]) throws(CQLError) -> [UInt8] {
-        let plan: SelectPlan = request.plan
-        let decoder: RowDecoder = RowDecoder(table: plan.table, slots: plan.slots, keepsTimes: plan.needsTimes)
-        var evaluator = SelectorEvaluator(
-            decoder: decoder,
-            functions: request.functions,
-            now: request.now,
-            answerMax: limits.answerBytesMax,
-            memory: memory
-        )
-        var cells: ByteWriter = ByteWriter(capacity: 256)
-        for match in matches {
-            try charge(64 + match.fragment.count / 8)
-            // The decoder's values point into the row.
-            try match.fragment.withView { (fragment) throws(CQLError) in
-                try match.key.withView { (key) throws(CQLError) in
-                    do throws(MalformedBytes) {
-                        try (match.statics ?? []).withView { (statics) throws(MalformedBytes) in
-                            _ = try decoder.decode(
-                                key: key,
-                                fragment: fragment,
-                                statics: statics.isEmpty ? nil : statics,
-                                now: request.now
-                            )
-                        }
-                    } catch {
-                        throw CQLError(
-                            .server,
-                            "a row of table \(plan.table.keyspace).\(plan.table.name) can't be decoded: \(error)"
-                        )
-                    }
-                    for (slot, filter) in request.filters { _ = try filter.passes(decoder.values[slot]) }
-                    evaluator.takenBytes = 0
-                    for selector in request.selectors { try evaluator.append(selector, to: &cells) }
-                }
-            }
-        }
-        return cells.array
-    }
-
-    private func error(_ failure: ProxyError) -> CQLError {
-        switch failure {
-        case .staleSchema, .tableDropped:
-            .invalid("The index \(ordering.index.name) or its table was dropped or truncated during the query; run it again")
-        default: CQLError(failure, level, node.proxy)
-        }
-    }
-}
-
-extension RowDecoder {
-    /// Takes a row of any partition apart; false if it is not live.
-    fileprivate func decode(key: ByteView, fragment: ByteView, statics: ByteView?, now: Int64) throws(MalformedBytes) -> Bool {
-        let length: Int = Key.partitionLength(of: key)
-        try enterPartition(key.prefix(length))
-        if let statics { try enterStatic(statics, now: now) }
-        return try decode(key: key, partitionLength: length, fragment: fragment, now: now)
-    }
+    private func error(_ failure: ProxyError) -> CQLError { TopRows.error(failure, of: ordering.index, at: level, node.proxy) }
 }

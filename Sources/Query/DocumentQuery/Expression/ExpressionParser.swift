@@ -119,7 +119,13 @@ struct ExpressionParser {
             let second = Value.timestamp(seconds: UInt32(clamping: context.now / 1000), increment: 1)
             value = (context.request as? any SystemVariables)?.clusterTime ?? second
         case "USER_ROLES": value = (context.request as? any SystemVariables)?.userRoles ?? .array([])
-        case "SEARCH_META": throw DocumentError(6_347_902, "$$SEARCH_META needs a $search stage")
+        case "SEARCH_META":
+            guard let source = context.metadata.sources[.searchSummary] else {
+                throw DocumentError(6_347_902, "$$SEARCH_META needs a $search stage")
+            }
+            return try call("$$SEARCH_META", [.field(nil)]) { call in
+                try source(call.scope.root).flatMap { summary in try path.map { try $0.meteredValue(in: summary) } ?? summary }
+            }
         default:
             value = context.variables[name]
             guard value != nil || context.missingVariables.contains(name) else {

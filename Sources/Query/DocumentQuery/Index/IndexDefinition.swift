@@ -11,6 +11,8 @@ package final class IndexDefinition: Sendable {
     static let extractorVersion: UInt8 = 1
     /// Takes its place in an index that `hasRecordKeys`.
     private static let recordKeysVersion: UInt8 = 2
+    /// Takes its place in a text index that `isWordIndex`.
+    private static let wordIndexVersion: UInt8 = 3
 
     /// The document that `listIndexes` returns.
     package let specification: Document
@@ -29,6 +31,8 @@ package final class IndexDefinition: Sendable {
     private let keyVersion: [UInt8]
     /// Whether its terms have a `RecordKey` before the `_id`, so that equal keys come in insertion order.
     package let hasRecordKeys: Bool
+    /// Whether a word index stands for its ordered postings (docs/internals/search.md#text-indexes).
+    package let isWordIndex: Bool
     /// Set for the part of a wildcard index.
     private let whole: IndexDefinition?
 
@@ -68,20 +72,20 @@ package final class IndexDefinition: Sendable {
         guard let document = Self.specification(stored: stored),
             let definition = try? IndexDefinition(specification: document, allowsOrdinaryID: true)
         else { return nil }
-        self.init(definition, keyVersion: Array(stored[(1 + document.size)...]), hasRecordKeys: stored[0] == Self.recordKeysVersion)
+        self.init(definition, keyVersion: Array(stored[(1 + document.size)...]), version: stored[0])
     }
 
     static func specification(stored: [UInt8]) -> Document? {
-        guard stored.count > 5, stored[0] == extractorVersion || stored[0] == recordKeysVersion,
+        guard stored.count > 5, (extractorVersion...wordIndexVersion).contains(stored[0]),
             case let end = 1 + Int(stored.withView { $0.loadLittleEndian(1, as: UInt32.self) }), end <= stored.count
         else { return nil }
         return stored.withView { try? Document(validating: $0[1..<end]) }
     }
 
     /// A copy. With other parts it is sparse, as the part of a wildcard index is.
-    private init(_ other: IndexDefinition, parts: [KeyPattern.Part]? = nil, keyVersion: [UInt8]? = nil, hasRecordKeys: Bool? = nil)
-    {
-        self.hasRecordKeys = hasRecordKeys ?? other.hasRecordKeys
+    private init(_ other: IndexDefinition, parts: [KeyPattern.Part]? = nil, keyVersion: [UInt8]? = nil, version: UInt8? = nil) {
+        hasRecordKeys = version ?? other.version == Self.recordKeysVersion
+        isWordIndex = version ?? other.version == Self.wordIndexVersion
         whole = parts == nil ? nil : other
         (specification, name, keyPattern) = (other.specification, other.name, other.keyPattern)
         (isUnique, isSparse, isHidden) = (other.isUnique, other.isSparse || parts != nil, other.isHidden)
@@ -92,7 +96,7 @@ package final class IndexDefinition: Sendable {
 
     private init(normalized: Document, parts: [KeyPattern.Part], partialFilter: Filter? = nil, collation: Collation? = nil) {
         specification = normalized
-        hasRecordKeys = false
+        (hasRecordKeys, isWordIndex) = (false, false)
         whole = nil
         name = normalized["name"]?.asString ?? ""
         keyPattern = normalized["key"]?.asDocument ?? Document()
@@ -136,11 +140,15 @@ package final class IndexDefinition: Sendable {
     }
 
     /// The form that the schema keeps.
-    package var stored: [UInt8] {
-        [hasRecordKeys ? Self.recordKeysVersion : Self.extractorVersion] + specification.array + keyVersion
+    package var stored: [UInt8] { [version] + specification.array + keyVersion }
+
+    private var version: UInt8 {
+        isWordIndex ? Self.wordIndexVersion : hasRecordKeys ? Self.recordKeysVersion : Self.extractorVersion
     }
 
-    package var withRecordKeys: IndexDefinition { IndexDefinition(self, hasRecordKeys: true) }
+    package var withRecordKeys: IndexDefinition { IndexDefinition(self, version: Self.recordKeysVersion) }
+
+    package var asWordIndex: IndexDefinition { IndexDefinition(self, version: Self.wordIndexVersion) }
 
     /// The fields by which its terms are ordered: its own, and the `_id` if that follows them directly.
     var termParts: [KeyPattern.Part] { hasRecordKeys ? pattern.parts : pattern.parts + Self.id.pattern.parts }
@@ -215,6 +223,6 @@ package final class IndexDefinition: Sendable {
     package func changing(_ option: String, to value: Value) throws(DocumentError) -> IndexDefinition {
         let others = specification.filter { $0.name != option }.map { ($0.name, $0.value) }
         let changed = try IndexDefinition(specification: Document(others + [(option, value)]), allowsOrdinaryID: true)
-        return IndexDefinition(changed, keyVersion: keyVersion, hasRecordKeys: hasRecordKeys)
+        return IndexDefinition(changed, keyVersion: keyVersion, version: version)
     }
 }

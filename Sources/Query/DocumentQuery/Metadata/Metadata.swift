@@ -7,13 +7,14 @@ internal import Bytes
 struct Metadata: Sendable {
     enum Kind: String, CaseIterable {
         case textScore, geoNearDistance, geoNearPoint, sortKey, indexKey, vectorSearchScore, score, scoreDetails
+        case searchScore, searchHighlights
+        /// The value of `$$SEARCH_META`.
+        case searchSummary = "$$SEARCH_META"
     }
 
     typealias Source = @Sendable (Document) throws(DocumentError) -> Value?
 
-    /// MongoDB knows these, but no query here produces them.
-    private static let absentKinds: Set<String> = ["searchScore"]
-    /// These are missing instead of an error.
+    /// Unless the query produces them, these are missing instead of an error.
     private static let optionalKinds: Set<String> = ["randVal", "searchHighlights", "searchScoreDetails", "searchSequenceToken"]
 
     var sources: [Kind: Source] = [:]
@@ -23,17 +24,21 @@ struct Metadata: Sendable {
     var isInherited: Bool = false
     /// Whether a pipeline that is parsed in this context leaves the hidden field in its result, for the stages after `$unionWith`.
     var isReturned: Bool = false
+    /// Whether the stages after a `$search` that is parsed in this context use `$$SEARCH_META`.
+    var wantsSearchSummary: Bool = false
 
     var isEmpty: Bool { sources.isEmpty && !isCarried && !isInherited }
 
     /// The expression `{$meta: kind}`.
     static func parse(_ name: String, _ operand: Value, _ parser: ExpressionParser) throws -> ExpressionNode {
         guard let kind = operand.asString else { throw DocumentError(17307, name, needs: "a string", got: operand) }
-        if optionalKinds.contains(kind) { return .literal(nil) }
+        if optionalKinds.contains(kind), Kind(rawValue: kind).flatMap({ parser.context.metadata.sources[$0] }) == nil {
+            return .literal(nil)
+        }
         guard kind != "recordId" else {
             throw DocumentError(.notImplemented, "$meta \"recordId\" is not supported; documents are stored by _id")
         }
-        guard Kind(rawValue: kind) != nil || absentKinds.contains(kind) else {
+        guard let known = Kind(rawValue: kind), known != .searchSummary else {
             throw DocumentError(17308, "$meta does not support \(kind.excerpt)")
         }
         let source = try parser.context.metadata.source(kind)
@@ -41,12 +46,12 @@ struct Metadata: Sendable {
     }
 
     func source(_ name: String) throws(DocumentError) -> Source {
-        let searched: Source? = name == "score" ? sources[.textScore] ?? sources[.vectorSearchScore] : nil
+        let searched: Source? = name == "score" ? sources[.textScore] ?? sources[.vectorSearchScore] ?? sources[.searchScore] : nil
         guard let source = Kind(rawValue: name).flatMap({ sources[$0] }) ?? searched else {
             let needs = [
                 "textScore": "$text", "geoNearDistance": "$near or $geoNear", "geoNearPoint": "$near or $geoNear",
                 "sortKey": "the projection of a sorted find", "indexKey": "the projection of a find",
-                "vectorSearchScore": "$vectorSearch", "score": "a search or a fusion",
+                "vectorSearchScore": "$vectorSearch", "searchScore": "$search", "score": "a search or a fusion",
                 "scoreDetails": "a fusion with scoreDetails: true",
             ]
             let advice = needs[name].map { "; it needs \($0)" } ?? ""

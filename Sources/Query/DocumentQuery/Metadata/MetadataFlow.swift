@@ -56,6 +56,7 @@ enum MetadataFlow {
         case "$match": return hasText(first) ? .textScore : nil
         case "$geoNear": return .geoNearDistance
         case VectorSearchStage.name: return .vectorSearchScore
+        case SearchStage.name: return .searchScore
         default: return FusionStage.names.contains(first.name) ? .score : nil
         }
     }
@@ -138,7 +139,15 @@ enum MetadataFlow {
     }
 
     private static func mentionsMetadata(_ field: Field) -> Bool {
-        field.name == "$meta" || field.container?.contains(where: mentionsMetadata) == true
+        field.name == "$meta" || isSearchSummary(field) || field.container?.contains(where: mentionsMetadata) == true
+    }
+
+    static func mentionsSearchSummary(_ field: Field) -> Bool {
+        isSearchSummary(field) || field.container?.contains(where: mentionsSearchSummary) == true
+    }
+
+    private static func isSearchSummary(_ field: Field) -> Bool {
+        field.stringBytes?.buffer.starts(with: "$$SEARCH_META".utf8) == true
     }
 
     /// As in MongoDB, metadata outlasts `$unionWith` only if both sides have it.

@@ -9,7 +9,7 @@ package final class ObservedStage: DocumentStream {
     package private(set) var returnedCount: Int = 0
     private let stream: any DocumentStream
 
-    private init(_ specification: Document, _ stream: any DocumentStream) {
+    package init(_ specification: Document, _ stream: any DocumentStream) {
         self.specification = specification
         self.stream = stream
     }

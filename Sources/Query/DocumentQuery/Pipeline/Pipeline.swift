@@ -20,6 +20,8 @@ package struct Pipeline: Sendable {
         /// The query may yield others too. Values are those of `$group`: an array is one value, a missing field is null, and
         /// strings compare by the collation. There is no skip or limit then. It holds only if no field of the sort has an array.
         package var firstOfEach: QueryPath?
+        /// If set, only so many matches with the best text scores affect the result, with those that tie.
+        package var bestCount: Int?
     }
 
     package private(set) var leading: Leading = Leading()
@@ -46,7 +48,13 @@ package struct Pipeline: Sendable {
         if let early = fields.dropLast().first(where: { $0.name == "$out" || $0.name == "$merge" }) {
             throw DocumentError(40601, "\(early.name) must be the last stage")
         }
-        source = try fields.first.flatMap { try SourceStage.parsers[$0.name]?($0.value, context) }
+        source = try fields.first.flatMap { first in
+            var own: QueryContext = context
+            if first.name == SearchStage.name {
+                own.metadata.wantsSearchSummary = fields.contains(where: MetadataFlow.mentionsSearchSummary)
+            }
+            return try SourceStage.parsers[first.name]?(first.value, own)
+        }
         let parsed = try MetadataFlow.stages(fields.dropFirst(source == nil ? 0 : 1), context, carried: source?.carries ?? [])
         stages = try SortPushdown.apply(to: MatchPushdown.apply(to: parsed), context)
         dropProjectionsBeforeCounts()
@@ -54,6 +62,7 @@ package struct Pipeline: Sendable {
         orderFirstGroups()
         try dropUnreadFields()
         if source == nil { try takeLeadingStages() }
+        if leading.filter?.needsIndex == true { leading.bestCount = TextWords.bestCount(neededBy: fields) }
     }
 
     /// Whether it ends in `$out` or `$merge`.

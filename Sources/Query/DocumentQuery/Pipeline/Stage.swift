@@ -74,7 +74,6 @@ enum StageTable {
     /// Stages of MongoDB that Tholos does not have.
     private static let unsupported: [String: ErrorCode] = [
         "$listClusterCatalog": 115, "$listSampledQueries": 115,
-        "$search": 31082, "$searchMeta": 31082,
         "$listSessions": 115, "$listLocalSessions": 115,
         "$planCacheStats": 115, "$querySettings": 115, "$queryStats": 115,
     ]

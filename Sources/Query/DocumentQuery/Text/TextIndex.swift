@@ -78,6 +78,29 @@ struct TextIndex: Sendable {
         }
     }
 
+    /// What the words of a document add to its `textScore`, for those that `name` gives a name.
+    ///
+    /// In each string, every repetition of a word adds half as much as the one before. The sum counts between half and fully,
+    /// by the word's share of the words. A string that is just the word gets a tenth more.
+    func weights<Name: Hashable>(in document: Document, _ name: ([UInt8]) -> Name?) throws(DocumentError) -> [Name: Double] {
+        var scores: [Name: Double] = [:]
+        try forEachText(in: document) { text, weight, tokenizer in
+            var counts: [Name: Int] = [:]
+            var (total, isWhole): (Int, Bool) = (0, false)
+            tokenizer.forEachWord(in: text) { word in
+                total += 1
+                guard let name = name(word) else { return }
+                counts[name, default: 0] += 1
+                isWhole = text.buffer.elementsEqual(word) { ((0x41...0x5A).contains($0) ? $0 + 0x20 : $0) == $1 }
+            }
+            for (name, count) in counts {
+                let frequency = 2 - Double(sign: .plus, exponent: 1 - count, significand: 1)
+                scores[name, default: 0] += weight * frequency * (0.5 * Double(count) / Double(total) + 0.5) * (isWhole ? 1.1 : 1)
+            }
+        }
+        return scores
+    }
+
     /// Calls `body` with each indexed string, its weight and a tokenizer for its language.
     ///
     /// Throws if the document names a language that does not exist.

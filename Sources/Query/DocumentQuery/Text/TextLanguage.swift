@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Words
+
 /// A language of text indexes: its stemmer and its stop words.
 final class TextLanguage: Sendable {
     private static let codes: [String: String] = [

@@ -81,24 +81,8 @@ struct TextQuery: Sendable {
     }
 
     /// MongoDB's `textScore`; nil if the document has none of the terms.
-    ///
-    /// In each string, every repetition of a term adds half as much as the one before. The sum counts between half and fully,
-    /// by the term's share of the words. A string that is just the term gets a tenth more.
     func score(of document: Document) throws(DocumentError) -> Double? {
-        var scores: [Int: Double] = [:]
-        try index.forEachText(in: document) { text, weight, tokenizer in
-            var counts: [Int: Int] = [:]
-            var total = 0
-            tokenizer.forEachWord(in: text) { word in
-                total += 1
-                if let number = termNumbers[word] { counts[number, default: 0] += 1 }
-            }
-            for (number, count) in counts {
-                let frequency = 2 - Double(sign: .plus, exponent: 1 - count, significand: 1)
-                let isWhole = text.buffer.elementsEqual(terms[number]) { ((0x41...0x5A).contains($0) ? $0 + 0x20 : $0) == $1 }
-                scores[number, default: 0] += weight * frequency * (0.5 * Double(count) / Double(total) + 0.5) * (isWhole ? 1.1 : 1)
-            }
-        }
+        let scores: [Int: Double] = try index.weights(in: document) { termNumbers[$0] }
         return scores.isEmpty ? nil : scores.sorted { $0.key < $1.key }.reduce(0) { $0 + $1.value }
     }
 

@@ -346,12 +346,16 @@ final class Catalog: Sendable {
     /// Unless the collection is new, they are pending until `IndexBuild` has checked its documents.
     func adding(_ definitions: [IndexDefinition], to table: TableSchema, isNew: Bool = false) -> [SchemaEdit] {
         let numbered = zip(definitions, table.nextIndexID...)
+        let allowsWords: Bool = node.proxy.isEnabled(.wordIndexes) && !table.isCapped
         let claims = numbered.filter { $0.0.hasClaims }.map { definition, id -> TableSchema in
             let claims = CollectionTables.claims(of: table, index: id, id: newID(), isComplete: isNew && definition.isUnique)
             return isNew ? claims : claims.changing(collection: CollectionTables.claimsDefinition(builder: node.hostID))
         }
         let changed = table.changing(
-            indexes: table.indexes + numbered.map { CollectionTables.index($0.adapted(to: table), id: $1) },
+            indexes: table.indexes
+                + numbered.map {
+                    CollectionTables.index(allowsWords && $0.suitsWordIndex ? $0.asWordIndex : $0.adapted(to: table), id: $1)
+                },
             nextIndexID: table.nextIndexID + UInt32(definitions.count)
         )
         return (claims + [isNew ? changed : changed.marking(numbered.map(\.1), isPending: true)]).map(SchemaEdit.putTable)

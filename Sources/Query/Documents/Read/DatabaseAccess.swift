@@ -90,18 +90,29 @@ struct DatabaseAccess: CollectionAccess {
         _ stage: VectorSearchStage,
         in name: String
     ) async throws(DocumentError) -> any DocumentStream {
+        guard let collection = try await searched(name, by: "$vectorSearch") else { return ArrayStream([]) }
+        return try await NearestDocuments(stage, in: collection).find(invocation.operation)
+    }
+
+    func searchSource(named index: String, in name: String) async throws(DocumentError) -> (any SearchSource)? {
+        guard let collection = try await searched(name, by: "$search") else { return nil }
+        return try SearchedDocuments(index: index, of: collection, invocation.operation)
+    }
+
+    /// The collection whose search index a stage is about to read; nil if it does not exist.
+    private func searched(_ name: String, by stage: String) async throws(DocumentError) -> Collection? {
         try invocation.permissions?.require(.read, on: name, in: database)
         guard invocation.operation.snapshot == nil else {
-            throw DocumentError(.notSupportedInTransaction, "$vectorSearch cannot run in a transaction or read a snapshot")
+            throw DocumentError(.notSupportedInTransaction, "\(stage) cannot run in a transaction or read a snapshot")
         }
         switch try source(name) {
         case .collection(let collection):
             invocation.operation.noteRead(of: .collection(collection), omitting: [])
             await invocation.operation.awaitCommits(to: collection)
-            return try await NearestDocuments(stage, in: collection).find(invocation.operation)
+            return collection
         case .view, .table:
-            throw DocumentError(.commandNotSupported, "$vectorSearch needs a collection; \(name) is a view or a CQL table")
-        case nil: return ArrayStream([])
+            throw DocumentError(.commandNotSupported, "\(stage) needs a collection; \(name) is a view or a CQL table")
+        case nil: return nil
         }
     }
 

@@ -33,6 +33,8 @@ struct Query: Sendable {
     var projected: Document?
     /// If set, the query may yield a random subset of at least this many documents.
     var sampleSize: Int?
+    /// `Pipeline.Leading.bestCount`.
+    var bestCount: Int?
     /// If set, the query reads all documents with these tokens, in no particular order.
     var tokens: ClosedRange<Int64>?
     /// The ids of the columns of a CQL table that the view which asks does not read.

@@ -352,6 +352,9 @@ final class QueryStream: FoldableStream {
             if let winner, winner.stream != nil || winner.isFolded { return use(winner, of: plan, in: collection, scan) }
             if refusal == nil {
                 if case .collection = plan.access { return try await scanAll(collection, by: plan, scan, wanted: wanted) }
+                if let access = plan.indexScan, access.index.isWordIndex, let index = collection.index(named: access.index.name) {
+                    return try await scanText(index, by: plan, scan)
+                }
                 let stream: any PlanStream = try await opener.stream(for: plan, scan)
                 refusal = try await stream.start(wanted: plan.isSorted ? wanted : .max)
                 if refusal == nil { return use(whole(stream, of: plan, in: collection, scan), of: plan, in: collection, scan) }
@@ -510,6 +513,27 @@ final class QueryStream: FoldableStream {
         if skips { stream.skipCount = query.skip }
         guard try await stream.start(wanted: wanted) == nil else { return sortedScan(for: plan, scan) }
         return inSnapshot(skips || plan.isBackward ? stream : IDOrderScan(stream, scan, of: query, on: collection), isSorted: true)
+    }
+
+    /// Runs the plan of a text index that is a word index.
+    private func scanText(
+        _ index: Collection.Index,
+        by plan: QueryPlan,
+        _ scan: ScanContext
+    ) async throws(DocumentError) -> any DocumentStream {
+        index.uses.wrappingAdd(1, ordering: .relaxed)
+        guard let text = try await operation.run({ () throws(DocumentError) in try TextScan(index, scan) }) else {
+            return sortedScan(for: plan, scan)
+        }
+        // A snapshot may drop any stored match.
+        if view == nil, let count = query.sort == nil ? query.bestCount : query.sort?.beginsWithTextScore == true ? query.end : nil,
+            count > 0
+        {
+            return sorted(text.best(count), by: query.isOrdered ? plan.order : nil)
+        }
+        let (matches, areFew): (any DocumentStream, Bool) = try await text.all()
+        guard query.sort != nil || query.needsOrder && areFew else { return inSnapshot(matches, isSorted: false) }
+        return sorted(inSnapshot(matches, isSorted: false), by: plan.order)
     }
 
     /// Stands in for the index `_id_`, or that of the record ids, while it is being rebuilt.

@@ -14,7 +14,7 @@ enum StableAPI {
         "awaitData", "max", "min", "noCursorTimeout", "oplogReplay", "returnKey", "showRecordId", "tailable",
     ]
     private static let excludedStages: Set<String> = [
-        "$currentOp", "$indexStats", "$listSearchIndexes", "$vectorSearch", "$rankFusion", "$scoreFusion",
+        "$currentOp", "$indexStats", "$listSearchIndexes", "$vectorSearch", "$search", "$searchMeta", "$rankFusion", "$scoreFusion",
     ]
 
     static func check(_ arguments: Arguments) throws(DocumentError) {

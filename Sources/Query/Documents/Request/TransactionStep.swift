@@ -30,7 +30,7 @@ struct TransactionStep: Sendable {
     /// They write, or read something other than documents.
     private static let refusedStages: Set<String> = [
         "$out", "$merge", "$changeStream", "$collStats", "$indexStats", "$currentOp", "$listSearchIndexes", "$listSessions",
-        "$listLocalSessions", "$planCacheStats", "$vectorSearch",
+        "$listLocalSessions", "$planCacheStats", "$vectorSearch", "$search", "$searchMeta",
     ]
 
     let id: RetryID

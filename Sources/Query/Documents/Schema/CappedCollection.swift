@@ -127,6 +127,8 @@ struct PositionExtractor: TermExtractor {
 extension TableSchema {
     /// The indexes of a collection that `listIndexes` shows.
     var listedIndexes: [IndexSchema] {
-        indexes.filter { !isVectorIndex($0) && !$0.isRecordIndex && $0.definition != PositionExtractor.definition }
+        indexes.filter {
+            !isVectorIndex($0) && !$0.isSearchIndex && !$0.isRecordIndex && $0.definition != PositionExtractor.definition
+        }
     }
 }

@@ -31,9 +31,10 @@ package enum CollectionTables {
         if definition == HistoryTableExtractor.definition { return HistoryTableExtractor() }
         if definition == PositionExtractor.definition { return PositionExtractor() }
         if definition == IndexSchema.recordIndexDefinition { return RecordExtractor() }
+        if let words = SearchExtractor(definition) { return words }
         if let vectors = VectorExtractor(definition) { return vectors }
         guard let index = IndexDefinition(stored: definition), !index.isOutdated else { return nil }
-        return Extractor(index)
+        return index.isWordIndex ? TextExtractor(definition: index) : Extractor(index)
     }
 
     private final class Survey: CellSurvey {
@@ -241,6 +242,7 @@ package enum CollectionTables {
     /// CQL's index names are unique in a keyspace, so MongoDB's name is in the definition only.
     static func index(_ definition: IndexDefinition, id: UInt32, options: [String: String] = [:]) -> IndexSchema {
         var options = definition.hasRecordKeys ? options.merging(InsertionOrder.indexOptions) { $1 } : options
+        if definition.isWordIndex { options[IndexSchema.wordsOption] = "1" }
         if definition.isOrdinaryID { options[IndexSchema.ordinaryIDOption] = "true" }
         return IndexSchema(
             id: id,

@@ -3,11 +3,13 @@
 internal import BSON
 internal import Bytes
 internal import DocumentQuery
+internal import Environment
 internal import Model
+internal import Words
 
-/// A search index of type `vectorSearch`.
+/// A search index of type `search` or `vectorSearch`.
 ///
-/// Each of its vector fields is one index of the collection's table (docs/internals/formats/documents.md).
+/// The first is one word index of the collection's table, and the second an index for each vector field (docs/internals/formats/documents.md).
 struct SearchIndex: Sendable {
     struct VectorField: Sendable {
         let path: String
@@ -17,7 +19,7 @@ struct SearchIndex: Sendable {
     /// The first byte of a stored definition.
     ///
     /// Those of ordinary indexes count up from 1.
-    private static let marker: UInt8 = 0x80
+    fileprivate static let marker: UInt8 = 0x80
     private static let dimensionsMax: Int = 8192
     private static let metrics: [String: VectorMetric] = ["cosine": .cosine, "euclidean": .euclidean, "dotProduct": .dotProduct]
 
@@ -25,11 +27,19 @@ struct SearchIndex: Sendable {
     let name: String
     /// As the client gave it.
     let definition: Document
+    /// Nil for the type `vectorSearch`.
+    private(set) var mappings: SearchMappings?
     private(set) var vectorFields: [VectorField] = []
     private(set) var filterPaths: Set<String> = []
 
-    init(id: String, name: String, definition: Document) throws(DocumentError) {
+    var type: Value { mappings == nil ? "vectorSearch" : "search" }
+
+    init(id: String, name: String, definition: Document, isForWords: Bool) throws(DocumentError) {
         (self.id, self.name, self.definition) = (id, name, definition)
+        guard !isForWords else {
+            mappings = try SearchMappings(definition)
+            return
+        }
         let arguments: Arguments = Arguments(definition, of: "definition")
         try arguments.allow(only: ["fields"])
         for document in try arguments.require("fields", arguments.documents("fields")) {
@@ -91,7 +101,7 @@ struct SearchIndex: Sendable {
 
     // MARK: Tables
 
-    /// The id, name, definition and path in a stored definition; nil for that of an ordinary index.
+    /// The id, name and definition in a stored definition, with the path of a vector field; nil for that of an ordinary index.
     static func stored(_ definition: [UInt8]?) -> Document? {
         guard let definition, definition.first == marker else { return nil }
         return definition.withView { try? Document(validating: $0.dropFirst(1)) }
@@ -103,7 +113,8 @@ struct SearchIndex: Sendable {
         for case let stored? in table.indexes.map({ stored($0.definition) }) {
             guard let id = stored["id"]?.asString, !all.contains(where: { $0.id == id }) else { continue }
             let definition: Document = stored["definition"]?.asDocument ?? Document()
-            all.append(try SearchIndex(id: id, name: stored["name"]?.asString ?? "", definition: definition))
+            let name: String = stored["name"]?.asString ?? ""
+            all.append(try SearchIndex(id: id, name: name, definition: definition, isForWords: stored["path"] == nil))
         }
         return all
     }
@@ -114,16 +125,16 @@ struct SearchIndex: Sendable {
     }
 
     func added(to table: TableSchema) -> TableSchema {
-        let parts: [IndexSchema] = zip(vectorFields, table.nextIndexID...).map { field, number in
-            let stored: Document = [
-                "id": .string(id), "name": .string(name), "path": .string(field.path), "definition": .document(definition),
-            ]
+        let fields: [VectorField?] = mappings == nil ? vectorFields : [nil]
+        let parts: [IndexSchema] = zip(fields, table.nextIndexID...).map { field, number in
+            let path: [(String, Value)] = field.map { [("path", .string($0.path))] } ?? []
+            let stored = Document([("id", .string(id)), ("name", .string(name))] + path + [("definition", .document(definition))])
             return IndexSchema(
                 id: number,
                 name: "$\(number)",
                 column: CollectionTables.documentColumn,
                 part: .whole,
-                options: field.options,
+                options: field?.options ?? [IndexSchema.wordsOption: "1"],
                 definition: [Self.marker] + stored.array
             )
         }
@@ -136,7 +147,41 @@ struct SearchIndex: Sendable {
     }
 
     /// As `createSearchIndexes` takes it.
-    var specification: Document { ["name": .string(name), "type": "vectorSearch", "definition": .document(definition)] }
+    var specification: Document { ["name": .string(name), "type": type, "definition": .document(definition)] }
+}
+
+extension IndexSchema {
+    /// Whether it is a part of a `SearchIndex`.
+    var isSearchIndex: Bool { definition?.first == SearchIndex.marker }
+
+    /// Its definition, in a form that is the same for a text index of ordered postings and for one that is a word index.
+    package var comparableDefinition: [UInt8]? {
+        definition.flatMap(IndexDefinition.init(stored:)).flatMap { $0.isText ? $0.asWordIndex.stored : nil } ?? definition
+    }
+
+    /// The name of a text index of ordered postings that would be a word index if it were created again.
+    package var outdatedTextIndexName: String? {
+        guard !isWordIndex, let index = definition.flatMap(IndexDefinition.init(stored:)), index.suitsWordIndex else { return nil }
+        return index.name
+    }
+}
+
+/// Gives the storage the terms of a document for a search index of type `search`.
+struct SearchExtractor: WordExtractor {
+    private let words: DocumentWords
+
+    init(_ mappings: SearchMappings) { words = DocumentWords(mappings) }
+
+    init?(_ definition: [UInt8]) {
+        guard let stored = SearchIndex.stored(definition), stored["path"] == nil, let given = stored["definition"]?.asDocument,
+            let mappings = Work.unmetered({ try? SearchMappings(given) })
+        else { return nil }
+        self.init(mappings)
+    }
+
+    func extract(cell: ByteView, into sink: any WordSink) {
+        words.extract(from: Document(borrowing: RecordKey.split(cell).document), into: sink)
+    }
 }
 
 /// Gives the storage the vector of a document, and the filters of searches.

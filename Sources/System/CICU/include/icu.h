@@ -31,6 +31,16 @@ bool character_is_delimiter(int32_t character);
 int32_t character_fold_case(int32_t character, bool isTurkish);
 // -1 if the character is itself a diacritic.
 int32_t character_without_diacritics(int32_t character);
+// The classes of Unicode's rules for word boundaries. A character that is "alone" is a word by itself, as an ideograph is.
+enum {
+    WORD_OTHER, WORD_LETTER, WORD_DIGIT, WORD_KATAKANA, WORD_BETWEEN_LETTERS, WORD_BETWEEN_DIGITS, WORD_BETWEEN_BOTH, WORD_CONNECTOR,
+    WORD_MARK, WORD_UNSPACED, WORD_ALONE
+};
+int32_t character_word_class(int32_t character);
+bool character_is_letter(int32_t character);
+bool character_is_space(int32_t character);
+int32_t character_lowercase(int32_t character);
+uint32_t unicode_version(void);
 bool text_contains(const uint8_t *text, long count, const uint8_t *part, long partCount);
 
 #endif

@@ -47,6 +47,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case tableLoad = "table-load"
     case collectionLoad = "collection-load"
     case companion
+    case search
 
     /// The workloads that turn on the history of the keyspace, which changes how every document in it is written.
     package static let transactional: [WorkloadKind] = [.bank, .append, .stream, .commitRetry, .rename, .capped, .cqlAppend, .cdc, .session]
@@ -57,7 +58,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .truncate, .missedChange: .safeguards
         case .upsert, .catalog, .wholeAnswer, .stream, .rename, .cdc, .session: .exactAnswers
         case .brokenLink, .badDisk, .twoDatabases: .fitness
-        case .lease, .rivalRepair: .fairTurns
+        case .lease, .rivalRepair, .search: .fairTurns
         default: .replicationChanges
         }
     }
@@ -70,7 +71,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .schema, .indexBuild, .catalog, .collectionLoad: [.write, .schemaChange]
         case .truncate: [.read, .write, .schemaChange]
         case .missedChange, .brokenLink, .badDisk, .transfer: [.write]
-        case .counterReset, .twoDatabases, .lease, .tableLoad, .companion: [.read, .write]
+        case .counterReset, .twoDatabases, .lease, .tableLoad, .companion, .search: [.read, .write]
         case .commitRetry: [.transaction]
         case .writeOrder, .queue, .wholeAnswer: [.read, .write]
         case .append: [.write, .transaction]
@@ -125,6 +126,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .tableLoad: TableLoadWorkload(context)
         case .collectionLoad: CollectionLoadWorkload(context)
         case .companion: CompanionWorkload(context)
+        case .search: SearchWorkload(context)
         }
     }
 }

@@ -17,6 +17,8 @@ import Testing
         (.ignoreLoadLock, .collectionLoad, 3, 6, [.slowDisk]),
         (.loadWinningClaim, .collectionLoad, 3, 6, [.slowDisk]),
         (.filterCompanionBySSTable, .companion, 1, 10, []),
+        (.keepDeletedWords, .search, 1, 6, []),
+        (.keepReplacedWords, .search, 1, 6, []),
     ]
 
     @Test(arguments: plantedRuns.indices) func aWorkloadFindsItsPlantedBugAndPassesWithoutIt(index: Int) throws {

@@ -74,7 +74,8 @@ struct RestoreCheck {
         changes += translation.omittedColumns.map { "\(name) dropped its column \($0.name), which is not restored" }
         for index in saved.indexes {
             let isKept = table.indexes.contains {
-                $0.column == translation.columnIDs[index.column] && $0.part == index.part && $0.definition == index.definition
+                $0.column == translation.columnIDs[index.column] && $0.part == index.part
+                    && $0.comparableDefinition == index.comparableDefinition
             }
             if isKept { continue }
             let title = CollectionTables.indexes(of: saved.changing(indexes: [index]), with: "key").first ?? index.name

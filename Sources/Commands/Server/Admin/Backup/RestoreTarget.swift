@@ -79,7 +79,7 @@ extension AdminContext {
         }
         for index in CollectionTables.renewingCollations(of: table).indexes {
             let names = CollectionTables.indexes(of: table.changing(indexes: [index]), with: "key")
-            for name in names { parts["the index \(name)"] = index.definition }
+            for name in names { parts["the index \(name)"] = index.comparableDefinition }
         }
         parts["its present options"] = options
         return parts

@@ -53,7 +53,14 @@ final class CompanionJob: @unchecked Sendable {  // Owner: the background step t
     private func addRows(budget: Int) throws(StorageError) {
         hasAllRows = try walk.advance(budget: budget / writers.count) { (key, length, value, address) throws(StorageError) in
             for (_, writer) in writers {
-                try writer.addPostings(key: key, partitionLength: length, value: value, address: address, malformed: walk.malformed)
+                try writer.addPostings(
+                    key: key,
+                    partitionLength: length,
+                    value: value,
+                    address: address,
+                    shadow: walk.shadow,
+                    malformed: walk.malformed
+                )
             }
         }
     }

@@ -10,6 +10,8 @@ final class RowWalk {
     private let blocks: SequentialBlocks = SequentialBlocks(windowCount: 256 << 10)
     private let cursor: SSTableCursor
     private var hasBegun: Bool = false
+    /// The last deletion of a partition.
+    private var deleted: (partition: [UInt8], deletion: Deletion?) = ([], nil)
 
     init(_ reader: SSTableReader) { cursor = SSTableCursor(reader, source: blocks) }
 
@@ -28,11 +30,20 @@ final class RowWalk {
             }
             if value[0] & (EntryHeader.marker | EntryHeader.partitionDeletion) == 0 {
                 try body(key, partitionLength, value, key[partitionLength] == Key.clustered ? address : .none)
+            } else if value[0] & EntryHeader.marker == 0 {
+                deleted.partition.refill(key.prefix(partitionLength))
+                do { deleted.deletion = try EntryHeader.readPartitionDeletion(value) } catch { throw malformed(error) }
             }
             spent += key.count + value.count
             try cursor.next()
         }
         return !cursor.isValid
+    }
+
+    /// The deletion of a partition or a range in this file that covers the present row.
+    var shadow: Deletion? {
+        let isDeleted: Bool = deleted.deletion != nil && deleted.partition.withView { Key.belongs(cursor.key, to: $0) }
+        return Deletion.stronger(isDeleted ? deleted.deletion : nil, cursor.openDeletion)
     }
 
     private var address: RowAddress {

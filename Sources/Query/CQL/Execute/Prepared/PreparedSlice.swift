@@ -44,7 +44,7 @@ final class PreparedSlice: Sendable {
         let restrictions: Restrictions = plan.restrictions
         guard restrictions.namesOnePartition, restrictions.token.isEmpty, restrictions.filters.isEmpty, plan.indexed.isEmpty,
             plan.aggregates.isEmpty, !plan.isGrouped, !plan.isDistinct, !plan.isMerged, !plan.bindsSelectors,
-            plan.nearest == nil, plan.perPartitionLimit == nil, plan.timeout == nil, !plan.limitsPartitions,
+            !plan.isTopK, plan.perPartitionLimit == nil, plan.timeout == nil, !plan.limitsPartitions,
             !SystemSchema.isVirtual(plan.table), !plan.decodesDecimals
         else { return nil }
         var partition: [KeyValue] = []

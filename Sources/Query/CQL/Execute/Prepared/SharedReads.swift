@@ -81,7 +81,7 @@ extension Selector {
         case .call, .constant, .part, .partTime: false
         case .cast(let inner, _, _), .field(let inner, _): inner.isPlain
         case .column, .writeTime, .timeToLive, .elementWriteTimes, .elementTimesToLive, .maxWriteTime,
-            .fieldTime, .livenessTime, .token, .aggregate:
+            .fieldTime, .livenessTime, .token, .score, .aggregate:
             true
         }
     }

@@ -18,7 +18,7 @@ extension QueryProcessor {
         try parameters.requireReadable()
         let mode: TableOptions.TransactionalMode = plan.table.options.transactionalMode
         if mode == .full || mode == .mixedReads && parameters.consistency.isSerial, plan.restrictions.namesPartitions,
-            plan.nearest == nil
+            !plan.isTopK
         {
             return try selectSerially(plan, statement, parameters, origin, completion)
         }
@@ -38,6 +38,15 @@ extension QueryProcessor {
             return try compute(origin, completion) { [self] (_) throws(CQLError) in
                 try bind(statement, parameters) { (bindings) throws(CQLError) in
                     try NearestSelect(plan, nearest, bindings, parameters, remote, self)
+                }
+            } then: {
+                $0.start(origin, completion)
+            }
+        }
+        if let words = plan.words {
+            return try compute(origin, completion) { [self] (_) throws(CQLError) in
+                try bind(statement, parameters) { (bindings) throws(CQLError) in
+                    try WordSelect(plan, words, bindings, parameters, self)
                 }
             } then: {
                 $0.start(origin, completion)

@@ -334,7 +334,7 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
         try VectorIndexOptions.check(row: row, of: table)
         guard max(row.count, key.count) > 512, var fragment = try? RowFragment(row) else { return }
         while let cell = try? fragment.nextCell() {
-            for index in table.indexes where index.column == cell.column {
+            for index in table.indexes where index.column == cell.column && !index.isWordIndex {
                 if cell.value.count + cell.path.count > 512, !index.options.isEmpty, let column = table.column(of: index) {
                     // A text in a path is stored as it is, but for its zero bytes.
                     let isInPath = index.part == .keys || column.type.element != nil && column.type.pathType != nil

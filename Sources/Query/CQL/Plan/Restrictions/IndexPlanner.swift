@@ -91,7 +91,9 @@ struct IndexPlanner {
     /// An index that could be asked about a filter; the oldest attached one if there is one.
     private func index(for filter: Filter) -> IndexSchema? {
         if let search = filter.search { return search.index }
-        let able = table.indexes.filter { $0.column == filter.column.id && $0.answers(filter) && !table.isVectorIndex($0) }
+        let able = table.indexes.filter {
+            $0.column == filter.column.id && $0.answers(filter) && !table.isVectorIndex($0) && !$0.isWordIndex
+        }
         return able.first(where: \.isAttached) ?? able.first
     }
 }

@@ -16,6 +16,7 @@ extension Relation.Subject {
             CQLIdentifier.quotedIfNeeded(name.name) + "." + CQLIdentifier.quotedIfNeeded(field.name)
         case .columns(let names): Self.tuple(names)
         case .token(let names): "token" + Self.tuple(names)
+        case .score(let column, _): "BM25(\(column.name), …)"
         case .index(let name): "expr(\(name.name.name))"
         }
     }

@@ -28,7 +28,7 @@ extension Selector {
         case .call, .cast, .part, .partTime, .constant: false
         case .field(let inner, _): inner.isCopy
         case .column, .writeTime, .timeToLive, .elementWriteTimes, .elementTimesToLive, .maxWriteTime, .fieldTime, .token,
-            .livenessTime, .aggregate:
+            .livenessTime, .score, .aggregate:
             true
         }
     }

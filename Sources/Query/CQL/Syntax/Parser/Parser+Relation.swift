@@ -38,6 +38,7 @@ extension Parser {
     private mutating func subject() throws(SyntaxError) -> Relation.Subject {
         if at(.leftParenthesis) { return .columns(try columnNames()) }
         if try accept(.token) { return .token(try columnNames()) }
+        if let (column, text) = try score() { return .score(column, text) }
         let column = try columnName()
         if try accept(.leftBracket) {
             let key = try term()

@@ -78,6 +78,10 @@ extension Parser {
     }
 
     private mutating func ordering() throws(SyntaxError) -> SelectStatement.Ordering {
+        if let (column, words) = try score() {
+            _ = try accept(.desc)
+            return SelectStatement.Ordering(column: column, isDescending: true, nearest: nil, words: words)
+        }
         let column = try columnName()
         var nearest: Term?
         if try accept(.ann) {
@@ -86,6 +90,21 @@ extension Parser {
         }
         return SelectStatement.Ordering(
             column: column, isDescending: try descending(), nearest: nearest)
+    }
+
+    /// `BM25(column, text)`, if that stands here. The name is no keyword, so that columns can have it.
+    mutating func score() throws(SyntaxError) -> (column: Identifier, text: Term)? {
+        var ahead = self
+        guard token.kind == .word, token.keyword == nil, try lookAhead().kind == .leftParenthesis,
+            try ahead.columnName().name == "bm25"
+        else { return nil }
+        try advance()
+        try advance()
+        let column = try columnName()
+        try expect(.comma, ",")
+        let text = try term()
+        try expect(.rightParenthesis, ")")
+        return (column, text)
     }
 
     /// `ASC`, `DESC` or nothing.

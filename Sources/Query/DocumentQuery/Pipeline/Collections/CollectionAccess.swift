@@ -65,6 +65,9 @@ package protocol CollectionAccess: Sendable {
         _ stage: VectorSearchStage,
         in collection: String
     ) async throws(DocumentError) -> any DocumentStream
+
+    /// The search index of that name, for `$search`; nil if the collection does not exist.
+    func searchSource(named index: String, in collection: String) async throws(DocumentError) -> (any SearchSource)?
 }
 
 extension CollectionAccess {

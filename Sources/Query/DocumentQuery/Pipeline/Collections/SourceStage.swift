@@ -11,6 +11,7 @@ struct SourceStage: Sendable {
         "$documents": documents, "$collStats": collectionStatistics, "$indexStats": indexStatistics,
         "$currentOp": CurrentOpStage.parse,
         "$rankFusion": FusionStage.parser("$rankFusion"), "$scoreFusion": FusionStage.parser("$scoreFusion"),
+        SearchStage.name: SearchStage.parse, SearchStage.metaName: SearchStage.parseMeta,
         VectorSearchStage.name: VectorSearchStage.parse, "$listSearchIndexes": VectorSearchStage.parseListing,
     ]
 

@@ -21,7 +21,7 @@ struct FusionOptions: Sendable {
     private static let inputCountMax: Int = 100
     /// They choose and order documents, and change none.
     private static let selectingStages: Set<String> = [
-        "$match", "$sort", "$limit", "$skip", "$sample", "$geoNear", "$search", VectorSearchStage.name,
+        "$match", "$sort", "$limit", "$skip", "$sample", "$geoNear", SearchStage.name, VectorSearchStage.name,
     ]
 
     /// In the order of their names.
@@ -112,12 +112,15 @@ struct FusionOptions: Sendable {
         let score: Metadata.Source? = kind == .geoNearDistance ? nil : source
         guard isByRank else {
             guard score != nil else {
-                throw DocumentError(9_402_500, "\(subject) has no scores; begin it with $vectorSearch or $text")
+                throw DocumentError(9_402_500, "\(subject) has no scores; begin it with $search, $vectorSearch or $text")
             }
             return Input(name: field.name, pipeline: pipeline, order: nil, score: score)
         }
         guard let order = pipeline.lastSort ?? (first.name == "$match" ? nil : source.map(SortOrder.init(by:))) else {
-            throw DocumentError(9_191_100, "\(subject) has no order; add a $sort, or begin it with $vectorSearch or $geoNear")
+            throw DocumentError(
+                9_191_100,
+                "\(subject) has no order; add a $sort, or begin it with $search, $vectorSearch or $geoNear"
+            )
         }
         return Input(name: field.name, pipeline: pipeline, order: order, score: score)
     }

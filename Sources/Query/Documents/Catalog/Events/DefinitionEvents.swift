@@ -54,7 +54,7 @@ enum DefinitionEvents {
     }
 
     private static func indexes(of table: TableSchema) -> [IndexDefinition] {
-        table.indexes.filter { !table.isVectorIndex($0) && !$0.isTimeIndex }.compactMap {
+        table.indexes.filter { !table.isVectorIndex($0) && !$0.isSearchIndex && !$0.isTimeIndex }.compactMap {
             $0.definition.flatMap(IndexDefinition.init(stored:))
         }
         .filter { !$0.isID }

@@ -5,6 +5,7 @@ internal import DocumentQuery
 internal import Model
 internal import Node
 internal import Storage
+internal import Words
 
 /// `validate`: checks that every document is well-formed, stored under its `_id`, and found by each index under its keys.
 ///
@@ -111,6 +112,9 @@ struct ValidateCommand {
             if terms.count > 1 { findings[position].isMultikey = true }
             open.append((document, Array(terms.prefix(keysMax))[...]))
         }
+        if index.definition.isWordIndex {
+            return try await checkWords(of: open.filter { !$0.terms.isEmpty }.map(\.document), inIndexAt: position)
+        }
         // A scan returns a document once, so each round looks up one key of each.
         while findings[position].isBuilt {
             open.removeAll { $0.terms.isEmpty }
@@ -118,11 +122,48 @@ struct ValidateCommand {
             if entries.isEmpty { return }
             guard let suspects = try await missing(entries, in: index) else { return findings[position].isBuilt = false }
             for entry in suspects where try await isStillMissing(entry, in: index) {
-                findings[position].missingCount += 1
-                guard missingEntries.count < Self.listedMax, operation.mayRead(collection.namespace) else { continue }
-                let id: Document = ["_id": entry.document["_id"] ?? .null]
-                missingEntries.append(["indexName": .string(index.definition.name), "idKey": .document(id)])
+                noteMissing(entry.document, inIndexAt: position)
             }
+        }
+    }
+
+    private mutating func noteMissing(_ document: Document, inIndexAt position: Int) {
+        findings[position].missingCount += 1
+        guard missingEntries.count < Self.listedMax, operation.mayRead(collection.namespace) else { return }
+        let id: Document = ["_id": document["_id"] ?? .null]
+        missingEntries.append(["indexName": .string(collection.indexes[position].definition.name), "idKey": .document(id)])
+    }
+
+    /// Searches a word index for each document, by its words.
+    private mutating func checkWords(of documents: [Document], inIndexAt position: Int) async throws(DocumentError) {
+        let index: Collection.Index = collection.indexes[position]
+        guard operation.proxy.isBuilt(index.schema, of: collection.table) else { return findings[position].isBuilt = false }
+        for document in documents {
+            let key: [UInt8] = DocumentRow.key(DocumentRow.id(of: document))
+            var query: WordQuery = WordQuery()
+            let terms: [[UInt8]] = try await operation.run { () throws(DocumentError) in
+                let terms: [[UInt8]] = TextWords.terms(of: document, in: index.definition).map(\.term)
+                try charge(0)
+                return terms
+            }
+            for term in terms.sorted(by: { $0.lexicographicallyPrecedes($1) }).prefix(min(keysMax, WordQuery.clausesMax)) {
+                query.add(.term(term))
+            }
+            query.combine(query.leaves.count, matching: query.leaves.count)
+            var search: WordSearch = WordSearch(index.schema, of: collection.table, operation)
+            search.tokens = [key.withView { TokenRange(Key.token(of: $0), Key.token(of: $0)) }]
+            func isFound() async throws(DocumentError) -> Bool {
+                try await search.run(.rank(query, limit: WordStep.limitMax, after: nil), for: operation).hits.contains {
+                    $0.key == key
+                }
+            }
+            guard try await !isFound() else { continue }
+            // The document may have changed since the scan.
+            let read: RowUpdate<DocumentRow> = RowUpdate(row: RowKey(collection.table, key)) { row, _ in (.keep, row) }
+            let before: DocumentRow = try await operation.perform(read)
+            guard before.document == document, try await !isFound(), try await operation.perform(read).version == before.version
+            else { continue }
+            noteMissing(document, inIndexAt: position)
         }
     }
 

@@ -7,7 +7,7 @@ internal import Node
 
 /// Atlas's commands for search indexes.
 ///
-/// They return at once: an index answers while it is built, by scanning.
+/// They return at once: while it is built, a vector index answers by scanning, and a search for words waits.
 enum SearchIndexCommands {
     static let all: [Command] = [
         Command("createSearchIndexes", needs: .collection(.index), fields: ["indexes"], isWrite: true, run: create),
@@ -25,16 +25,18 @@ enum SearchIndexCommands {
         let wanted: [SearchIndex] = try given.map { (document) throws(DocumentError) in
             let index: Arguments = Arguments(document, of: "createSearchIndexes.indexes")
             try index.allow(only: ["name", "type", "definition"])
-            guard try index.string("type") == "vectorSearch" else {
+            let type: String = try index.string("type") ?? "search"
+            guard type == "search" || type == "vectorSearch" else {
                 throw DocumentError(
                     31082,
-                    "only search indexes of type \"vectorSearch\" are supported; for text, create a text index"
+                    "a search index has the type \"search\" or \"vectorSearch\", got \(ExtendedJSON.quoted(type))"
                 )
             }
             let name: String = try index.string("name") ?? "default"
             guard !name.isEmpty else { throw DocumentError(.badValue, "the name of a search index must not be empty") }
             let id: String = String(invocation.service.catalog.newID().digits.prefix(24))
-            return try SearchIndex(id: id, name: name, definition: index.require("definition", index.document("definition")))
+            let definition: Document = try index.require("definition", index.document("definition"))
+            return try SearchIndex(id: id, name: name, definition: definition, isForWords: type == "search")
         }
         let schema: Schema = try await invocation.changeSchema { (schema) throws(DocumentError) in
             let old: TableSchema = try existing(namespace, in: schema)
@@ -63,7 +65,12 @@ enum SearchIndexCommands {
         try await invocation.changeSchema { (schema) throws(DocumentError) in
             let table: TableSchema = try existing(namespace, in: schema)
             let old: SearchIndex = try named(by: arguments, in: table)
-            let new: SearchIndex = try SearchIndex(id: old.id, name: old.name, definition: definition)
+            let new: SearchIndex = try SearchIndex(
+                id: old.id,
+                name: old.name,
+                definition: definition,
+                isForWords: old.mappings != nil
+            )
             return old.definition == definition ? [] : [.putTable(try checked(new.added(to: old.removed(from: table))))]
         }
         return Document()
@@ -87,9 +94,9 @@ enum SearchIndexCommands {
                     invocation.operation.proxy.isBuilt($0, of: collection.table)
                 }
                 documents.append([
-                    "id": .string(index.id), "name": .string(index.name), "type": "vectorSearch",
+                    "id": .string(index.id), "name": .string(index.name), "type": index.type,
                     "status": isBuilt ? "READY" : "BUILDING",
-                    "queryable": true, "latestDefinition": .document(index.definition),
+                    "queryable": .bool(isBuilt || index.mappings == nil), "latestDefinition": .document(index.definition),
                 ])
             }
         }
@@ -106,6 +113,9 @@ enum SearchIndexCommands {
     }
 
     private static func checked(_ table: TableSchema) throws(DocumentError) -> TableSchema {
+        guard table.indexes.count(where: { $0.isWordIndex && $0.isSearchIndex }) <= countMax else {
+            throw DocumentError(.badValue, "a collection can have at most \(countMax) search indexes for text")
+        }
         guard table.indexes.count(where: table.isVectorIndex) > countMax else { return table }
         throw DocumentError(.badValue, "the search indexes of a collection can have at most \(countMax) vector fields")
     }

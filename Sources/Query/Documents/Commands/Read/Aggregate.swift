@@ -50,12 +50,21 @@ final class Aggregate {
         (query.sort, query.skip, query.limit) = (pipeline.leading.sort, pipeline.leading.skip, pipeline.leading.limit)
         if query.sort != nil, !hasOwnSort { query.context = query.implicitSortContext }
         query.needsOrder = pipeline.needsOrder
+        query.bestCount = pipeline.leading.bestCount
         query.projected = pipeline.leadingProjection
         self.pipeline = pipeline
         query.grouped = pipeline.leading.firstOfEach.map(GroupedPath.init(firstOfEach:))
         query.sampleSize = query.hint == nil ? pipeline.sampleSize : nil
         input = QueryStream(query, on: source, named: ownInput == nil ? namespace : nil, invocation.operation)
         input.fieldsRead = { [pipeline] in pipeline.fieldsRead }
+    }
+
+    /// The index that its first stage searches for words, if it is such a stage.
+    var searchIndexName: Value? {
+        guard let first = specifications.first?.asDocument?.first, ["$search", "$searchMeta"].contains(first.name) else {
+            return nil
+        }
+        return first.subdocument?["index"]?.nonNull ?? "default"
     }
 
     /// The first of the later stages, if the shards can run it.
@@ -65,12 +74,15 @@ final class Aggregate {
     ///
     /// They write nothing.
     func observedStages() -> [(stage: ObservedStage, queries: StageQueries)] {
+        let search: ObservedStage? = searchIndexName.flatMap { _ in
+            specifications.first?.asDocument.map { ObservedStage($0, ownInput ?? input) }
+        }
         var queries: [StageQueries] = []
-        let stages = ObservedStage.chain(pipeline, specifications, over: ownInput ?? input) {
+        let stages = ObservedStage.chain(pipeline, specifications, over: search ?? ownInput ?? input) {
             queries.append(StageQueries())
             return DatabaseAccess(invocation: access.invocation, context: access.context, observer: queries.last)
         }
-        return Array(zip(stages, queries))
+        return (search.map { [($0, StageQueries())] } ?? []) + Array(zip(stages, queries))
     }
 
     /// Unlike in most commands, null is a wrong value here, not an absent one.

@@ -68,6 +68,7 @@ enum Explain {
         if stored == nil { try await stream.open(wanted: 1) }
         let time = Int((clock.monotonicNanoseconds() - start) / 1_000_000)
         func plan(hasCounts: Bool) -> Value {
+            if let name = aggregate?.searchIndexName { return ["stage": "SEARCH", "indexName": name] }
             if stored != nil { return .document(Document.joined(["stage": "RECORD_STORE_FAST_COUNT"], hasCounts ? counts : [:])) }
             return .document(stages(PlanReport(stream: stream, hasCounts: hasCounts), counts, statement, invocation))
         }
@@ -95,7 +96,11 @@ enum Explain {
                     invocation.service.warn("allPlansExecution of explain has no effect beyond executionStats; see rejectedPlans")
                 }
                 let others: Document = verbosity == "allPlansExecution" ? ["allPlansExecution": []] : Document()
-                cursor = Document.joined(cursor, ["executionStats": .document(Document.joined(statistics, others))])
+                // A search reads through its own stage, whose keys and documents are not counted.
+                let known: Document =
+                    aggregate?.searchIndexName == nil
+                    ? statistics : Document(statistics.filter { !$0.name.hasSuffix("Examined") }.map { ($0.name, $0.value) })
+                cursor = Document.joined(cursor, ["executionStats": .document(Document.joined(known, others))])
             }
             return cursor
         }

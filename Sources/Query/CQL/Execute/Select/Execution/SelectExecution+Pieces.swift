@@ -134,7 +134,7 @@ extension Selector {
         case .part(let inner, let part): .part(inner.withoutRow, part)
         case .field(let inner, let place): .field(inner.withoutRow, place)
         case .column, .writeTime, .timeToLive, .elementWriteTimes, .elementTimesToLive, .maxWriteTime, .token, .partTime,
-            .fieldTime, .livenessTime:
+            .fieldTime, .livenessTime, .score:
             .constant(.null)
         }
     }

@@ -22,6 +22,8 @@ struct SelectorEvaluator {
     /// How many bytes of the row that has been: a statement can call functions of the same long value by the thousand.
     var takenBytes = 0
     var warnings: FunctionWarnings = []
+    /// The row's, in a search with `BM25`.
+    var score: Float = 0
 
     /// Appends the selector's value as [bytes].
     ///
@@ -73,6 +75,7 @@ struct SelectorEvaluator {
         case .livenessTime(let kind):
             // Null says that the row has no liveness, so one that never expires has the TTL 0.
             return decoder.liveness.map { value(of: $0, kind) ?? ValueCoding.int32(0) }
+        case .score: return ValueCoding.int32(Int32(bitPattern: score.bitPattern))
         case .token: return ValueCoding.int64(decoder.token.value)
         case .call(let function, let arguments):
             var values: [[UInt8]?] = []

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The words that text indexes leave out, by language.
+/// The words that text and word indexes leave out, by language.
 ///
 /// They are from the Snowball project's lists (snowballstem.org) as Lingua::StopWords has them, the Turkish ones from PostgreSQL's.
 /// Words that MongoDB does index are not listed. A change here changes stored terms.
-enum StopWords {
-    static let lists: [String: String] = [
+package enum StopWords {
+    package static let lists: [String: String] = [
         "danish": """
         ad af alle alt anden at blev blive bliver da de dem den denne der deres det dette dig din disse dog du efter eller
         en end er et for fra ham han hans har havde have hende hendes her hos hun hvad hvis hvor i ikke ind jeg jer jo kunne

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+internal import CICU
+internal import CStemmer
+internal import Environment
+
+/// Turns text into the words of a word index. A stemmer has state, so use each analyzer on one thread.
+package final class Analyzer {
+    package enum Kind: String, Sendable, CaseIterable {
+        case standard, simple, whitespace, keyword, english, french, german, italian, portuguese, russian, spanish
+
+        /// A part of a word in the case that this analyzer gives it.
+        package func normalized(_ text: [UInt8]) -> [UInt8] {
+            guard self != .keyword, self != .whitespace else { return text }
+            var writer: ByteWriter = ByteWriter()
+            text.withView { Analyzer.appendLowercase($0, to: &writer) }
+            return writer.array
+        }
+    }
+
+    /// What an index stores of its analyzers. Words that another version of Unicode or of the stemmers has made count as missing.
+    ///
+    /// libstemmer does not tell its version, so the stems of some words stand for it.
+    package static let fingerprint: UInt64 = {
+        let probes: String = "generously skies aufeinanderfolgenden ärztinnen continuellement abbandonarlo beneficências"
+        var facts: ByteWriter = ByteWriter()
+        facts.appendBigEndian(unicode_version())
+        Array("\(probes) важнейшими chicharrones".utf8).withView { text in
+            for kind in Kind.allCases { Analyzer(kind).forEachWord(in: text) { word, _, _ in facts.appendLengthPrefixed(word) } }
+        }
+        // Text indexes use a later English stemmer.
+        let english: OpaquePointer? = sb_stemmer_new("english", nil)
+        defer { sb_stemmer_delete(english) }
+        for probe in ["generously", "added", "university", "organization", "emergency", "biologist", "pasted", "evening"] {
+            let stem: UnsafePointer<UInt8>? = sb_stemmer_stem(english, Array(probe.utf8), Int32(probe.utf8.count))
+            if let stem { facts.appendLengthPrefixed(ByteView(stem, count: Int(sb_stemmer_length(english)))) }
+        }
+        return Checksum.xxh3(facts.view)
+    }()
+
+    /// Those of Lucene's and Tantivy's English analyzers.
+    private static let englishStopWords: String =
+        "a an and are as at be but by for if in into is it no not of on or such that the their then there these they this to was will with"
+    /// The articles and pronouns that lose their vowel before an apostrophe.
+    private static let elisions: [Kind: String] = [
+        .french: "l m t qu n s j d c jusqu quoiqu lorsqu puisqu",
+        .italian: "c l all dall dell nell sull coll pell gl agl dagl degl negl sugl un m t s v d",
+    ]
+
+    private let kind: Kind
+    private let rule: WordBreaker.Rule
+    private let foldsDiacritics: Bool
+    private let stemmer: OpaquePointer?
+    private let stopWords: WordSet
+    private let elided: WordSet
+    private var word: ByteWriter = ByteWriter(capacity: 64)
+
+    /// - Parameter dropsEnglishStopWords: for analyzers without a language. ScyllaDB's `standard` does so, and MongoDB's does not.
+    package init(_ kind: Kind, dropsEnglishStopWords: Bool = false, foldsDiacritics: Bool = false) {
+        (self.kind, self.foldsDiacritics) = (kind, foldsDiacritics)
+        rule = kind == .simple ? .letters : kind == .whitespace ? .nonSpaces : kind == .keyword ? .whole : .words
+        let stops: String? = kind == .english || dropsEnglishStopWords ? Self.englishStopWords : StopWords.lists[kind.rawValue]
+        stopWords = WordSet(stops ?? "")
+        elided = WordSet(Self.elisions[kind] ?? "")
+        // Lucene's English analyzer has Porter's first stemmer.
+        stemmer = StopWords.lists[kind.rawValue] == nil ? nil : sb_stemmer_new(kind == .english ? "porter" : kind.rawValue, nil)
+    }
+
+    deinit { sb_stemmer_delete(stemmer) }
+
+    /// Passes on each word, which is valid during the call, with its position and its bytes in the text.
+    ///
+    /// A stop word takes a position too. It ends early once `Work` has stopped the computation.
+    package func forEachWord(in text: ByteView, _ body: (_ word: ByteView, _ position: Int, _ bytes: Range<Int>) -> Void) {
+        guard Work.charge(text.count) else { return }
+        var breaker: WordBreaker = WordBreaker(text, by: rule)
+        var position: Int = 0
+        while let bytes = breaker.next(), Work.charge(32) {
+            if let word = word(of: text[bytes]) { body(word, position, bytes) }
+            position += 1
+        }
+    }
+
+    /// Changes each character by itself, as Lucene does.
+    package static func appendLowercase(_ text: ByteView, to writer: inout ByteWriter) {
+        var offset: Int = 0
+        while offset < text.count { writer.append(character: character_lowercase(text.readCharacter(at: &offset))) }
+    }
+
+    private func word(of token: ByteView) -> ByteView? {
+        guard kind != .whitespace, kind != .keyword || foldsDiacritics else { return token }
+        word.removeAll()
+        var offset: Int = 0
+        while offset < token.count { append(token.readCharacter(at: &offset)) }
+        var view: ByteView = word.view
+        if kind == .english, view.count > 2, view[view.count - 1] == UInt8(ascii: "s"), view[view.count - 2] == 0x27 {
+            view = view.prefix(view.count - 2)
+        }
+        if !elided.isEmpty, let end = view.firstIndex(of: 0x27), elided.contains(view.prefix(end)) {
+            view = view.dropFirst(end + 1)
+        }
+        guard !view.isEmpty, !stopWords.contains(view) else { return nil }
+        // Porter's stemmer would leave nothing of "s".
+        guard let stemmer, view.count > 2,
+            let stem = sb_stemmer_stem(stemmer, view.base.assumingMemoryBound(to: UInt8.self), Int32(view.count))
+        else { return view }
+        return ByteView(stem, count: Int(sb_stemmer_length(stemmer)))
+    }
+
+    @inline(__always)
+    private func append(_ character: Int32) {
+        guard character >= 0x80 else { return word.append(UInt8((0x41...0x5A).contains(character) ? character + 0x20 : character)) }
+        if character == 0x2019, stemmer != nil { return word.append(0x27) }
+        let lower: Int32 = character_lowercase(character)
+        word.append(character: foldsDiacritics ? character_without_diacritics(lower) : lower)
+    }
+}
+
+extension ByteWriter {
+    /// Appends UTF-8, or nothing for a number that is no code point.
+    fileprivate mutating func append(character: Int32) {
+        if let scalar = UInt32(exactly: character).flatMap(Unicode.Scalar.init) { for byte in scalar.utf8 { append(byte) } }
+    }
+}
+
+/// A few words, which are looked up by their hashes so that a lookup copies nothing.
+private struct WordSet {
+    private let hashes: [UInt64]
+    private let sizeMax: Int
+
+    /// - Parameter list: words between white space.
+    init(_ list: String) {
+        let words: [[UInt8]] = list.utf8.split { $0 <= UInt8(ascii: " ") }.map(Array.init)
+        hashes = words.map { $0.withView { Checksum.xxh3($0) } }.sorted()
+        sizeMax = words.map(\.count).max() ?? 0
+    }
+
+    var isEmpty: Bool { hashes.isEmpty }
+
+    func contains(_ word: ByteView) -> Bool {
+        guard word.count <= sizeMax else { return false }
+        let hash: UInt64 = Checksum.xxh3(word)
+        let place: Int = hashes.prefixCount { $0 < hash }
+        return place < hashes.count && hashes[place] == hash
+    }
+}

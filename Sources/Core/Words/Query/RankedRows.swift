@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Bytes
+internal import Environment
+internal import Model
+
+/// Turns the hits of a search's rounds into rows, best first and each once. It does no I/O (docs/internals/search.md).
+///
+/// A hit is only a promise: its row may have changed, or score less than its bound. Such a row goes back into the queue with its true
+/// score. A row leaves when neither a queued hit nor one of a later round can precede it.
+package final class RankedRows: @unchecked Sendable {  // Owner: the step of its search that runs.
+    package enum Need {
+        /// Pass the answer of this step to `take(_:of:)`.
+        case round(WordStep)
+        /// Pass some of these rows, from the first on, to `take(rows:of:)`, and call `next`. There may be none.
+        case rows([[UInt8]])
+        case nothing
+    }
+
+    package struct Row {
+        package let score: Float
+        package let key: [UInt8]
+        package let fragment: [UInt8]
+    }
+
+    private struct Entry {
+        var hit: WordHit
+        /// Whether the score is from the row. If that has changed once more, it keeps this place.
+        var isRescored: Bool = false
+    }
+
+    private static let keysPerRead: Int = 256
+
+    /// The rows that were read, and those of them that were no matches.
+    package private(set) var readCount: Int = 0
+    package private(set) var rejectedCount: Int = 0
+    private let query: WordQuery
+    private let reader: WordReader
+    private lazy var scorer: RowScorer = RowScorer(query)
+    /// The hits of the last round that are left, and a heap of those that were scored again.
+    private var hits: ArraySlice<WordHit> = []
+    private var rescored: [Entry] = []
+    /// The last hit of the last round; nil before the first.
+    private var horizon: WordHit?
+    private var isExhausted: Bool = false
+    private var limit: Int = 0
+    /// Hashes of the keys that were judged. An update can make a later round name a key again.
+    private var seen: Set<SIMD2<UInt64>> = []
+    private var rows: [[UInt8]: [UInt8]] = [:]
+    private var keyBytes: Int = 0
+    private var needsRows: Bool
+
+    /// - Parameter needsRows: if false, a hit that is certain leaves unread, with an empty fragment.
+    package init(_ query: WordQuery, _ reader: WordReader, needsRows: Bool = true) {
+        (self.query, self.reader, self.needsRows) = (query, reader, needsRows)
+    }
+
+    /// About the memory that it keeps between reads.
+    package var byteCount: Int { 32 * seen.count + (hits.count + rescored.count) * (80 + keyBytes) }
+
+    /// What it takes to go on, after `next` has returned nil.
+    ///
+    /// - Parameter wanted: how many more rows the caller expects to need.
+    package func need(wanted: Int) -> Need {
+        let wanted: Int = min(max(wanted, 1), WordStep.limitMax)
+        guard let first else {
+            guard !isExhausted else { return .nothing }
+            // Rounds grow, since the caller may be dropping most rows.
+            return .round(.rank(query, limit: min(max(wanted, 4 * limit), WordStep.limitMax), after: horizon))
+        }
+        if !needsRows, first.hit.isExact, !first.isRescored { return .rows([]) }
+        let count: Int = min(max(wanted, readCount), Self.keysPerRead)
+        let later: [WordHit] = hits.prefix(count) + rescored.prefix(count).map(\.hit)
+        let others: [WordHit] = later.filter { $0.key != first.hit.key }.sorted { $0.precedes($1) }
+        return .rows([first.hit.key] + others.prefix(count - 1).map(\.key))
+    }
+
+    package func take(_ answer: WordAnswer, of step: WordStep) {
+        guard case .rank(_, let asked, _) = step else { return }
+        (limit, hits, isExhausted) = (asked, answer.hits[...], answer.hits.count < asked)
+        horizon = answer.hits.last ?? horizon
+        needsRows = needsRows || answer.isOfSeveralReplicas
+        keyBytes = max(keyBytes, horizon?.key.count ?? 0)
+    }
+
+    package func take(rows found: [[UInt8]?], of keys: [[UInt8]]) {
+        rows = Dictionary(zip(keys, found.map { $0 ?? [] })) { first, _ in first }
+        readCount += found.count
+    }
+
+    /// Frees the rows that were not given out, so that a later call reads their current versions.
+    package func dropRows() { rows = [:] }
+
+    /// The next row; nil if it needs something first, or if `Work` has stopped it. It then goes on with the same row.
+    ///
+    /// - Parameter now: in seconds since 1970.
+    package func next(now: Int64) throws(MalformedBytes) -> Row? {
+        while let entry = first {
+            if !needsRows, entry.hit.isExact, !entry.isRescored {
+                seen.insert(Self.hash(hits.removeFirst().key))
+                return Row(score: entry.hit.score, key: entry.hit.key, fragment: [])
+            }
+            guard let fragment = rows[entry.hit.key] else { return nil }
+            let verdict: (score: Float?, version: UInt64) = try fragment.withView { (view) throws(MalformedBytes) in
+                guard let cell = try reader.cell(in: view, now: now), Work.charge(16 + view.count / 64) else { return (nil, 0) }
+                let version: UInt64 = cell.version
+                return (
+                    entry.hit.isExact && version == entry.hit.version ? entry.hit.score : scorer.score(of: cell.value, reader),
+                    version
+                )
+            }
+            guard Work.charge(0) else { return nil }
+            if entry.isRescored { removeFirstRescored() } else { hits.removeFirst() }
+            seen.insert(Self.hash(entry.hit.key))
+            guard let score = verdict.score else {
+                rejectedCount += 1
+                continue
+            }
+            // A row that has improved since its round cannot overtake those that have left.
+            guard score < entry.hit.score, !entry.isRescored else {
+                return Row(score: entry.hit.score, key: entry.hit.key, fragment: fragment)
+            }
+            push(Entry(hit: WordHit(score: score, key: entry.hit.key, version: verdict.version, isExact: true), isRescored: true))
+        }
+        return nil
+    }
+
+    /// The best entry, unless a later round may have a better one.
+    private var first: Entry? {
+        while let hit = hits.first, seen.contains(Self.hash(hit.key)) { hits.removeFirst() }
+        if let hit = hits.first { return rescored.first.flatMap { $0.hit.precedes(hit) ? $0 : nil } ?? Entry(hit: hit) }
+        return rescored.first.flatMap { isExhausted || horizon?.precedes($0.hit) == false ? $0 : nil }
+    }
+
+    private static func hash(_ key: [UInt8]) -> SIMD2<UInt64> {
+        let (high, low): (UInt64, UInt64) = key.withView { Checksum.xxh3Words($0) }
+        return SIMD2(high, low)
+    }
+
+    private func push(_ entry: Entry) {
+        rescored.append(entry)
+        var child: Int = rescored.count - 1
+        while child > 0, case let parent = (child - 1) / 2, rescored[child].hit.precedes(rescored[parent].hit) {
+            rescored.swapAt(child, parent)
+            child = parent
+        }
+    }
+
+    private func removeFirstRescored() {
+        rescored.swapAt(0, rescored.count - 1)
+        rescored.removeLast()
+        var parent: Int = 0
+        while case var child = 2 * parent + 1, child < rescored.count {
+            if child + 1 < rescored.count, rescored[child + 1].hit.precedes(rescored[child].hit) { child += 1 }
+            guard rescored[child].hit.precedes(rescored[parent].hit) else { return }
+            rescored.swapAt(child, parent)
+            parent = child
+        }
+    }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Words
+
+/// The entries of a word index among an SSTable's postings (docs/internals/formats/sstable.md#words).
+///
+/// Rows are numbered in key order, and lists name them by these *ordinals*. No key has a zero byte after the index's id, so a
+/// salvage cannot take an entry for a row.
+enum WordEntry: UInt8 {
+    case rowCount = 2
+    /// The keys and versions of `rowsPerChunk` rows, by the chunk's number.
+    case rows = 3
+    /// The number of such a chunk, by its last key.
+    case directory = 4
+    /// A chunk of a term's list, by its last ordinal.
+    case list = 5
+
+    static let rowsPerChunk: Int = 32
+    static let postingsPerChunk: Int = 128
+    /// The bytes of the index's id and the kind.
+    static let prefixSize: Int = 5
+    static let numberSize: Int = 5
+    /// It is below every byte of a term.
+    static let endOfTerm: UInt8 = 1
+    /// Stands for the last ordinal of a list's final chunk, and is above every number.
+    static let finalChunk: UInt8 = 0xFF
+
+    /// Begins a key of this kind.
+    func begin(_ index: UInt32, in key: inout ByteWriter) {
+        key.removeAll()
+        key.appendBigEndian(index)
+        key.append(rawValue)
+    }
+
+    func isKind(of key: ByteView, in index: UInt32) -> Bool {
+        key.count >= Self.prefixSize && key[4] == rawValue && key.loadBigEndian(0, as: UInt32.self) == index
+    }
+
+    /// Seven bits in each byte, whose highest is set.
+    static func append(number: Int, to key: inout ByteWriter) {
+        for shift in stride(from: 28, through: 0, by: -7) { key.append(0x80 | UInt8(truncatingIfNeeded: number >> shift)) }
+    }
+
+    static func number(_ bytes: ByteView) -> Int { bytes.buffer.reduce(0) { $0 << 7 | Int($1 & 0x7F) } }
+
+    /// The term in the key of a list's chunk.
+    static func term(in key: ByteView) -> ByteView? { key.firstIndex(of: endOfTerm, from: prefixSize).map { key[prefixSize..<$0] } }
+}
+
+/// That a row has a term.
+///
+///     posting = gap · 2 + (1 if the frequency is 1) (varint) frequency (varint, unless it is 1) length-code (1)
+struct WordPosting {
+    /// Before the first posting of a list, it is -1.
+    var ordinal: Int = -1
+    var frequency: Int = 1
+    /// `BM25.code` of the length of the term's field in that row.
+    var lengthCode: UInt8 = 0
+
+    @inline(__always)
+    func encode(after previous: Int, _ append: (UInt8) -> Void) {
+        func appendVarint(_ number: Int) {
+            var rest: Int = number
+            while rest >= 0x80 {
+                append(UInt8(truncatingIfNeeded: rest) | 0x80)
+                rest >>= 7
+            }
+            append(UInt8(truncatingIfNeeded: rest))
+        }
+        appendVarint((ordinal - previous) << 1 | (frequency == 1 ? 1 : 0))
+        if frequency != 1 { appendVarint(frequency) }
+        append(lengthCode)
+    }
+
+    /// Becomes the next posting of its list.
+    @inline(__always)
+    mutating func readNext(from reader: inout ByteReader) throws(MalformedBytes) {
+        let head: Int = try reader.readCount(max: 1 << 34)
+        frequency = head & 1 == 1 ? 1 : try reader.readCount(max: 1 << 32)
+        lengthCode = try reader.readByte()
+        ordinal += head >> 1
+    }
+}
+
+/// What some postings come to. It begins each chunk; the final chunk's is of the whole list.
+///
+///     summary = rows occurrences greatest-frequency (varints) least-length-code (1)
+struct ListSummary: Equatable {
+    var count: TermCount = TermCount()
+    var frequencyMax: Int = 0
+    var lengthCodeMin: UInt8 = .max
+
+    init() {}
+
+    init(from reader: inout ByteReader) throws(MalformedBytes) {
+        count = TermCount(rows: try reader.readCount(max: 1 << 32), occurrences: try reader.readCount(max: 1 << 48))
+        frequencyMax = try reader.readCount(max: 1 << 32)
+        lengthCodeMin = try reader.readByte()
+    }
+
+    mutating func add(_ posting: WordPosting) {
+        count.add(rows: 1, occurrences: posting.frequency)
+        frequencyMax = max(frequencyMax, posting.frequency)
+        lengthCodeMin = min(lengthCodeMin, posting.lengthCode)
+    }
+
+    func append(to writer: inout ByteWriter) {
+        writer.appendVarint(count.rows)
+        writer.appendVarint(count.occurrences)
+        writer.appendVarint(frequencyMax)
+        writer.append(lengthCodeMin)
+    }
+
+    /// None of the postings counts more. The margin covers rounding.
+    func bound(_ scoring: WordQuery.Scoring) -> Float {
+        scoring == .constant ? 1 : 1.000001 * scoring.value(frequency: Float(frequencyMax), lengthCode: lengthCodeMin)
+    }
+}

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Model
+internal import Words
+
+/// The lists of some rows' terms, in memory. Rows come with ascending ordinals. Used by one thread at a time.
+final class WordTable: WordSink {
+    private struct Term {
+        let nameStart: Int
+        let nameSize: Int32
+        let hash: UInt32
+        var lastOrdinal: Int = -1
+        /// How often the present row has it.
+        var frequency: Int32 = 0
+        /// For a word, the number of its field's term; otherwise -1.
+        var field: Int32 = -1
+        var list: [UInt8] = []
+    }
+
+    /// What a term takes beside its name and its postings, with its slots and the header of its list.
+    private static let termOverhead: Int = MemoryLayout<Term>.stride + 72
+    private static let expiryField: [UInt8] = WordTerm.field([], .expiry)
+
+    let isIndex: Bool = true
+    private var terms: [Term] = []
+    private var names: ByteWriter = ByteWriter(capacity: 256)
+    /// An open hash table of the terms' numbers; -1 is free.
+    private var slots: [Int32] = Array(repeating: -1, count: 64)
+    /// The terms of the present row, and the field of its present text.
+    private var touched: [Int32] = []
+    private var field: Int = 0
+    private var postingCount: Int = 0
+
+    static var expiries: WordRange { WordTerm.range(of: expiryField) }
+
+    var termCount: Int { terms.count }
+    /// Lists take about twice their bytes, since they grow by doubling.
+    var byteCount: Int { names.count + terms.count * Self.termOverhead + 6 * postingCount }
+
+    /// Valid until the table changes.
+    func name(_ number: Int) -> ByteView {
+        names.view[terms[number].nameStart..<terms[number].nameStart + Int(terms[number].nameSize)]
+    }
+
+    func list(_ number: Int) -> [UInt8] { terms[number].list }
+
+    func list(of term: ByteView) -> [UInt8] {
+        let number: Int32 = slots[slot(of: term, hash: UInt32(truncatingIfNeeded: Checksum.xxh3(term)))]
+        return number < 0 ? [] : terms[Int(number)].list
+    }
+
+    /// Collects the terms of a cell for `endRow`.
+    func add(_ cell: Cell, _ reader: WordReader) {
+        reader.extract(cell.value, into: self)
+        guard cell.flags.contains(.expiring) else { return }
+        WordTerm.withOrdered(cell.localTime) { WordTerm.term($0, in: Self.expiryField) }.withView { add(value: $0) }
+    }
+
+    /// Takes over the terms that another table has collected.
+    func add(rowOf other: WordTable) {
+        for number in other.touched.lazy.map(Int.init) {
+            let own: Int = self.number(of: other.name(number))
+            let field: Int32 = other.terms[number].field
+            if field >= 0 { terms[own].field = Int32(self.number(of: other.name(Int(field)))) }
+            count(own, other.terms[number].frequency)
+        }
+    }
+
+    /// Adds a posting for each term that was collected.
+    func endRow(_ ordinal: Int) {
+        terms.withUnsafeMutableBufferPointer { terms in
+            for number in touched.lazy.map(Int.init) {
+                let field: Int = Int(terms[number].field)
+                let code: UInt8 = field < 0 ? 0 : BM25.code(ofLength: Int(terms[field].frequency))
+                let posting: WordPosting = WordPosting(ordinal: ordinal, frequency: Int(terms[number].frequency), lengthCode: code)
+                posting.encode(after: terms[number].lastOrdinal) { terms[number].list.append($0) }
+                terms[number].lastOrdinal = ordinal
+            }
+            for number in touched { terms[Int(number)].frequency = 0 }
+        }
+        postingCount += touched.count
+        touched.removeAll(keepingCapacity: true)
+    }
+
+    func begin(field name: ByteView) { field = number(of: name) }
+
+    func add(word term: ByteView, position: Int) {
+        let number: Int = number(of: term)
+        terms[number].field = Int32(field)
+        count(number, 1)
+        count(field, 1)
+    }
+
+    func add(value term: ByteView, frequency: Int) {
+        if case let number = number(of: term), terms[number].frequency == 0 { count(number, Int32(clamping: frequency)) }
+    }
+
+    @inline(__always)
+    private func count(_ number: Int, _ frequency: Int32) {
+        if terms[number].frequency == 0 { touched.append(Int32(number)) }
+        terms[number].frequency += frequency
+    }
+
+    @inline(__always)
+    private func slot(of term: ByteView, hash: UInt32) -> Int {
+        var slot: Int = Int(hash) & (slots.count - 1)
+        while case let number = Int(slots[slot]), number >= 0, terms[number].hash != hash || !name(number).equals(term) {
+            slot = (slot + 1) & (slots.count - 1)
+        }
+        return slot
+    }
+
+    /// A term that is new gets the next number.
+    private func number(of term: ByteView) -> Int {
+        let hash: UInt32 = UInt32(truncatingIfNeeded: Checksum.xxh3(term))
+        let slot: Int = slot(of: term, hash: hash)
+        guard slots[slot] < 0 else { return Int(slots[slot]) }
+        slots[slot] = Int32(terms.count)
+        terms.append(Term(nameStart: names.count, nameSize: Int32(term.count), hash: hash))
+        names.append(term)
+        if 2 * terms.count > slots.count { grow() }
+        return terms.count - 1
+    }
+
+    private func grow() {
+        slots = Array(repeating: -1, count: 2 * slots.count)
+        for number in terms.indices {
+            var slot: Int = Int(terms[number].hash) & (slots.count - 1)
+            while slots[slot] >= 0 { slot = (slot + 1) & (slots.count - 1) }
+            slots[slot] = Int32(number)
+        }
+    }
+}

@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Words
+
+/// Finds the best rows of a segment, by block-max MaxScore over any tree of clauses.
+///
+/// The leaves that cannot make a row competitive by themselves are *optional*: only the others suggest rows. So a search passes
+/// over most of a common word's list, and a conjunction follows its rarest clause. Bounds come from evaluating the query with
+/// whatever is unknown set to its best.
+final class SegmentRanking: SegmentTask {
+    private typealias Match = WordScorer.Match
+
+    private struct Leaf {
+        let number: Int
+        /// `LeafCursors` keeps it.
+        unowned(unsafe) let cursor: WordCursor
+        let scoring: WordQuery.Scoring
+        let best: Match
+        /// The last ordinal of the chunk whose bound was last found competitive.
+        var checkedChunk: Int = -1
+    }
+
+    /// Trying each leaf as an optional one takes quadratic time. Of more leaves, only the commonest are tried, together.
+    private static let triedLeavesMax: Int = 32
+
+    private let state: SegmentState
+    private let query: WordQuery
+    private let limit: Int
+    private let after: WordHit?
+    private let lists: LeafCursors
+    private let scorer: WordScorer
+    private var isOpen: Bool = false
+    /// The optional ones come first.
+    private var leaves: [Leaf] = []
+    private var optionalCount: Int = 0
+    /// Whether a row without any leaf that is not optional can be competitive.
+    private var visitsAll: Bool = false
+    /// The lowest competitive score.
+    private var least: Float = 0
+    /// In a file, the first ordinal that follows `after` at an equal score.
+    private var afterOrdinal: Int = 0
+    private var next: Int = 0
+    private var found: [(ordinal: Int, match: Match)] = []
+    private var isScanned: Bool = false
+    private var hits: [WordHit] = []
+
+    init(_ query: WordQuery, limit: Int, after: WordHit?, in state: SegmentState) {
+        (self.query, self.limit, self.after, self.state) = (query, limit, after, state)
+        lists = LeafCursors(query.leaves, in: state.segment)
+        scorer = WordScorer(query)
+    }
+
+    func work(_ budget: inout Int, into answer: inout WordAnswer) throws(StorageError) -> Bool {
+        if !isOpen {
+            guard try lists.open(&budget) else { return false }
+            // An equal score may still win by its key.
+            try open(least: answer.hits.count < limit ? 0 : answer.hits[limit - 1].score)
+        }
+        if !isScanned {
+            guard try scan(&budget) else { return false }
+            keepBest()
+            isScanned = true
+        }
+        while hits.count < found.count {
+            let (ordinal, match): (Int, Match) = found[hits.count]
+            let (key, version): (ByteView, UInt64) = try state.segment.row(ordinal)
+            hits.append(WordHit(score: match.score, key: key.array, version: version, isExact: match.certainty == .yes))
+            budget -= 60
+            guard budget > 0 else { return false }
+        }
+        answer.hits = Array((answer.hits + hits).sorted { $0.precedes($1) }.prefix(limit))
+        return true
+    }
+
+    private func open(least: Float) throws(StorageError) {
+        if let after, let file = state.segment as? FileWords {
+            afterOrdinal = try (after.key + [0]).withView { (key) throws(StorageError) in try file.firstRow(atOrAfter: key).ordinal
+            }
+        }
+        for (number, cursor) in lists.cursors.enumerated() {
+            scorer.leaves[number] = cursor == nil ? Match(.maybe, 1) : .none
+            guard let cursor, cursor.whole.count.rows > 0 else { continue }
+            let scoring: WordQuery.Scoring = query.leaves[number].scoring
+            leaves.append(Leaf(number: number, cursor: cursor, scoring: scoring, best: Match(.maybe, cursor.whole.bound(scoring))))
+        }
+        (self.least, isOpen) = (least, true)
+        chooseOptional()
+        // If all rows score the same, earlier rounds have had those before `after`.
+        if let after, let root = query.clauses.last, root.isConstant, root.weight == after.score, next == 0 { next = afterOrdinal }
+    }
+
+    @inline(__always)
+    private func isCompetitive() -> Bool {
+        let match: Match = scorer.evaluate()
+        return match.certainty != .no && match.score >= least
+    }
+
+    private func chooseOptional() {
+        func isCompetitive(with count: Int) -> Bool {
+            for place in leaves.indices { scorer.leaves[leaves[place].number] = place < count ? leaves[place].best : .none }
+            return self.isCompetitive()
+        }
+        leaves.sort { $0.cursor.whole.count.rows > $1.cursor.whole.count.rows }
+        for place in leaves.indices { leaves[place].checkedChunk = -1 }
+        guard isCompetitive(with: leaves.count) else { return next = WordCursor.end }
+        visitsAll = isCompetitive(with: 0)
+        optionalCount = visitsAll ? leaves.count : Array(leaves.indices).prefixCount { !isCompetitive(with: $0 + 1) }
+        guard leaves.count <= Self.triedLeavesMax else { return }
+        for place in leaves.indices.dropFirst(optionalCount + 1) {
+            leaves.swapAt(optionalCount, place)
+            if !isCompetitive(with: optionalCount + 1) { optionalCount += 1 }
+        }
+    }
+
+    // MARK: Rows
+
+    /// Returns whether it has passed all rows.
+    private func scan(_ budget: inout Int) throws(StorageError) -> Bool {
+        let mask: RowMask = state.mask
+        let cost: Int = 2 + query.clauses.count / 2
+        while let run = state.run(reaching: next) {
+            next = max(next, run.lowerBound)
+            while next < run.upperBound {
+                let ordinal: Int = visitsAll ? next : try nextCandidate()
+                guard ordinal < run.upperBound else {
+                    next = ordinal
+                    break
+                }
+                let match: Match? = mask.contains(ordinal) ? nil : try evaluate(ordinal)
+                next = ordinal + 1
+                if let match { keep(ordinal, match) }
+                budget -= cost
+                guard budget > 0 else { return false }
+            }
+        }
+        return true
+    }
+
+    /// The first row from `next` on that has a leaf which is not optional, in a chunk that can be competitive.
+    @inline(__always)
+    private func nextCandidate() throws(StorageError) -> Int {
+        var first: Int = WordCursor.end
+        for place in optionalCount..<leaves.count {
+            let cursor: WordCursor = leaves[place].cursor
+            try cursor.advance(to: next)
+            if cursor.chunkLast != leaves[place].checkedChunk { try skipWeakChunks(place) }
+            first = min(first, cursor.posting.ordinal)
+        }
+        return first
+    }
+
+    @inline(never)
+    private func skipWeakChunks(_ place: Int) throws(StorageError) {
+        let leaf: Leaf = leaves[place]
+        // The search for a chunk may have been interrupted, which leaves the cursor in none.
+        if leaf.scoring != .constant, least > 0, leaf.cursor.chunkLast >= 0 {
+            for other in leaves { scorer.leaves[other.number] = other.best }
+            // A few at a time, so that the turn stays short.
+            for _ in 0..<16 where leaf.cursor.chunkLast != WordCursor.end {
+                scorer.leaves[leaf.number].score = leaf.cursor.chunk.bound(leaf.scoring)
+                guard !isCompetitive() else { break }
+                try leaf.cursor.advance(to: leaf.cursor.chunkLast + 1)
+                leaves[place].checkedChunk = -1
+            }
+            guard leaf.cursor.chunkLast == WordCursor.end || isCompetitive() else { return }
+        }
+        leaves[place].checkedChunk = leaf.cursor.chunkLast
+    }
+
+    /// Nil unless the row is competitive.
+    @inline(__always)
+    private func evaluate(_ ordinal: Int) throws(StorageError) -> Match? {
+        for place in optionalCount..<leaves.count { note(leaves[place], at: ordinal) }
+        if optionalCount > 0 {
+            for place in 0..<optionalCount { scorer.leaves[leaves[place].number] = leaves[place].best }
+            guard isCompetitive() else { return nil }
+            for place in 0..<optionalCount {
+                try leaves[place].cursor.advance(to: ordinal)
+                note(leaves[place], at: ordinal)
+            }
+        }
+        let match: Match = scorer.evaluate()
+        return match.certainty != .no && match.score >= least ? match : nil
+    }
+
+    @inline(__always)
+    private func note(_ leaf: Leaf, at ordinal: Int) {
+        let posting: WordPosting = leaf.cursor.posting
+        guard posting.ordinal == ordinal else { return scorer.leaves[leaf.number] = .none }
+        scorer.leaves[leaf.number] = Match(
+            .yes,
+            leaf.scoring.value(frequency: Float(posting.frequency), lengthCode: posting.lengthCode)
+        )
+    }
+
+    private func keep(_ ordinal: Int, _ match: Match) {
+        if let after, match.score >= after.score {
+            guard match.score == after.score else { return }
+            let follows: Bool =
+                recent.map { recent in after.key.withView { recent.row(ordinal).key.compare($0) > 0 } } ?? (ordinal >= afterOrdinal)
+            guard follows else { return }
+        }
+        found.append((ordinal, match))
+        guard found.count >= 2 * limit + 8 else { return }
+        keepBest()
+        // In a file, later rows lose a tie.
+        guard let last = found.last?.match.score, case let bound = state.segment.isOrdered ? last.nextUp : last, bound > least
+        else { return }
+        least = bound
+        chooseOptional()
+    }
+
+    private var recent: RecentWords? { state.segment.isOrdered ? nil : state.segment as? RecentWords }
+
+    private func keepBest() {
+        let recent: RecentWords? = recent
+        found.sort { a, b in
+            guard a.match.score == b.match.score else { return a.match.score > b.match.score }
+            return recent.map { $0.row(a.ordinal).key.compare($0.row(b.ordinal).key) < 0 } ?? (a.ordinal < b.ordinal)
+        }
+        found.removeLast(max(found.count - limit, 0))
+    }
+}

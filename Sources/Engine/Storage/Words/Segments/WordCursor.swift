@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import Words
+
+/// Walks forward through the postings of one term.
+final class WordCursor {
+    static let end: Int = .max
+
+    /// Where it stands: before the first posting at first, and at the ordinal `end` after the last.
+    private(set) var posting: WordPosting = WordPosting()
+    private(set) var whole: ListSummary = ListSummary()
+    /// What the present chunk has at most, and its last ordinal; `end` for the final chunk.
+    private(set) var chunk: ListSummary = ListSummary()
+    private(set) var chunkLast: Int = -1
+    private var reader: ByteReader = ByteReader(.empty)
+    private let section: PostingSectionCursor?
+    /// The key of the list up to the end of its term, or all postings of a list in memory.
+    private var bytes: ByteWriter
+    private var listKeySize: Int = 0
+
+    /// A list in memory.
+    init(_ postings: [UInt8]) {
+        section = nil
+        bytes = ByteWriter(capacity: postings.count + 1)
+        bytes.append(postings)
+        reader = ByteReader(bytes.view)
+        var (rest, last): (ByteReader, WordPosting) = (reader, WordPosting())
+        while !rest.isAtEnd, (try? last.readNext(from: &rest)) != nil { whole.add(last) }
+        (chunk, chunkLast) = (whole, Self.end)
+    }
+
+    /// A list in a file, which may lack it.
+    init(of term: ByteView, in index: UInt32, _ section: PostingSectionCursor) throws(StorageError) {
+        self.section = section
+        bytes = ByteWriter(capacity: term.count + 16)
+        WordEntry.list.begin(index, in: &bytes)
+        bytes.append(term)
+        bytes.append(WordEntry.endOfTerm)
+        listKeySize = bytes.count
+        bytes.append(WordEntry.finalChunk)
+        try load(section)
+        whole = chunk
+        // A longer list begins in another chunk.
+        if whole.count.rows > WordEntry.postingsPerChunk { chunkLast = -1 }
+    }
+
+    /// Moves to the first posting from `target` on, unless it stands there or later.
+    @inline(__always)
+    func advance(to target: Int) throws(StorageError) {
+        guard posting.ordinal < target else { return }
+        var (next, rest): (WordPosting, ByteReader) = (posting, reader)
+        if target > chunkLast {
+            try seek(target)
+            (next, rest) = (WordPosting(), reader)
+        }
+        while next.ordinal < target {
+            guard !rest.isAtEnd else {
+                next.ordinal = Self.end
+                break
+            }
+            do { try next.readNext(from: &rest) } catch { throw malformed() }
+        }
+        (posting, reader) = (next, rest)
+    }
+
+    private func seek(_ target: Int) throws(StorageError) {
+        guard let section else { return }
+        // The section lets go of the old chunk, also if the new one must be waited for.
+        chunkLast = -1
+        bytes.truncate(to: listKeySize)
+        WordEntry.append(number: min(target, 1 << 32), to: &bytes)
+        try load(section)
+    }
+
+    private func load(_ section: PostingSectionCursor) throws(StorageError) {
+        try section.seek(atOrAfter: bytes.view)
+        guard section.isValid, section.key.hasPrefix(bytes.view.prefix(listKeySize)) else {
+            return (reader, chunk, chunkLast) = (ByteReader(.empty), ListSummary(), Self.end)
+        }
+        reader = ByteReader(section.value)
+        do { chunk = try ListSummary(from: &reader) } catch { throw malformed() }
+        let suffix: ByteView = section.key.dropFirst(listKeySize)
+        chunkLast = suffix.count == WordEntry.numberSize ? WordEntry.number(suffix) : Self.end
+    }
+
+    @inline(never)
+    private func malformed() -> StorageError { section?.malformed() ?? .stopped }
+}

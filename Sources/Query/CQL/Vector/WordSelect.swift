@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Bytes
+internal import CQLProtocol
+internal import Cluster
+internal import Environment
+internal import Model
+internal import Node
+internal import Storage
+internal import Words
+
+/// Runs a SELECT with `BM25`: it reads the best rows in steps, and keeps those that meet its other conditions.
+final class WordSelect: @unchecked Sendable {  // Owner: its current step.
+    private let rows: TopRows
+    private let index: IndexSchema
+    private let query: WordQuery
+    private let level: Consistency
+    private let processor: QueryProcessor
+    private let bounds: [KeyBounds]
+    /// Set by `start`.
+    private var run: (origin: StatementOrigin, completion: QueryProcessor.Completion, search: WordSearch)?
+    /// Rows that have left the ranking, and are not in the answer yet.
+    private var pending: [VectorMatch] = []
+    private var (rowCount, cells): (Int, [UInt8]) = (0, [])
+    private var (space, overflow): (MemoryReservation?, MemoryReservation?) = (nil, nil)
+    private let memory: MemoryReservation
+
+    init(
+        _ plan: SelectPlan,
+        _ ordering: WordOrdering,
+        _ bindings: borrowing Bindings,
+        _ parameters: QueryParameters,
+        _ processor: QueryProcessor
+    ) throws(CQLError) {
+        level = parameters.consistency
+        if level.isSerial {
+            throw .invalid("Top-K queries cannot be run with consistency level \(level); use QUORUM or a weaker one")
+        }
+        if parameters.pagingState != nil { throw PagingState.invalid }
+        let shards: ShardMap = processor.node.shardMap
+        let request = try SelectRequest(plan, bindings, parameters, shards, nil, processor.memory, parts: shards.uncutParts)
+        guard request.limit <= NearestOrdering.limitMax else {
+            throw WordOrdering.badLimit(request.limit == .max ? "NO LIMIT" : String(request.limit))
+        }
+        rows = TopRows(request: request, column: ordering.column, limits: processor.limits, memory: processor.memory)
+        query = try Self.query(try ordering.bound(bindings), ordering.index)
+        (index, self.processor, bounds) = (ordering.index, processor, rows.bounds)
+        memory = MemoryReservation(processor.node.memory.forRequest(), .stages)
+    }
+
+    /// A row matches if it has any word of the text.
+    private static func query(_ text: [UInt8], _ index: IndexSchema) throws(CQLError) -> WordQuery {
+        var query: WordQuery = WordQuery()
+        text.withView { view in
+            ColumnWords(index).analyzer.forEachWord(in: view) { word, _, _ in
+                guard query.leaves.count <= WordQuery.clausesMax else { return }
+                query.add(.term(WordTerm.term(word, in: ColumnWords.field)), scoredIn: ColumnWords.field)
+            }
+        }
+        try charge(0)
+        guard query.leaves.count <= WordQuery.clausesMax else {
+            throw .invalid("The search term of BM25() has over \(WordQuery.clausesMax) words; use fewer")
+        }
+        query.combine(query.leaves.count, matching: 1)
+        return query
+    }
+
+    private var table: TableSchema { rows.request.plan.table }
+
+    func start(_ given: StatementOrigin, _ completion: @escaping QueryProcessor.Completion) {
+        // The origin's shard may not be the one that has the answer.
+        var origin: StatementOrigin = given
+        origin.shard = nil
+        var search: WordSearch = WordSearch(index, of: table, at: level) { [running = origin.running] in running?.isOver() == true }
+        search.timeout = min(origin.running?.timeout ?? 0, 600_000_000_000)
+        if !bounds.isEmpty { search.tokens = TokenRange.joined(bounds.map(Self.tokens)) }
+        run = (origin, completion, search)
+        guard !rows.request.pieces.isEmpty else { return finish() }
+        ask { [self, search] proxy throws(ProxyError) in
+            guard let query = try await search.prepare(query, through: proxy),
+                let reader = WordReader(index, of: table, extractors: nil)
+            else { throw .staleSchema }
+            try await advance(RankedRows(query, reader), search, proxy)
+        }
+    }
+
+    /// The tokens of some keys, and maybe one more.
+    private static func tokens(of keys: KeyBounds) -> TokenRange {
+        let (first, last): (UInt64, UInt64) = (keys.lower.withView { $0.leadingWord() }, keys.upper.withView { $0.leadingWord() })
+        return TokenRange(Model.Token(biased: first), keys.upper.isEmpty ? .max : Model.Token(biased: max(first, last)))
+    }
+
+    private func ask(_ body: @escaping @Sendable (StorageProxy) async throws(ProxyError) -> Void) {
+        Task(executorPreference: processor.node.homeShard.executor) { [self] in
+            do throws(ProxyError) { try await body(processor.node.proxy) } catch { fail(error) }
+        }
+    }
+
+    /// Gets the next rows for the ranking, and then has them scored.
+    private func advance(_ ranked: RankedRows, _ search: WordSearch, _ proxy: StorageProxy) async throws(ProxyError) {
+        while true {
+            guard !search.isCancelled() else { throw .storage(.stopped) }
+            switch ranked.need(wanted: rows.request.limit - rowCount) {
+            case .nothing: return finish()
+            case .round(let step):
+                ranked.take(try await search.run(step, through: proxy), of: step)
+                let needed: Int = max(ranked.byteCount - NearestSearch.unreservedBytes, 0)
+                guard memory.resize(to: needed) else { throw .caller(memory.shortage(of: needed)) }
+            case .rows(let keys):
+                ranked.take(
+                    rows: try await proxy.read(keys, of: table, at: level, bytesMax: NearestSearch.unreservedBytes),
+                    of: keys
+                )
+                return score(ranked, search)
+            }
+        }
+    }
+
+    private func score(_ ranked: RankedRows, _ search: WordSearch) {
+        compute { [self] () throws(CQLError) in
+            // A step that is stopped runs again, and goes on with the next row.
+            do throws(MalformedBytes) {
+                while let row = try ranked.next(now: rows.request.now) {
+                    guard bounds.isEmpty || bounds.contains(key: row.key) else { continue }
+                    pending.append(VectorMatch(distance: -Double(row.score), key: row.key, fragment: row.fragment, statics: nil))
+                }
+            } catch {
+                throw CQLError(.server, "a row of table \(table.keyspace).\(table.name) can't be decoded: \(error)")
+            }
+            try charge(0)
+        } then: { [self] in
+            ranked.dropRows()
+            ask { [self] proxy throws(ProxyError) in
+                append(try await withStatics(exchange(&pending, with: []), proxy), ranked, search)
+            }
+        }
+    }
+
+    private func withStatics(_ matches: [VectorMatch], _ proxy: StorageProxy) async throws(ProxyError) -> [VectorMatch] {
+        guard rows.request.plan.needsStatics, !matches.isEmpty else { return matches }
+        let places: [[UInt8]] = matches.map { match in match.key.withView { Key.partition(of: $0).array } + [Key.staticRow] }
+        return zip(matches, try await proxy.read(places, of: table, at: level)).map { match, statics in
+            VectorMatch(distance: match.distance, key: match.key, fragment: match.fragment, statics: statics)
+        }
+    }
+
+    private func append(_ matches: [VectorMatch], _ ranked: RankedRows, _ search: WordSearch) {
+        compute { [self] () throws(CQLError) -> (count: Int, cells: [UInt8]) in
+            let predicate: VectorQuery.Predicate? = rows.isFiltered ? rows.makePredicate() : nil
+            var kept: [VectorMatch] = []
+            for match in matches where rowCount + kept.count < rows.request.limit {
+                // A malformed row passes, so that the client gets the error with the rows.
+                if predicate.flatMap({ try? match.passes($0) }) ?? true { kept.append(match) }
+                try charge(64 + match.byteCount / 8)
+            }
+            return (kept.count, try rows.cells(of: kept))
+        } then: { [self] (step) throws(CQLError) in
+            rowCount += step.count
+            cells += step.cells
+            try rows.reserve(cells.count, space: &space, overflow: &overflow)
+            guard rowCount < rows.request.limit else { return finish() }
+            ask { [self] proxy throws(ProxyError) in try await advance(ranked, search, proxy) }
+        }
+    }
+
+    private func compute<Output: Sendable>(
+        _ step: @escaping @Sendable () throws(CQLError) -> Output,
+        then next: @escaping @Sendable (Output) throws(CQLError) -> Void
+    ) {
+        guard let (origin, completion, _) = run else { return }
+        do throws(CQLError) {
+            try processor.compute(origin, completion, { (_) throws(CQLError) in try step() }, then: next)
+        } catch {
+            completion(StatementOutcome(.failure(error), kind: rows.kind))
+        }
+    }
+
+    private func finish() {
+        (space, overflow) = (nil, nil)
+        run?.completion(rows.outcome(rowCount: rowCount, cells: cells, figures: nil))
+    }
+
+    private func fail(_ failure: ProxyError) {
+        run?.completion(
+            StatementOutcome(.failure(TopRows.error(failure, of: index, at: level, processor.node.proxy)), kind: rows.kind)
+        )
+    }
+}

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import Words
+
+/// The operators for text. Each string of `query` is searched in each path, and their scores add up.
+extension SearchCompiler {
+    private typealias Word = (term: [UInt8], position: Int)
+
+    private struct Fuzziness {
+        let edits: Int
+        let fixedLength: Int
+        let count: Int
+    }
+
+    mutating func addText(_ options: SearchOptions) throws(DocumentError) {
+        let fuzziness: Fuzziness? = try Self.fuzziness(options)
+        let needsAll: Bool = try options.choice("matchCriteria", among: ["any", "all"]) == "all"
+        try addEachText(options) { compiler, words, field in compiler.add(words, in: field, fuzziness, needsAll: needsAll) }
+    }
+
+    mutating func addPhrase(_ options: SearchOptions) throws(DocumentError) {
+        let slop: Int = try options.integer("slop") ?? 0
+        try addEachText(options) { compiler, words, field in compiler.query.add(phrase: words, slop: slop, in: field) }
+    }
+
+    mutating func addAutocomplete(_ options: SearchOptions) throws(DocumentError) {
+        let path: String = try options.require("path", options.string("path"))
+        let fuzziness: Fuzziness? = try Self.fuzziness(options)
+        let isSequential: Bool = try options.choice("tokenOrder", among: ["any", "sequential"]) == "sequential"
+        guard let prefixes = words.mappings.mapping(of: Array(path.utf8))?.prefixes else {
+            throw SearchOptions.mistake("autocomplete index field definition not present at path \(path.excerpt)")
+        }
+        let field: [UInt8] = WordTerm.field(Array(path.utf8), .prefixes)
+        let texts: [[UInt8]] = try Self.texts(options)
+        for text in texts {
+            // Of a long word, the index has only the beginning. A word that is too short for it is still being typed.
+            let found: [Word] = try analyze(text, words.analyzer(prefixes.analyzer, foldsDiacritics: prefixes.foldsDiacritics)) {
+                word in
+                var longest: [UInt8]?
+                DocumentWords.forEachPrefix(of: word, lengths: prefixes.lengths) { longest = WordTerm.term($0, in: field) }
+                return longest
+            }
+            if isSequential, found.count > 1 {
+                guard fuzziness == nil else { throw SearchOptions.refusal("\(options.name).fuzzy with tokenOrder: \"sequential\"") }
+                query.add(phrase: found, slop: 0, in: field)
+            } else {
+                add(found, in: field, fuzziness, needsAll: false)
+            }
+            try checkSize()
+        }
+        query.combine(texts.count, matching: 1)
+    }
+
+    /// Each pattern is a whole word or the beginning of one, so that its terms are one range of the index.
+    mutating func addWildcard(_ options: SearchOptions) throws(DocumentError) {
+        let allowsAnalyzed: Bool = try options.bool("allowAnalyzedField") ?? false
+        let patterns: [(start: [UInt8], isOpen: Bool)] = try Self.texts(options).map { (text) throws(DocumentError) in
+            try Self.pattern(text, options)
+        }
+        var count: Int = 0
+        for path in try SearchPaths(options).resolved(among: knownPaths) {
+            guard let kind = words.mappings.mapping(of: path)?.text?.searchAnalyzer else { continue }
+            guard kind == .keyword || allowsAnalyzed else {
+                let name: String = String(decoding: path, as: UTF8.self).excerpt
+                throw SearchOptions.mistake("Field \(name) is analyzed; index it with lucene.keyword, or set allowAnalyzedField")
+            }
+            for (start, isOpen) in patterns {
+                let term: [UInt8] = kind.normalized(start).withView { WordTerm.term($0, in: WordTerm.field(path, .text)) }
+                // No byte of UTF-8 is FF.
+                query.add(isOpen ? .ranges([WordRange(lower: term, upper: term + [0xFF])]) : .term(term))
+                count += 1
+                try checkSize()
+            }
+        }
+        query.combine(count, matching: 1)
+        query.set(score: 1)
+    }
+
+    private static func pattern(_ text: [UInt8], _ options: SearchOptions) throws(DocumentError) -> (start: [UInt8], isOpen: Bool) {
+        var (start, rest): ([UInt8], ArraySlice<UInt8>) = ([], text[...])
+        while let byte = rest.first, byte != UInt8(ascii: "*"), byte != UInt8(ascii: "?") {
+            rest = rest.dropFirst()
+            start.append(byte == UInt8(ascii: "\\") ? rest.popFirst() ?? byte : byte)
+        }
+        guard rest.allSatisfy({ $0 == UInt8(ascii: "*") }) else {
+            throw SearchOptions.refusal("\(options.name).query with ?, or with a * before its end,")
+        }
+        // A lower-case letter can take half as many bytes again.
+        guard rest.isEmpty || start.count <= WordTerm.valueSizeMax / 2 else {
+            throw options.wrong("query", needs: "at most \(WordTerm.valueSizeMax / 2) bytes before a *")
+        }
+        return (start, !rest.isEmpty)
+    }
+
+    /// - Parameter body: adds one clause for the words of a text in a field.
+    private mutating func addEachText(
+        _ options: SearchOptions,
+        _ body: (inout SearchCompiler, [Word], [UInt8]) -> Void
+    ) throws(DocumentError) {
+        let texts: [[UInt8]] = try Self.texts(options)
+        var count: Int = 0
+        for path in try SearchPaths(options).resolved(among: knownPaths) {
+            guard let mapping = words.mappings.mapping(of: path)?.text else { continue }
+            let field: [UInt8] = WordTerm.field(path, .text)
+            for text in texts {
+                body(&self, try analyze(text, words.analyzer(mapping.searchAnalyzer)) { WordTerm.term($0, in: field) }, field)
+                count += 1
+                try checkSize()
+            }
+        }
+        if count != 1 { query.combine(count, matching: 1) }
+    }
+
+    private mutating func add(_ words: [Word], in field: [UInt8], _ fuzziness: Fuzziness?, needsAll: Bool) {
+        for (term, _) in words {
+            let similar: SimilarTerms? = fuzziness.map {
+                SimilarTerms(to: term, in: field, fixedLength: $0.fixedLength, edits: $0.edits, count: $0.count)
+            }
+            query.add(similar.map { .similar($0) } ?? .term(term), scoredIn: field)
+            if needsAll, words.count > 1 { query.set(.must) }
+        }
+        if words.count != 1 { query.combine(words.count, matching: needsAll && !words.isEmpty ? 0 : 1) }
+    }
+
+    /// It stops after more words than a query may have.
+    private func analyze(_ text: [UInt8], _ analyzer: Analyzer, term: (ByteView) -> [UInt8]?) throws(DocumentError) -> [Word] {
+        var words: [Word] = []
+        text.withView { view in
+            analyzer.forEachWord(in: view) { word, position, _ in
+                if words.count <= WordQuery.clausesMax, let term = term(word) { words.append((term, position)) }
+            }
+        }
+        try charge(0)
+        return words
+    }
+
+    private static func texts(_ options: SearchOptions) throws(DocumentError) -> [[UInt8]] {
+        try options.require("query", options.list("query")).map { (value) throws(DocumentError) in
+            guard let text = value.asString, !text.isEmpty else {
+                throw options.wrong("query", needs: "strings that are not empty")
+            }
+            return Array(text.utf8)
+        }
+    }
+
+    private static func fuzziness(_ options: SearchOptions) throws(DocumentError) -> Fuzziness? {
+        guard let fuzzy = try options.options("fuzzy", known: ["maxEdits", "prefixLength", "maxExpansions"]) else { return nil }
+        return Fuzziness(
+            edits: try fuzzy.integer("maxEdits", in: 1...SimilarTerms.editsMax) ?? 2,
+            fixedLength: try fuzzy.integer("prefixLength") ?? 0,
+            count: try fuzzy.integer("maxExpansions", in: 1...SimilarTerms.countMax) ?? 50
+        )
+    }
+}

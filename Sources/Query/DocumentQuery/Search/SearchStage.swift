@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import BSON
+internal import Bytes
+package import Words
+
+/// A collection's search index for text, as a pipeline uses it.
+package protocol SearchSource: AnyObject {
+    var mappings: SearchMappings { get }
+
+    /// The terms that live documents have.
+    func terms(like similar: SimilarTerms) async throws(DocumentError) -> [[UInt8]]
+
+    /// Expands the fuzzy words of a query, and weighs its words.
+    func prepare(_ query: WordQuery) async throws(DocumentError) -> WordQuery
+
+    /// The matches of a prepared query, best first, as `result` makes them. That is metered, and may be repeated.
+    ///
+    /// - Parameter needsDocuments: if false, `result` may get empty ones.
+    func matches(
+        of query: WordQuery,
+        needsDocuments: Bool,
+        result: @escaping (Document, _ score: Float) throws(DocumentError) -> Document
+    ) -> any DocumentStream
+}
+
+/// `$search` and `$searchMeta`. Their operator is parsed once the index is known, since its analyzers make the words.
+struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
+    static let name: String = "$search"
+    static let metaName: String = "$searchMeta"
+    private static let unsupported: Set<String> = [
+        "searchAfter", "searchBefore", "returnStoredSource", "returnScope", "scoreDetails", "tracking", "searchNodePreference",
+    ]
+
+    private let context: QueryContext
+    private let index: String
+    /// What has the operator; nil for facets of all documents.
+    private let operatorOwner: SearchOptions?
+    private var facets: [SearchFacet] = []
+    /// A count may stop after so many matches; nil for `total`.
+    private let countThreshold: Int?
+    private let highlighter: SearchHighlighter?
+    private var sort: SortStage?
+
+    static func parse(_ operand: Value, _ context: QueryContext) throws -> SourceStage {
+        let stage: SearchStage = try SearchStage(name, operand, context)
+        let wantsSummary: Bool = context.metadata.wantsSearchSummary
+        let kinds: [Metadata.Kind] =
+            [.searchScore] + (stage.highlighter == nil ? [] : [.searchHighlights]) + (wantsSummary ? [.searchSummary] : [])
+        return SourceStage(carrying: kinds) { collection, access in
+            guard let source = try await access.searchSource(named: stage.index, in: collection) else { return ArrayStream([]) }
+            let (query, words): (WordQuery, DocumentWords) = try await stage.prepare(source)
+            let summary: Document? = wantsSummary ? try await stage.summary(of: query, source, words) : nil
+            let matches: any DocumentStream = stage.matches(of: query, source, words, summary: summary)
+            return stage.sort?.stream(over: matches, access: access) ?? matches
+        }
+    }
+
+    static func parseMeta(_ operand: Value, _ context: QueryContext) throws -> SourceStage {
+        let stage: SearchStage = try SearchStage(metaName, operand, context)
+        return SourceStage(needsCollection: true) { collection, access in
+            guard let source = try await access.searchSource(named: stage.index, in: collection) else { return [] }
+            let (query, words): (WordQuery, DocumentWords) = try await stage.prepare(source)
+            return [try await stage.summary(of: query, source, words)]
+        }
+    }
+
+    private init(_ name: String, _ operand: Value, _ context: QueryContext) throws {
+        guard let given = operand.asDocument else {
+            let code: ErrorCode = name == Self.name || operand.type == .array ? 10065 : .failedToParse
+            throw DocumentError(code, name, needs: "a document", got: operand)
+        }
+        let options: SearchOptions = try SearchOptions(
+            .document(given.detached),
+            named: name,
+            known: SearchCompiler.operators.union(["index", "facet", "count", "highlight", "sort", "concurrent"]),
+            unsupported: Self.unsupported.union(SearchCompiler.unsupportedOperators)
+        )
+        self.context = context
+        index = try options.string("index") ?? "default"
+        // The shards always search at the same time.
+        _ = try options.bool("concurrent")
+        let count: SearchOptions? = try options.options("count", known: ["type", "threshold"])
+        let threshold: Int = try count?.integer("threshold") ?? 1000
+        countThreshold = try count?.choice("type", among: ["lowerBound", "total"]) == "total" ? nil : max(threshold, 1000)
+        highlighter = try options.options("highlight", known: ["path", "maxCharsToExamine", "maxNumPassages"]).map(
+            SearchHighlighter.init
+        )
+        if let collector = try options.options("facet", known: ["operator", "facets"]) {
+            guard !SearchCompiler.operators.contains(where: { options[$0] != nil }) else {
+                throw SearchOptions.mistake("\(name) takes either an operator or facet, which has an operator of its own")
+            }
+            operatorOwner = try collector.options(
+                "operator",
+                known: SearchCompiler.operators,
+                unsupported: SearchCompiler.unsupportedOperators
+            )
+            let named: SearchOptions = try collector.require("facets", collector.options("facets", known: nil))
+            facets = try named.document.map { try SearchFacet($0, of: named) }
+            guard !facets.isEmpty else { throw collector.wrong("facets", needs: "at least one facet") }
+        } else {
+            operatorOwner = options
+        }
+        sort = try options.options("sort", known: nil).map { try Self.sort($0, context) }
+    }
+
+    private static func sort(_ options: SearchOptions, _ outer: QueryContext) throws -> SortStage {
+        let keys: [(String, Value)] = try options.document.map { field in
+            guard field.type == .document else { return (field.name, field.value) }
+            let key = try SearchOptions(
+                field.value,
+                named: "\(options.name).\(field.name)",
+                known: ["$meta", "order"],
+                unsupported: ["noData"]
+            )
+            guard try key.choice("$meta", among: ["searchScore"]) != nil else {
+                return (field.name, try key.require("order", key["order"]))
+            }
+            guard key["order"].map({ $0.asExactInt64 == -1 }) != false else {
+                throw SearchOptions.refusal("an ascending sort by searchScore")
+            }
+            return (field.name, ["$meta": "searchScore"])
+        }
+        var context: QueryContext = outer
+        context.metadata = MetadataFlow.carried([.searchScore])
+        return try SortStage(.document(Document(keys)), context)
+    }
+
+    private func prepare(_ source: any SearchSource) async throws(DocumentError) -> (WordQuery, DocumentWords) {
+        let paths: [[UInt8]] =
+            operatorOwner?.document.contains(where: SearchPaths.hasWildcard) == true ? try await Self.paths(in: source) : []
+        let words: DocumentWords = DocumentWords(source.mappings)
+        let query: WordQuery = try await context.compute {
+            for facet in facets { try facet.check(against: words.mappings) }
+            var compiler: SearchCompiler = SearchCompiler(words: words, knownPaths: paths, hasFacets: !facets.isEmpty)
+            if let operatorOwner { try compiler.add(operatorIn: operatorOwner) } else { compiler.query.combine(0, matching: 0) }
+            return compiler.query
+        }
+        return (try await source.prepare(query), words)
+    }
+
+    /// The paths that the indexed documents have.
+    private static func paths(in source: any SearchSource) async throws(DocumentError) -> [[UInt8]] {
+        let terms: [[UInt8]] = try await source.terms(like: SimilarTerms(allOf: DocumentWords.presenceField))
+        guard terms.count < SimilarTerms.countMax else {
+            throw SearchOptions.mistake(
+                "a wildcard path needs an index of fewer than \(SimilarTerms.countMax) fields; name the paths"
+            )
+        }
+        return terms.map { $0.withView { WordTerm.unescaped($0.dropFirst(DocumentWords.presenceField.count + 1)) } }
+    }
+
+    private func matches(
+        of query: WordQuery,
+        _ source: any SearchSource,
+        _ words: DocumentWords,
+        summary: Document?
+    ) -> any DocumentStream {
+        let terms: Set<[UInt8]> = highlighter == nil ? [] : query.wantedTerms
+        return source.matches(of: query, needsDocuments: true) { (document, score) throws(DocumentError) in
+            var values: [(Metadata.Kind, Value)] = [(.searchScore, .double(Double(score)))]
+            if let highlighter { values.append((.searchHighlights, try highlighter.highlights(in: document, of: terms, words))) }
+            if let summary { values.append((.searchSummary, .document(summary))) }
+            return MetadataFlow.attaching(values.map { ($0.rawValue, $1) }, to: document)
+        }
+    }
+
+    /// The count and the facets.
+    private func summary(
+        of query: WordQuery,
+        _ source: any SearchSource,
+        _ words: DocumentWords
+    ) async throws(DocumentError) -> Document {
+        let matches: any DocumentStream = source.matches(of: query.unscored, needsDocuments: !facets.isEmpty) { document, _ in
+            document
+        }
+        let lease: MemoryLease = MemoryLease("the facets of a search", context)
+        var (count, facets): (Int, [SearchFacet]) = (0, facets)
+        let countMax: Int = facets.isEmpty ? countThreshold ?? .max : .max
+        while count < countMax, let documents = try await matches.next(wanted: countMax - count) {
+            count += documents.count
+            for number in facets.indices {
+                let found: [Set<[UInt8]>] = try await context.compute { [facet = facets[number]] in
+                    let found: [Set<[UInt8]>] = documents.map { facet.buckets(of: $0, words) }
+                    try charge(0)
+                    return found
+                }
+                for buckets in found { facets[number].count(buckets) }
+            }
+            try await lease.wait(for: facets.reduce(0) { $0 + $1.byteCount })
+        }
+        // Batches differ with the nodes, and the answer must not.
+        let total: Value = [countThreshold == nil ? "total" : "lowerBound": .int64(Int64(min(count, countMax)))]
+        guard !facets.isEmpty else { return ["count": total] }
+        return try await context.compute {
+            let results: [(String, Value)] = facets.map { ($0.name, $0.result) }
+            try charge(0)
+            return ["count": total, "facet": .document(Document(results))]
+        }
+    }
+}

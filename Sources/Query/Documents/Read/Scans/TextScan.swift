@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import BSON
+internal import Bytes
+internal import DocumentQuery
+internal import Model
+internal import Node
+internal import Words
+
+/// Gives the storage the words of a document for a text index that is a word index.
+struct TextExtractor: WordExtractor {
+    let definition: IndexDefinition
+
+    func extract(cell: ByteView, into sink: any WordSink) {
+        definition.extractWords(from: Document(borrowing: RecordKey.split(cell).document), into: sink)
+    }
+}
+
+/// Finds the matches of a `$text` query in a word index. The filter and MongoDB's scores are computed on the documents.
+struct TextScan {
+    /// Up to so many candidates are worth sorting into the order that an ordered index would give.
+    private static let fewMax: Int = 256
+
+    private let words: TextWords
+    private let search: WordSearch
+    private let reader: WordReader
+    private let scan: ScanContext
+
+    /// Nil unless the filter has a `$text` that the index can look up.
+    init?(_ index: Collection.Index, _ scan: ScanContext) throws(DocumentError) {
+        guard let words = try TextWords(of: scan.filter) else { return nil }
+        (self.words, self.scan, search) = (words, scan, WordSearch(index.schema, of: scan.table, scan.operation))
+        reader = WordReader(index.schema, of: scan.table, TextExtractor(definition: index.definition))
+    }
+
+    /// All matches, in the order of their keys, and whether they are few.
+    func all() async throws(DocumentError) -> (matches: any DocumentStream, areFew: Bool) {
+        let query: WordQuery = words.query.unscored
+        let (rows, step): (RankedRows, WordStep) = (RankedRows(query, reader), .rank(query, limit: Self.fewMax + 1, after: nil))
+        let first: WordAnswer = try await search.run(step, for: scan.operation)
+        rows.take(first, of: step)
+        let matches: WordMatches = WordMatches(rows, of: search, scan.operation) { [scan] (document, _) throws(DocumentError) in
+            let isMatch: Bool = try scan.filter.matches(document)
+            try scan.note(keys: 1, documents: 1, matches: isMatch ? 1 : 0)
+            return isMatch ? .give(document) : .skip
+        }
+        return (matches, first.hits.count <= Self.fewMax)
+    }
+
+    /// The `count` matches with the best scores, all that tie with them, and a few more.
+    func best(_ count: Int) -> any DocumentStream {
+        // The best scores so far, which are sorted and cut now and then.
+        var (scores, least): ([Double], Double) = ([], 0)
+        let matches = WordMatches(RankedRows(words.query, reader), of: search, scan.operation) {
+            [scan, words] (document, bound) throws(DocumentError) in
+            // The margin covers the rounding of a sum of floats.
+            guard Double(bound) * 1.001 >= least else { return .stop }
+            let score: Double? = try scan.filter.matches(document) ? try words.score(of: document) ?? 0 : nil
+            try scan.note(keys: 1, documents: 1, matches: score == nil ? 0 : 1)
+            guard let score else { return .skip }
+            if score > least { scores.append(score) }
+            if scores.count - count >= count / 16 {
+                scores.sort(by: >)
+                scores.removeLast(scores.count - count)
+                least = scores[count - 1]
+            }
+            return .give(document)
+        }
+        matches.expectedCount = min(count, 1 << 20) + 8
+        return matches
+    }
+}
