@@ -72,10 +72,11 @@ enum StatementTopics {
             text: """
                 CREATE [CUSTOM] INDEX [IF NOT EXISTS] [name]
                   ON table (column | keys(map) | values(collection) | entries(map) | full(frozen))
-                  [USING 'sai' [WITH OPTIONS = { … }]];
+                  [USING 'sai' | 'fulltext_index' [WITH OPTIONS = { … }]];
                 DROP INDEX [IF EXISTS] name;
 
                 A 'sai' index also serves range queries, and a query can combine several of them.
+                A 'fulltext_index' finds the words of a text: see HELP SEARCH.
                 """,
             examples: """
                 CREATE INDEX orders_by_total ON orders (total) USING 'sai';
@@ -201,6 +202,25 @@ enum StatementTopics {
             examples: """
                 INSERT INTO orders (customer, day, id, total, tags)
                   VALUES ('ada', '2026-05-01', 1, 9.5, {'gift'}) USING TTL 86400;
+                """
+        ),
+        .init(
+            name: "SEARCH",
+            summary: "find texts by their words, best first",
+            text: """
+                CREATE CUSTOM INDEX ON table (column) USING 'fulltext_index' [WITH OPTIONS = {'analyzer': 'english'}];
+                SELECT …, BM25(column, 'words') FROM table
+                  WHERE BM25(column, 'words') > 0 [AND …] ORDER BY BM25(column, 'words') LIMIT n;
+
+                A row matches if it has any of the words. LIMIT is at most 1000. For documents:
+
+                db.posts.createSearchIndex({mappings: {dynamic: true}})
+                db.posts.aggregate([{$search: {text: {query: 'quick fox', path: 'body'}}}, {$limit: 10}])
+                """,
+            examples: """
+                CREATE TABLE posts (id int PRIMARY KEY, body text);
+                CREATE CUSTOM INDEX ON posts (body) USING 'fulltext_index';
+                SELECT id FROM posts WHERE BM25(body, 'fox') > 0 ORDER BY BM25(body, 'fox') LIMIT 10;
                 """
         ),
         .init(

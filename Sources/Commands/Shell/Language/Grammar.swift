@@ -55,13 +55,14 @@ struct Grammar: Sendable {
         operand: <value> [<brackets>] | ~NULL | ~TRUE | ~FALSE
         field: <column> ['[ $term '] | '. <name>]
         selector: ($field | ($function | <name>) '( ['* | $selector {', $selector} | $term] [AS $type] ') | <value>) [('+ | '- | '* | '/) $selector]
-        function: ~COUNT | ~MIN | ~MAX | ~SUM | ~AVG | ~TTL | ~WRITETIME | ~TOKEN | ~CAST
+        function: ~COUNT | ~MIN | ~MAX | ~SUM | ~AVG | ~TTL | ~WRITETIME | ~TOKEN | ~CAST | ~BM25
         selection: '* | $selector [AS <name>] {', $selector [AS <name>]}
-        select: SELECT [JSON] [DISTINCT] $selection FROM $table [$where] [GROUP BY $columns] [ORDER BY $order] $limits
+        select: SELECT [JSON] [DISTINCT] $selection FROM $table [$where] [GROUP BY $columns] [ORDER BY ($order | $ranking)] $limits
+        ranking: ~BM25 '( <column> ', $term ')
         limits: [PER PARTITION LIMIT $term] [LIMIT $term] [ALLOW FILTERING]
         order: <column> [ASC | DESC] {', <column> [ASC | DESC]}
         where: WHERE $relation {AND $relation}
-        relation: ($field | [~TOKEN] '( $columns ')) ($operator $term | BETWEEN $term AND $term | IS NOT NULL)
+        relation: ($field | $ranking | [~TOKEN] '( $columns ')) ($operator $term | BETWEEN $term AND $term | IS NOT NULL)
         operator: '= | '< ['=] | '> ['=] | '! '= | [~NOT] (IN | CONTAINS [KEY]) | LIKE
         using: USING (TTL | TIMESTAMP) $term {AND (TTL | TIMESTAMP) $term}
         condition: IF (EXISTS | $relation {AND $relation})

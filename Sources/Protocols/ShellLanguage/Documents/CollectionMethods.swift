@@ -6,7 +6,7 @@ internal import BSON
 ///
 /// `WriteMethods` has the rest.
 enum CollectionMethods {
-    static let all = reads + WriteMethods.all + management
+    static let all = reads + WriteMethods.all + management + SearchIndexMethods.all
 
     private static let reads: [Method] = [
         Method("find", "filter?, projection?, options?") { (call) throws(ShellError) in

@@ -53,8 +53,8 @@ package struct DocumentCompletion {
 
     private static let operators = """
         addFields addToSet all and avg concat cond count currentDate divide each elemMatch eq exists expr facet first group gt gte \
-        ifNull in inc last limit lookup lt lte match max min mod mul multiply ne nin nor not options or pop project pull pullAll \
-        push regex rename replaceRoot replaceWith sample set setOnInsert size skip slice sort sortByCount subtract sum type unset \
-        unwind
+        ifNull in inc last limit lookup lt lte match max meta min mod mul multiply ne nin nor not options or pop project pull pullAll \
+        push rankFusion regex rename replaceRoot replaceWith sample scoreFusion search searchMeta set setOnInsert size skip slice \
+        sort sortByCount subtract sum text type unset unwind vectorSearch
         """.split(separator: " ").map(String.init)
 }

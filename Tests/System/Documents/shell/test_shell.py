@@ -119,3 +119,16 @@ def test_a_dump_tells_an_empty_value_from_null(remote_tools):
     script = "CREATE TABLE k.t (p int PRIMARY KEY, v int); INSERT INTO k.t (p, v) VALUES (1, blobAsInt(0x))"
     remote_tools.run([BINARY, "shell", "--embedded", "data", "-e", KEYSPACE.format("k") + script])
     assert "v = ''" in remote_tools.run([BINARY, "sstable", "dump", "data/data/k"]).stdout
+
+
+def test_search_indexes_are_managed_as_in_mongosh(tools):
+    tools.shell(input=f"use {tools.database}\ndb.c.insertMany([{{_id: 1, body: 'oaks'}}, {{_id: 2, body: 'elm'}}])")
+    assert tools.query("db.c.createSearchIndex({mappings: {dynamic: true}})") == ["default"]
+    vectors = "{fields: [{type: 'vector', path: 'e', numDimensions: 2, similarity: 'cosine'}]}"
+    assert tools.query(f"db.c.createSearchIndex('v', 'vectorSearch', {vectors})") == ["v"]
+    search = "db.c.aggregate([{$search: {text: {query: 'oak', path: 'body'}}}])"
+    assert tools.query(search) == []
+    tools.query("db.c.updateSearchIndex('default', {analyzer: 'lucene.english', mappings: {dynamic: true}})")
+    assert tools.query(search) == [{"_id": 1, "body": "oaks"}]
+    tools.query("db.c.dropSearchIndex('default')")
+    assert tools.query("db.c.getSearchIndexes().length; db.c.getSearchIndexes('default').length") == [1, 0]
