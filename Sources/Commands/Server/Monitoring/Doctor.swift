@@ -100,7 +100,7 @@ struct Doctor {
             // A hold is no problem: scripts wait for a clean result between the nodes of a rolling upgrade.
             notes: (featureLevel.isHeld ? [featureLevel.summary] : []) + warnings + context.followedBackup.uncovered
                 + notesOfFailureDomains(context.node) + notesOfHeldTimeouts(state) + securityNotes
-                + notesOfMachine(context.node, state) + compressionNotes
+                + notesOfMachine(context.node, state) + compressionNotes + notesOfTextIndexes(context.node, state)
         )
     }
 
