@@ -299,7 +299,7 @@ def test_search_indexes_are_listed_updated_and_dropped(db):
     assert search(db.c, score) == [{"score": 1}]
     with pytest.raises(OperationFailure, match="another search index"):
         db.c.create_search_index(vector_index())
-    with pytest.raises(OperationFailure, match="only search indexes of type"):
+    with pytest.raises(OperationFailure, match="another search index"):
         db.c.create_search_index({"definition": {"mappings": {"dynamic": True}}})
     db.c.drop_search_index("inner")
     db.c.drop_indexes()

@@ -24,6 +24,7 @@ SETUP = f"""
     CREATE MATERIALIZED VIEW m.by_name AS SELECT * FROM m.members WHERE name IS NOT NULL AND id IS NOT NULL PRIMARY KEY (name, id);
     CREATE TABLE m.logins (mail text MASKED WITH mask_outer(6, null, '#'), place text MASKED WITH mask_null(), n int,
         PRIMARY KEY (mail, place));
+    CREATE CUSTOM INDEX ON m.members (phone) USING 'fulltext_index';
     CREATE ROLE clerk WITH PASSWORD = '{PASSWORD}' AND LOGIN = true;
     GRANT SELECT ON ALL KEYSPACES TO clerk;
     GRANT MODIFY ON KEYSPACE m TO clerk;
@@ -123,6 +124,7 @@ def test_testing_a_masked_column_needs_select_masked(root, clerk):
     statements = [
         "SELECT id FROM m.members WHERE phone LIKE '555%' ALLOW FILTERING",
         "SELECT id FROM m.members WHERE tags['vip'] = 1 ALLOW FILTERING",
+        "SELECT phone FROM m.members WHERE BM25(phone, '555') > 0 ORDER BY BM25(phone, '555') LIMIT 1",
         "SELECT id FROM m.by_name WHERE pay > 5 ALLOW FILTERING",
         "SELECT n FROM m.logins WHERE mail = 'secret@a' AND place = 'hidden'",
         "SELECT n FROM m.logins WHERE token(mail) > 0",
