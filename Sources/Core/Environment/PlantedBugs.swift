@@ -7,9 +7,8 @@
 // - No fast vote can be adopted or replace another vote, since there is no Fast Paxos round.
 
 /// Bugs that are put into the code on purpose, so that it can be shown that the simulator's checkers find
-/// such ones (docs/internals/simulation.md). None is there unless the simulator asks for it. Each is looked at where
-/// something is set up, a commit log, a compaction or the view of a cluster, or where something rare or costly happens,
-/// never on the way of every request.
+/// such ones (docs/internals/simulation.md). None is there unless the simulator asks for it. Some checks lie on the path
+/// of every request, where asking an empty `PlantedBugs` costs one comparison.
 ///
 /// The raw values are the names that `tholos simulate --planted` takes.
 package enum PlantedBug: String, CaseIterable, Sendable {
