@@ -42,6 +42,12 @@ package final class Analyzer {
     /// Those of Lucene's and Tantivy's English analyzers.
     private static let englishStopWords: String =
         "a an and are as at be but by for if in into is it no not of on or such that the their then there these they this to was will with"
+    /// Made once, since every search makes an analyzer.
+    private static let stopWordSets: [Kind: WordSet] = Dictionary(
+        uniqueKeysWithValues: Kind.allCases.map { kind in
+            (kind, WordSet(kind == .english ? englishStopWords : StopWords.lists[kind.rawValue] ?? ""))
+        }
+    )
     /// The articles and pronouns that lose their vowel before an apostrophe.
     private static let elisions: [Kind: String] = [
         .french: "l m t qu n s j d c jusqu quoiqu lorsqu puisqu",
@@ -60,8 +66,7 @@ package final class Analyzer {
     package init(_ kind: Kind, dropsEnglishStopWords: Bool = false, foldsDiacritics: Bool = false) {
         (self.kind, self.foldsDiacritics) = (kind, foldsDiacritics)
         rule = kind == .simple ? .letters : kind == .whitespace ? .nonSpaces : kind == .keyword ? .whole : .words
-        let stops: String? = kind == .english || dropsEnglishStopWords ? Self.englishStopWords : StopWords.lists[kind.rawValue]
-        stopWords = WordSet(stops ?? "")
+        stopWords = Self.stopWordSets[dropsEnglishStopWords ? .english : kind] ?? WordSet("")
         elided = WordSet(Self.elisions[kind] ?? "")
         // Lucene's English analyzer has Porter's first stemmer.
         stemmer = StopWords.lists[kind.rawValue] == nil ? nil : sb_stemmer_new(kind == .english ? "porter" : kind.rawValue, nil)

@@ -18,7 +18,7 @@ package enum BM25 {
         return UInt8(clamping: exactLengths + ((shift + 1) << 3 | (rest >> shift) & 7))
     }
 
-    @inlinable
+    @_alwaysEmitIntoClient @inline(__always)
     package static func length(ofCode code: UInt8) -> Int {
         guard case let rest = Int(code) - 24, rest >= 8 else { return Int(code) }
         return 24 + ((rest & 7 | 8) << (rest >> 3 - 1))
@@ -31,7 +31,7 @@ package enum BM25 {
     }
 
     /// Between 0 and 1.
-    @inlinable
+    @_alwaysEmitIntoClient @inline(__always)
     package static func saturation(frequency: Float, lengthCode: UInt8, averageLength: Float) -> Float {
         frequency / (frequency + 1.2 * (0.25 + 0.75 * Float(length(ofCode: lengthCode)) / averageLength))
     }

@@ -21,7 +21,7 @@ package struct WordQuery: Hashable, Sendable {
         /// The posting's `WordWeight`.
         case stored
 
-        @inlinable
+        @_alwaysEmitIntoClient @inline(__always)
         package func value(frequency: Float, lengthCode: UInt8) -> Float {
             switch self {
             case .constant: 1

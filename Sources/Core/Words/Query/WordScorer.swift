@@ -12,10 +12,10 @@ package final class WordScorer {
         package var certainty: Certainty
         package var score: Float
 
-        @inlinable
+        @_alwaysEmitIntoClient
         package init(_ certainty: Certainty, _ score: Float) { (self.certainty, self.score) = (certainty, score) }
 
-        @inlinable package static var none: Match { Match(.no, 0) }
+        @_alwaysEmitIntoClient package static var none: Match { Match(.no, 0) }
     }
 
     /// What is known of each leaf, with the value that its `Scoring` gives. Set them before `evaluate`.

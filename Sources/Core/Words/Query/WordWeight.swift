@@ -8,7 +8,7 @@ package enum WordWeight {
         (Int(max(Float(weight).nextUp, 0.5).bitPattern - Float(0.25).bitPattern) + 8191) >> 13
     }
 
-    @inlinable
+    @_alwaysEmitIntoClient
     package static func weight(ofFrequency frequency: Int) -> Float {
         Float(bitPattern: UInt32(truncatingIfNeeded: min(frequency, 1 << 16)) << 13 &+ Float(0.25).bitPattern)
     }

@@ -19,6 +19,8 @@ final class SegmentRanking: SegmentTask {
         let best: Match
         /// The last ordinal of the chunk whose bound was last found competitive.
         var checkedChunk: Int = -1
+        /// Up to this value, it cannot make a row competitive that has only optional leaves besides.
+        var weakValue: Float = -1
     }
 
     /// Trying each leaf as an optional one takes quadratic time. Of more leaves, only the commonest are tried, together.
@@ -41,6 +43,8 @@ final class SegmentRanking: SegmentTask {
     /// In a file, the first ordinal that follows `after` at an equal score.
     private var afterOrdinal: Int = 0
     private var next: Int = 0
+    /// Of the leaves that are not optional, the one at the last candidate, and the first row of any other.
+    private var leader: (place: Int, aloneBefore: Int) = (0, 0)
     private var found: [(ordinal: Int, match: Match)] = []
     private var isScanned: Bool = false
     private var hits: [WordHit] = []
@@ -91,10 +95,13 @@ final class SegmentRanking: SegmentTask {
     }
 
     @inline(__always)
-    private func isCompetitive() -> Bool {
+    private func competitiveMatch() -> Match? {
         let match: Match = scorer.evaluate()
-        return match.certainty != .no && match.score >= least
+        if case .no = match.certainty { return nil }
+        return match.score >= least ? match : nil
     }
+
+    private func isCompetitive() -> Bool { competitiveMatch().map { _ in true } ?? false }
 
     private func chooseOptional() {
         func isCompetitive(with count: Int) -> Bool {
@@ -102,7 +109,7 @@ final class SegmentRanking: SegmentTask {
             return self.isCompetitive()
         }
         leaves.sort { $0.cursor.whole.count.rows > $1.cursor.whole.count.rows }
-        for place in leaves.indices { leaves[place].checkedChunk = -1 }
+        for place in leaves.indices { (leaves[place].checkedChunk, leaves[place].weakValue) = (-1, -1) }
         guard isCompetitive(with: leaves.count) else { return next = WordCursor.end }
         visitsAll = isCompetitive(with: 0)
         optionalCount = visitsAll ? leaves.count : Array(leaves.indices).prefixCount { !isCompetitive(with: $0 + 1) }
@@ -127,9 +134,12 @@ final class SegmentRanking: SegmentTask {
                     next = ordinal
                     break
                 }
-                let match: Match? = mask.contains(ordinal) ? nil : try evaluate(ordinal)
-                next = ordinal + 1
-                if let match { keep(ordinal, match) }
+                next = visitsAll ? ordinal : try passWeakRows(&budget)
+                if next == ordinal {
+                    let match: Match? = mask.contains(ordinal) ? nil : try evaluate(ordinal)
+                    next = ordinal + 1
+                    if let match { keep(ordinal, match) }
+                }
                 budget -= cost
                 guard budget > 0 else { return false }
             }
@@ -140,14 +150,23 @@ final class SegmentRanking: SegmentTask {
     /// The first row from `next` on that has a leaf which is not optional, in a chunk that can be competitive.
     @inline(__always)
     private func nextCandidate() throws(StorageError) -> Int {
-        var first: Int = WordCursor.end
+        var (first, second, leading): (Int, Int, Int) = (WordCursor.end, WordCursor.end, 0)
         for place in optionalCount..<leaves.count {
             let cursor: WordCursor = leaves[place].cursor
             try cursor.advance(to: next)
             if cursor.chunkLast != leaves[place].checkedChunk { try skipWeakChunks(place) }
-            first = min(first, cursor.posting.ordinal)
+            let ordinal: Int = cursor.posting.ordinal
+            if ordinal < first { (first, second, leading) = (ordinal, first, place) } else { second = min(second, ordinal) }
         }
+        leader = (leading, second)
         return first
+    }
+
+    /// Passes the leader's rows that an evaluation would only refuse again, and returns the first row that may be left.
+    @inline(__always)
+    private func passWeakRows(_ budget: inout Int) throws(StorageError) -> Int {
+        let leaf: Leaf = leaves[leader.place]
+        return try leaf.cursor.pass(before: leader.aloneBefore, upTo: leaf.weakValue, by: leaf.scoring, &budget)
     }
 
     @inline(never)
@@ -172,16 +191,19 @@ final class SegmentRanking: SegmentTask {
     @inline(__always)
     private func evaluate(_ ordinal: Int) throws(StorageError) -> Match? {
         for place in optionalCount..<leaves.count { note(leaves[place], at: ordinal) }
-        if optionalCount > 0 {
-            for place in 0..<optionalCount { scorer.leaves[leaves[place].number] = leaves[place].best }
-            guard isCompetitive() else { return nil }
-            for place in 0..<optionalCount {
-                try leaves[place].cursor.advance(to: ordinal)
-                note(leaves[place], at: ordinal)
+        for place in 0..<optionalCount { scorer.leaves[leaves[place].number] = leaves[place].best }
+        guard let bound = competitiveMatch() else {
+            if !visitsAll, ordinal < leader.aloneBefore {
+                leaves[leader.place].weakValue = scorer.leaves[leaves[leader.place].number].score
             }
+            return nil
         }
-        let match: Match = scorer.evaluate()
-        return match.certainty != .no && match.score >= least ? match : nil
+        guard optionalCount > 0 else { return bound }
+        for place in 0..<optionalCount {
+            try leaves[place].cursor.advance(to: ordinal)
+            note(leaves[place], at: ordinal)
+        }
+        return competitiveMatch()
     }
 
     @inline(__always)

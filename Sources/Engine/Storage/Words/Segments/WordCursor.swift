@@ -64,6 +64,23 @@ final class WordCursor {
         (posting, reader) = (next, rest)
     }
 
+    /// Passes the postings of its chunk that lie before `limit` and count at most `value`, until another comes.
+    ///
+    /// - Returns: the first ordinal that it has not ruled out.
+    func pass(before limit: Int, upTo value: Float, by scoring: WordQuery.Scoring, _ budget: inout Int) throws(StorageError) -> Int
+    {
+        // After an interrupted seek, it has no chunk.
+        guard posting.ordinal <= chunkLast else { return posting.ordinal }
+        var (next, rest): (WordPosting, ByteReader) = (posting, reader)
+        defer { (posting, reader) = (next, rest) }
+        while next.ordinal < limit, scoring.value(frequency: Float(next.frequency), lengthCode: next.lengthCode) <= value {
+            budget -= 1
+            guard !rest.isAtEnd else { return next.ordinal + 1 }
+            do { try next.readNext(from: &rest) } catch { throw malformed() }
+        }
+        return min(next.ordinal, limit)
+    }
+
     private func seek(_ target: Int) throws(StorageError) {
         guard let section else { return }
         // The section lets go of the old chunk, also if the new one must be waited for.

@@ -64,7 +64,7 @@ final class Aggregate {
         guard let first = specifications.first?.asDocument?.first, ["$search", "$searchMeta"].contains(first.name) else {
             return nil
         }
-        return first.subdocument?["index"]?.nonNull ?? "default"
+        return .string(first.value.asDocument?["index"]?.asString ?? "default")
     }
 
     /// The first of the later stages, if the shards can run it.
