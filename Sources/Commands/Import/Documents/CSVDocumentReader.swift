@@ -156,8 +156,10 @@ final class CSVDocumentReader: DocumentReader {
     }
 
     /// Reads a field as strings if stored documents have only strings there. Returns warnings of the types that still differ.
-    func followTypes(of stored: [Document]) -> [String] {
-        columns.indices.compactMap { index in
+    ///
+    /// A warning `isNew` unless the stored strings show that an earlier file had such values too.
+    func followTypes(of stored: [Document]) -> [(text: String, isNew: Bool)] {
+        columns.indices.compactMap { index -> (text: String, isNew: Bool)? in
             let column = columns[index]
             guard column.chosen == nil, let path = column.path else { return nil }
             let values = stored.compactMap { $0[path] ?? CollectionWriter.value(at: path, in: $0) }.filter { !$0.isNullish }
@@ -171,11 +173,17 @@ final class CSVDocumentReader: DocumentReader {
             }
             if hasOnlyStrings, column.type != .string, column.type != .date {
                 columns[index].inherited = .string
-                return "\(name) gets strings, like its stored values; --type gives it another type"
+                let isKnown: Bool = values.contains { value in
+                    Array((value.asString ?? "").utf8).withView {
+                        column.type.value(of: $0, isChosen: true, decimal: format.decimal) != nil
+                            || (column.type.isNumeric && FieldParser.isNumber($0))
+                    }
+                }
+                return ("\(name) gets strings, like its stored values; --type gives it another type", !isKnown)
             }
             guard hasOnlyStrings != (column.type == .string) else { return nil }
-            return
-                "\(name) gets the type \(column.type.rawValue), unlike the stored \(ExtendedJSON.excerpt(example)); see --type and --null"
+            let difference: String = "gets the type \(column.type.rawValue), unlike the stored \(ExtendedJSON.excerpt(example))"
+            return ("\(name) \(difference); see --type and --null", true)
         }
     }
 
@@ -186,10 +194,7 @@ final class CSVDocumentReader: DocumentReader {
             guard column.type == .string, column.chosen == nil, column.path != nil, let seen = sampled[column.name] else {
                 return nil
             }
-            if seen.inference.timeOfDay != nil {
-                return "\(column.name) is stored as text, in which 9:30 sorts after 14:00; only a table has times of day, with "
-                    + "--row-number row_number --type \(TableProposal.argument("\(column.name)=time"))"
-            }
+            if let warning = TextTimes.warning(for: column.name, seen.inference) { return warning }
             // A mixture has its own note.
             guard column.mixtureNote == nil, let type = FieldType(resembling: seen.inference.type) else {
                 return seen.spellingWarning

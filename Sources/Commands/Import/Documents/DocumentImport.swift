@@ -255,6 +255,7 @@ final class DocumentImport {
         var position = queue.done
         let totalSize = Double(files.reduce(0) { $0 + ($1.identity?.size ?? 0) })
         var shownTypes = ""
+        let times: TextTimes? = isNew && job.options.isAutomatic ? try TextTimes(job.options) : nil
         var limiter = RateLimiter(rowsPerSecond: job.options.writes.rate, environment: job.environment)
         for index in position.file..<files.count {
             if index > position.file { (position.file, position.offset, position.line) = (index, 0, 1) }
@@ -265,7 +266,12 @@ final class DocumentImport {
             if pipes[index] != nil { csv?.advanceRowNumber(by: position.read) }
             if !isNew { await csv?.keepStrings { await holdsStrings(at: $0, isResumed: position.offset > 0) } }
             if let csv, !isNew { await readOtherKeys(csv, of: files[index]) }
-            if let csv, !isNew, job.options.appends { csv.followTypes(of: try await writer?.examples() ?? []).forEach(warnOnce) }
+            if let csv, !isNew, job.options.appends {
+                for warning in csv.followTypes(of: try await writer?.examples() ?? []) {
+                    // Scripts expect the advice on standard output, even if the warning is left out.
+                    if warning.isNew { warnOnce(warning.text) } else { hasAdvised = true }
+                }
+            }
             if let csv, isNew, index == 0, job.options.isAutomatic {
                 csv.typeWarnings(try TableChoice.sample([files[0]], job: job)).forEach(warnOnce)
             }
@@ -286,6 +292,7 @@ final class DocumentImport {
                 isAtEnd = try read(reader, into: &records, &position)
                 let path = files[index].path
                 (reader.takeRemarks(path: path, isAtEnd: isAtEnd) + rules.takeWarnings(path: path)).forEach(say)
+                if csv == nil { times?.observe(records, isAtEnd: isAtEnd && index == files.count - 1).forEach(warnOnce) }
                 if writer != nil { await limiter.wait(for: records.count) }
                 let batch = DocumentBatch(
                     records: records,

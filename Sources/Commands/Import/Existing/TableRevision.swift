@@ -151,7 +151,10 @@ struct TableRevision {
         for (index, column) in columns.enumerated() {
             guard let new = proposed[column.name] else { continue }
             let type = Self.common(column.type, new.type)
-            if column.type == .text, new.type != .text { warnings.append("\(column.name) stays text, like its stored values") }
+            // If such values are stored already, the import that brought them has told of it.
+            if column.type == .text, new.type != .text, await !stored.mayHold(new.type, in: column) {
+                warnings.append("\(column.name) stays text, like its stored values")
+            }
             guard let value = misfits[column.name], type != column.type else { continue }
             if type == .text { try checkChangeToText(of: column, to: new, for: value) }
             retype(index, to: type, because: "of \(value)")

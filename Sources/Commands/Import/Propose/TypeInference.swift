@@ -265,6 +265,9 @@ struct TypeInference {
     /// An example, if all values are times of day.
     var timeOfDay: String? { seen == Form.other.bit && spelling.areTimes ? spelling.example : nil }
 
+    /// Whether all values are dates in one spelling, or all are times of day.
+    var areTimes: Bool { seen == Form.other.bit ? spelling.areTimes || spelling.areDates : type == .date || type == .timestamp }
+
     /// The options that would leave only numbers, if they are too rare for a `remark`.
     var sparseNumberAdvice: String? {
         guard seen & ~Self.decimalForms == Form.other.bit, seen != Form.other.bit, remark(option: { $0 }) == nil,

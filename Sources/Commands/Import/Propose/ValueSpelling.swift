@@ -26,6 +26,9 @@ struct ValueSpelling {
     private var separators: [Unicode.Scalar] = [".", ","]
     private var needsSeparator: Bool = false
 
+    /// Whether one `--date-format` reads every value so far.
+    var areDates: Bool { !patterns.isEmpty }
+
     /// Looks at a value that is neither a number nor a date of ISO 8601.
     mutating func observe(_ field: ByteView, mayHaveUnit: Bool) {
         if example == nil {
