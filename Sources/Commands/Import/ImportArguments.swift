@@ -125,6 +125,9 @@ package struct ImportCommand: AsyncParsableCommand {
     )
     package var files: [String] = []
 
+    /// Nil unless the import runs in the shell.
+    var prompt: ImportPrompt?
+
     package init() {}
 
     package func validate() throws { try security.check(host: host, isEmbedded: embedded != nil) }

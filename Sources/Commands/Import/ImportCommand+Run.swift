@@ -31,35 +31,43 @@ extension ImportCommand {
                     .run(embedded: embedded, host: node.host, port: node.port, security: security)
                 return ImportExit.complete
             }
-            let target = try await connect(options, security, environment)
-            let documents = try await connectForDocuments(options, security, environment)
-            var job = ImportJob(
-                options: options,
-                environment: environment,
-                target: target,
-                documents: documents,
-                output: ImportCommand.output(isQuiet: options.quiet),
-                interruption: .bySignal
-            )
-            let place = ["--embedded": embedded, "--host": host, "--port": port?.description].compactMapValues { $0 }
-            job.place = place.sorted(by: <).flatMap { [$0, $1] } + self.security.words
-            let summary: ImportJob.Summary
-            do throws(ImportError) {
-                summary = try await job.run()
-            } catch {
-                // The first failure is the one to tell.
-                try? await target?.close()
-                try? await documents?.close()
-                throw error
-            }
-            try await target?.close()
-            if options.replaces { try await job.attempting { try await documents?.close() } }
-            return summary.exitCode
+            return try await importIntoTable(options, security, environment)
         } catch {
             ImportCommand.write("tholos import: \(TerminalText.escaped(error.description, keepingLayout: true))\n", to: STDERR_FILENO)
             return error.exitCode
         }
     }
+
+    /// Imports into the table or collection that the arguments name, and returns the exit code.
+    func importIntoTable(_ options: ImportOptions, _ security: ConnectionSecurity, _ environment: Environment) async throws(ImportError) -> Int32 {
+        let target = try await connect(options, security, environment)
+        let documents = try await connectForDocuments(options, security, environment)
+        var job = ImportJob(
+            options: options,
+            environment: environment,
+            target: target,
+            documents: documents,
+            output: ImportCommand.output(isQuiet: options.quiet, at: prompt),
+            interruption: interruption
+        )
+        let place = ["--embedded": embedded, "--host": host, "--port": port?.description].compactMapValues { $0 }
+        let placeWords: [String] = place.sorted(by: <).flatMap { [$0, $1] }
+        job.invocation = prompt != nil ? ["IMPORT"] : job.invocation + placeWords + self.security.words
+        let summary: ImportJob.Summary
+        do throws(ImportError) {
+            summary = try await job.run()
+        } catch {
+            // The first failure is the one to tell.
+            try? await target?.close()
+            try? await documents?.close()
+            throw error
+        }
+        try await target?.close()
+        if options.replaces { try await job.attempting { try await documents?.close() } }
+        return summary.exitCode
+    }
+
+    var interruption: Interruption { prompt?.interruption ?? .bySignal }
 
     func loadSecurity(_ options: ImportOptions) throws(ImportError) -> ConnectionSecurity {
         let isOffline = options.dryRun && options.format != .cassandra && (host == nil || options.isDocuments)
@@ -74,6 +82,7 @@ extension ImportCommand {
         _ environment: Environment
     ) async throws(ImportError) -> (any ImportTarget)? {
         if options.isDocuments { return nil }
+        if let prompt { return try await prompt.openTarget() }
         if options.dryRun, embedded == nil, host == nil { return nil }
         if let folder = embedded {
             if options.dryRun, !EmbeddedDatabase.exists(in: folder) { return nil }
@@ -90,29 +99,32 @@ extension ImportCommand {
         _ environment: Environment
     ) async throws(ImportError) -> (any DocumentEndpoint)? {
         guard options.isDocuments, !options.dryRun else { return nil }
+        if let prompt { return prompt.documents }
         if let folder = embedded { return try await EmbeddedImportTarget(folder: folder, environment: environment).documents }
         let node = try address(forDocuments: true)
         return DocumentClient(host: node.host, port: node.port, timeoutSeconds: 120, security: security)
     }
 
     /// The result on standard output, the progress on standard error.
-    private static func output(isQuiet: Bool) -> ImportOutput {
+    static func output(isQuiet: Bool, at prompt: ImportPrompt? = nil) -> ImportOutput {
+        let results: Int32 = prompt?.keepsOutputClear == true ? STDERR_FILENO : STDOUT_FILENO
+        let interruption: Interruption = prompt?.interruption ?? .bySignal
         var output = ImportOutput(
             isTerminal: isatty(STDERR_FILENO) == 1,
-            line: { write(TerminalText.escaped($0, keepingLayout: true) + "\n", to: STDOUT_FILENO) },
+            line: { write(TerminalText.escaped($0, keepingLayout: true) + "\n", to: results) },
             progress: { if !isQuiet { write($0, to: STDERR_FILENO) } }
         )
         output.warn = { write("warning: \(TerminalText.escaped($0))\n", to: STDERR_FILENO) }
         // A script's commands stay in the script's process group, and must not wait for an answer.
-        if (0...2).allSatisfy({ isatty($0) == 1 }), tcgetpgrp(STDIN_FILENO) == getpid() { output.confirm = { confirm($0) } }
+        if (0...2).allSatisfy({ isatty($0) == 1 }), tcgetpgrp(STDIN_FILENO) == getpid() { output.confirm = { confirm($0, interruption) } }
         return output
     }
 
-    private static func confirm(_ question: String) -> Bool {
+    private static func confirm(_ question: String, _ interruption: Interruption) -> Bool {
         write("\(TerminalText.escaped(question)) [y/N] ", to: STDERR_FILENO)
         // Ctrl-C may reach another thread, so a plain read would go on waiting.
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
-        while poll(&input, 1, 100) <= 0 { if Interruption.bySignal.isRequested { return false } }
+        while poll(&input, 1, 100) <= 0 { if interruption.isRequested { return false } }
         return ["y", "yes"].contains(readLine()?.trimmed.lowercased())
     }
 

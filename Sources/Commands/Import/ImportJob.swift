@@ -15,8 +15,8 @@ package struct ImportJob: Sendable {
     package internal(set) var documents: (any DocumentEndpoint)?
     package internal(set) var output: ImportOutput
     package let interruption: Interruption
-    /// The arguments that name the database and log in, for a command that the import suggests.
-    var place: [String] = []
+    /// How a command that the import suggests begins, with the arguments that name the database and log in.
+    var invocation: [String] = ["tholos", "import"]
     /// What a table or collection that it creates is to remember.
     var notes: TableExtensions = TableExtensions()
     /// What an `--append` leaves as the recipe of its table, if that has changed.

@@ -52,6 +52,8 @@ extension ShellCommand {
         settings.answersSQL = sql || !isScript
         settings.isForSpreadsheet = spreadsheet
         settings.duckDBTimeout = embedded == nil ? requestTimeout : nil
+        let hasDocumentPort: Bool = documentPort != nil || address != nil || Self.variable("THOLOS_DOCUMENT_PORT") != nil
+        settings.knowsDocumentPort = embedded != nil || hasDocumentPort || backend.place.hasSuffix(":9042")
         let session = ShellSession(
             backend: backend,
             console: console,

@@ -10,7 +10,7 @@ internal import ToolSupport
 /// `tholos import FILE…`: each data set becomes a new table or collection that is named after it.
 final class AutomaticImport {
     /// The shell's default database.
-    private static let defaultKeyspace: String = "test"
+    static let defaultKeyspace: String = "test"
     /// The user cannot know whether a file becomes a table, so `--type` takes the names of both languages.
     private static let typeNames: [(table: String, collection: String)] = [
         ("text", "string"), ("bigint", "long"), ("boolean", "bool"),
@@ -39,7 +39,7 @@ final class AutomaticImport {
             output.warn("\(command.table) is taken as the name to import into; with --keyspace it is a file")
             return nil
         }
-        let text = command.keyspace ?? Self.defaultKeyspace
+        let text = command.keyspace ?? command.prompt?.keyspace.map { CQLIdentifier.quotedIfNeeded($0) } ?? Self.defaultKeyspace
         guard let name = TableName(text + ".t")?.keyspace ?? (KeyspaceName.isCreatable(text) ? text : nil) else {
             throw .usage("--keyspace: expected a name such as shop, got \"\(text)\"")
         }
@@ -86,7 +86,7 @@ final class AutomaticImport {
     }
 
     private func importAll() async throws(ImportError) -> Int32? {
-        try command.refuseMigrationOptions(words: CommandLine.arguments)
+        if command.prompt == nil { try command.refuseMigrationOptions(words: CommandLine.arguments) }
         guard !command.drop, command.mode == nil, command.upsertFields == nil else {
             throw .usage("--drop, --mode and --upsert-fields need --documents DATABASE.COLLECTION; --replace needs no name")
         }
@@ -112,6 +112,11 @@ final class AutomaticImport {
 
     private func connect() async throws(ImportError) {
         let options = try job(for: command.table, asDocuments: false).options
+        if let prompt = command.prompt {
+            if !command.documents || prompt.documents?.isEmbedded == true { target = try await prompt.openTarget() }
+            if !options.dryRun { documents = prompt.documents }
+            return
+        }
         let security = try command.loadSecurity(options)
         Interruption.catchSignals()
         // A node may serve documents to a user who has not named its CQL port.
@@ -178,7 +183,8 @@ final class AutomaticImport {
             return pairs.first { text.hasSuffix("=" + $0.0) }.map { String(text.dropLast($0.0.count)) + $0.1 } ?? text
         }
         // Each batch costs a sync, and an embedded database has no other clients that a large one would hold up.
-        if command.embedded != nil, command.batchRows == ImportOptions.defaultBatchRows { named.batchRows *= 4 }
+        let isEmbedded: Bool = command.embedded != nil || command.prompt?.documents?.isEmbedded == true
+        if isEmbedded, command.batchRows == ImportOptions.defaultBatchRows { named.batchRows *= 4 }
         var options = try named.options()
         options.create = true
         options.isAutomatic = true
@@ -189,7 +195,7 @@ final class AutomaticImport {
             target: target,
             documents: documents.map(BorrowedEndpoint.init),
             output: output,
-            interruption: .bySignal
+            interruption: command.interruption
         )
     }
 
@@ -243,7 +249,11 @@ final class AutomaticImport {
     }
 
     private func loadDocuments(_ set: DataSet, _ job: inout ImportJob) async throws(ImportError) -> ImportJob.Summary {
-        guard documents != nil || command.dryRun else { throw .usage("a collection needs the node's --document-port") }
+        guard documents != nil || command.dryRun else {
+            throw .usage(
+                "a collection needs the node's --document-port" + (command.prompt == nil ? "" : "; start the shell with it")
+            )
+        }
         job = try self.job(for: set.argument, named: set.name, asDocuments: true)
         if !command.documents { job.output = outputWithoutHeaderNotes }
         return try await job.run(try reopen(set, for: job), sample: nil)
@@ -276,7 +286,14 @@ final class AutomaticImport {
         return files
     }
 
+    private func query(for options: ImportOptions) -> String {
+        guard options.isDocuments else { return "SELECT * FROM \(options.table.cql) LIMIT 10" }
+        // A name such as `stats` is also a method of `db`.
+        return "use \(CQLIdentifier.quotedIfNeeded(keyspace)); db.getCollection(\"\(options.table.table)\").find().limit(10)"
+    }
+
     private func shellCommand(for options: ImportOptions) throws(ImportError) -> String {
+        guard command.prompt == nil else { return query(for: options) + ";" }
         var words = ["tholos", "shell"]
         if let folder = command.embedded {
             words += ["--embedded", folder]
@@ -289,10 +306,7 @@ final class AutomaticImport {
             if let port = command.documentPort { words += ["--document-port", "\(port)"] }
         }
         words += command.security.words
-        let name = options.table
-        // A name such as `stats` is also a method of `db`.
-        let find = "use \(CQLIdentifier.quotedIfNeeded(keyspace)); db.getCollection(\"\(name.table)\").find().limit(10)"
-        words += ["-e", options.isDocuments ? find : "SELECT * FROM \(name.cql) LIMIT 10"]
+        words += ["-e", query(for: options)]
         return words.map(ImportCommand.shellWord).joined(separator: " ")
     }
 }

@@ -39,7 +39,7 @@ extension ImportCommand {
     }
 
     /// Before further arguments, `shop.events` is a table even if a folder has that name.
-    private var namesSnapshots: Bool {
+    var namesSnapshots: Bool {
         let fileSystem = POSIXFileSystem()
         guard !documents, files.isEmpty || TableName(table) == nil, (try? fileSystem.kind(table)) == .directory else {
             return false

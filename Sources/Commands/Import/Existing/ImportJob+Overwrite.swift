@@ -36,7 +36,7 @@ extension ImportJob {
         do { path = try await SnapshotFile.write(stored, job: self) } catch {
             throw error.adding("\(name) is unchanged, because it has no snapshot to return to")
         }
-        let words = (place + ["--replace", name.cql, path]).map(ImportCommand.shellWord).joined(separator: " ")
-        output.warn("saved a snapshot of \(name); to return to it: tholos import \(words)")
+        let words = (invocation + ["--replace", name.cql, path]).map(ImportCommand.shellWord).joined(separator: " ")
+        output.warn("saved a snapshot of \(name); to return to it: \(words)")
     }
 }

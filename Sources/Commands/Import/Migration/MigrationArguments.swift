@@ -43,8 +43,8 @@ struct MigrationArguments: ParsableArguments {
 }
 
 extension ImportCommand {
-    private static let dumpOptions: Set<Substring> = ["--exclude", "--no-users", "--skip-unsupported"]
-    private static let copyOptions: Set<Substring> = ["--from", "--from-password-file", "--follow", "--verify"]
+    static let dumpOptions: Set<Substring> = ["--exclude", "--no-users", "--skip-unsupported"]
+    static let copyOptions: Set<Substring> = ["--from", "--from-password-file", "--follow", "--verify"]
     static let targetOptions: Set<Substring> = [
         "--embedded", "--host", "--document-port", "--documents", "--quiet", "--user", "--username", "--password-file", "--tls",
         "--ssl", "--tls-authority", "--tls-certificate", "--tls-key", "--tls-server-name",

@@ -45,7 +45,7 @@ enum ShellTopics {
                          from being taken for a formula, a number or a date
 
                 After STDIN the rows follow, up to a line with only \\. on it. COPY TO replaces the file.
-                For other formats see `tholos import` and `tholos export`.
+                For other formats see IMPORT and `tholos export`.
                 """
         ),
         .init(
@@ -118,6 +118,23 @@ enum ShellTopics {
 
                 History is saved in ~/.tholos_history or in the file named by THOLOS_HISTORY; an empty
                 name turns saving off. Entries that may contain a password are not saved.
+                """
+        ),
+        .init(
+            name: "IMPORT",
+            summary: "load CSV, JSON, Parquet or .xlsx files",
+            text: """
+                IMPORT 'file' … [options]                 each file becomes a table or a collection
+                IMPORT [keyspace.]table 'file' [options]  load into that table
+
+                It runs `tholos import` on the shell's database, with its login, in the current keyspace or
+                else in test. IMPORT --help lists the options. Those for another node or login are refused,
+                and so are dumps, SSTables and standard input. Rows are written at --consistency, not at
+                CONSISTENCY. A rejected record makes the command fail, but the others are written.
+                """,
+            examples: """
+                IMPORT 'sales.csv' --key id --decimal ,
+                IMPORT sales 'tuesday.csv' --append
                 """
         ),
         .init(

@@ -161,9 +161,10 @@ package struct Completion: Sendable {
         return !own.contains(name) && last != "USE" && last != "KEYSPACE"
     }
 
-    /// What has been typed of a file's path before the word, when it stands in the quotes of `SOURCE`, `CAPTURE` or
-    /// `COPY`.
+    /// What has been typed of a file's path before the word, when it stands in the quotes of `SOURCE`, `CAPTURE`,
+    /// `COPY` or `IMPORT`.
     package func path(before: String) -> String? {
+        if let path = ImportWords.openQuote(in: before) { return path }
         let (command, quotes) = Completion.divide(before)
         guard let quotes, quotes.mark == "'",
             let name = command.split(whereSeparator: \.isWhitespace).last?.uppercased()

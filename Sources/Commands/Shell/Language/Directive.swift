@@ -22,6 +22,8 @@ package enum Directive: Equatable, Sendable {
     case show(ShowTopic)
     case history(Int)
     case copy(CopyCommand)
+    /// `IMPORT`, with the arguments of `tholos import`.
+    case importFiles([String])
     /// Without a password, the shell asks for it.
     case login(user: String, password: String?)
     /// It begins like a command but isn't one; a sentence for the person.
@@ -56,7 +58,7 @@ package enum Directive: Equatable, Sendable {
     /// `DESCRIBE` is among them, although the database carries it out.
     package static let lineWords: Set<String> = [
         "?", "CAPTURE", "CLEAR", "CLS", "CONSISTENCY", "DESC", "DESCRIBE", "EDIT", "ELAPSED", "EXIT",
-        "EXPAND", "FORMAT", "HELP", "HISTORY", "LOGIN", "PAGER", "PAGING", "QUIT", "SERIAL", "SHOW",
+        "EXPAND", "FORMAT", "HELP", "HISTORY", "IMPORT", "LOGIN", "PAGER", "PAGING", "QUIT", "SERIAL", "SHOW",
         "SOURCE",
         "TIMING", "TRACING",
     ]
@@ -86,6 +88,7 @@ package enum Directive: Equatable, Sendable {
         case "SHOW": return show(rest)
         case "HISTORY": return history(rest)
         case "COPY": return copy(text)
+        case "IMPORT": return importFiles(text)
         case "LOGIN": return login(rest)
         default: return name.hasPrefix("\\") ? backslashCommand(first.text, argument: rest.first?.text) : nil
         }
@@ -247,6 +250,14 @@ extension Directive {
     private static func copy(_ text: String) -> Directive {
         do throws(InputError) {
             return .copy(try CopyCommand.parse(text))
+        } catch {
+            return .malformed(error.description)
+        }
+    }
+
+    private static func importFiles(_ text: String) -> Directive {
+        do throws(InputError) {
+            return .importFiles(try ImportWords.split(text))
         } catch {
             return .malformed(error.description)
         }

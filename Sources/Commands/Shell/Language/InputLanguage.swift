@@ -41,7 +41,8 @@ enum InputLanguage {
             let isName: Bool =
                 behind.starts(withAny: [".", "++"]) || rest.starts(withAny: ["=", "+=", "-="])
                 || (word.uppercased() != "SELECT" && (!copiesQuery || names.contains(word)) && rest.starts(withAny: ["(", "["]))
-            self = isName || (word == "delete" && Self.isProperty(rest, names: names)) ? .javaScript : .cql
+            let isModule: Bool = word == "import" && Self.isModuleImport(rest)
+            self = isName || isModule || (word == "delete" && Self.isProperty(rest, names: names)) ? .javaScript : .cql
         } else if StatementScanner.keywords.contains(word) || ["in", "instanceof"].contains(Self.word(rest)) {
             self = .javaScript
         } else if rest.isEmpty || !Self.word(rest).isEmpty, Self.isMisspelling(word, of: ["BEGIN", "EXPLAIN"]) {
@@ -70,6 +71,11 @@ enum InputLanguage {
         let rest: ArraySlice<UInt8> = skippingBlanks(inner.dropFirst(word.utf8.count))
         if word.uppercased() == "SELECT" { return inner.count < bytes.count && !rest.starts(withAny: ["=", ".", ",", ")"]) }
         return rest.isEmpty || rest.first == UInt8(ascii: "\"") || !Self.word(rest).isEmpty
+    }
+
+    /// Whether `import` goes on as in JavaScript, with `{`, `* as` or `name from`.
+    private static func isModuleImport(_ rest: ArraySlice<UInt8>) -> Bool {
+        rest.starts(withAny: ["{", "* "]) || word(skippingBlanks(rest.dropFirst(word(rest).utf8.count))) == "from"
     }
 
     private static func skippingBlanks(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> { bytes.drop { $0 <= 0x20 && $0 != 0x0A } }

@@ -224,6 +224,11 @@ package struct InputSplitter {
             return 1
         }
         words.finishWord()
+        // The options, patterns and addresses of IMPORT look like comments, which would hide its semicolon.
+        if words.isImport, "-/$".utf8.contains(byte), !Self.isLoneDashes(bytes, at: index) {
+            keep(byte)
+            return 1
+        }
         switch (byte, next) {
         case (UInt8(ascii: ";"), _):
             if words.isOpenBatch || words.isOpenTransaction { keep(byte) } else { finish(&found) }
@@ -256,6 +261,10 @@ package struct InputSplitter {
         keep(byte)
         keep(next)
         return 2
+    }
+
+    private static func isLoneDashes(_ bytes: [UInt8], at index: Int) -> Bool {
+        (index == 0 || bytes[index - 1] <= 0x20) && bytes[index...].prefix(3).prefix { $0 > 0x20 }.elementsEqual("--".utf8)
     }
 
     /// Notes where the statement starts if the next byte is its first. A line may hold thousands: none looks at those before.
@@ -306,6 +315,8 @@ extension InputSplitter {
             default: false
             }
         }
+
+        var isImport: Bool { first == "IMPORT" }
 
         /// Whether the statement is a batch that is still open.
         var isOpenBatch: Bool { isBatch && !(beforeLast == "APPLY" && last == "BATCH") }

@@ -69,6 +69,10 @@ extension ShellSession {
 
     /// What to do about a refused statement that is SQL, or that lacks its keyspace.
     func advice(on statement: String, refusedWith error: ShellError) async -> String? {
+        if Self.isQuery(statement), let advice = Self.importAdvice(for: SQLStatement.words(of: statement) ?? []) {
+            installAdvice = nil
+            return advice
+        }
         if let advice = installAdvice.take(), !error.lacksTable {
             return await suggestion(for: error.message, in: statement) ?? advice
         }

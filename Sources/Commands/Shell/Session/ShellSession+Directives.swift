@@ -39,6 +39,7 @@ extension ShellSession {
         case .history(let count):
             for entry in console.history(count) { answer(entry) }
         case .copy(let copy): return await copier.run(copy, statement: statement, place: place)
+        case .importFiles(let arguments): return await runImport(arguments, statement: statement, prefix: prefix)
         case .login(let user, let password):
             do { try await logIn(user: user, password: password) } catch { return report(error, of: statement, place: place) }
         }

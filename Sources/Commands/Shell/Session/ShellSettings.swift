@@ -32,6 +32,9 @@ package struct ShellSettings: Sendable {
     /// Whether CSV marks the text that a spreadsheet would evaluate or convert.
     var isForSpreadsheet = false
 
+    /// False beside an unusual CQL port alone. Another server may listen on the default document port, and must get no import.
+    var knowsDocumentPort: Bool = true
+
     package init() {}
 
     var csvStyle: ExportStyle {

@@ -114,3 +114,12 @@ def test_tab_completes_behind_comments_and_conditions(terminal):
     terminal.type("SELECT /* it's */ key FROM local WHE\t", "RE ")
     terminal.type("key = '';\n", "system> ")
     terminal.type("ALTER KEYSPACE IF EXISTS system_sch\t", "ema ")
+
+
+def test_tab_completes_an_import_and_then_its_table(terminal, tmp_path):
+    (tmp_path / "visits.csv").write_text("id,city\n7,Oslo\n")
+    terminal.type("IMP\t", "ORT ")
+    terminal.type("--key id 'vis\t", "its.csv'")
+    assert "written 1" in "".join(terminal.type("\n"))
+    terminal.type("SELECT city FROM vis\t", "its ")
+    assert "Oslo" in "".join(terminal.type(";\n"))

@@ -156,7 +156,7 @@ struct QuerySyntax {
             let name = node["function"]["function_name"].text ?? ""
             guard Self.tableFunctions.contains(name.foldingCase) else {
                 throw .usage(
-                    "the shell's SQL reads tables and collections, and cannot call \(name) in FROM; for a file, use `tholos import`"
+                    "the shell's SQL reads tables and collections, and cannot call \(name) in FROM; for a file, use IMPORT 'file'"
                 )
             }
             return []

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Splits `IMPORT …` into arguments. They are those of a command line, so `--`, `//` and `/*` begin no comment in a word.
+enum ImportWords {
+    /// The arguments behind the first word, without their quotes. A `--` that stands alone begins a comment.
+    static func split(_ text: String) throws(InputError) -> [String] {
+        var words: [String] = []
+        var rest: Substring = text.drop(while: \.isWhitespace).drop(while: \.isLetter)
+        while true {
+            rest = rest.drop(while: \.isWhitespace)
+            guard !rest.isEmpty, rest.prefix(while: { !$0.isWhitespace }) != "--" else { return words }
+            words.append(try takeWord(from: &rest))
+        }
+    }
+
+    /// What stands in the single quotes that are open at the end of an unfinished `IMPORT`; nil for any other text.
+    static func openQuote(in text: String) -> String? {
+        guard InputLanguage.word(text.utf8.drop { $0 <= 0x20 }).uppercased() == "IMPORT" else { return nil }
+        let parts: [Substring] = text.split(separator: "'", omittingEmptySubsequences: false)
+        return parts.count.isMultiple(of: 2) ? parts.last.map(String.init) : nil
+    }
+
+    private static func takeWord(from rest: inout Substring) throws(InputError) -> String {
+        var word: String = ""
+        var quote: Character?
+        while let character = rest.popFirst(), quote != nil || !character.isWhitespace {
+            if quote == nil, character == "'" || character == "\"" {
+                quote = character
+            } else if character != quote {
+                word.append(character)
+            } else if rest.first == character {
+                // As in CQL, a doubled quote stands for itself.
+                word.append(rest.removeFirst())
+            } else {
+                quote = nil
+            }
+        }
+        guard quote == nil else { throw InputError("IMPORT: a quote is not closed") }
+        return word
+    }
+}
