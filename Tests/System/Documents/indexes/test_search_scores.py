@@ -106,6 +106,24 @@ def test_a_node_that_joins_has_the_index_of_its_ranges(new_node):
                 check(draw, documents, texts, 3)
 
 
+@pytest.mark.parametrize("options", [[], ["--files"]])
+def test_files_that_shards_share_count_once(new_node, tmp_path, options):
+    draw, documents, node = random.Random(8), {}, new_node(num_shards=2).start()
+    with node.connect() as client:
+        change(draw, documents, 200, 300, client.app.texts)
+        client.app.texts.create_search_index({"definition": naive_search.DEFINITION})
+        node.admin("backup", *options, tmp_path / "backup")
+        node.admin("disableautocompaction")
+        node.admin("restore", tmp_path / "backup", "app", "--as", "copy")
+        change(draw, documents, 60, 300, client.copy.texts)
+        check(draw, documents, client.copy.texts, 4)
+    node.terminate()
+    node.settings["num_shards"] = 3
+    with node.start().connect() as client:
+        change(draw, documents, 60, 300, client.copy.texts)
+        check(draw, documents, client.copy.texts, 4)
+
+
 def test_documents_that_are_being_rewritten_are_each_found_once(db):
     db.c.insert_many({"_id": id, "body": "steady"} for id in range(40))
     db.c.create_search_index({"definition": naive_search.DEFINITION})

@@ -8,6 +8,8 @@ package import Words
 private final class WordJob: @unchecked Sendable {  // Owner: the shard's executor.
     let step: WordStep
     let tokens: [TokenRange]
+    /// Those of the shard. A file can have other shards' rows too, which only those shards mask.
+    private let ownTokens: [TokenRange]
     let isCancelled: @Sendable () -> Bool
     let done: @Sendable (Result<WordAnswer?, StorageError>) -> Void
     var budget: Int = 0
@@ -18,10 +20,12 @@ private final class WordJob: @unchecked Sendable {  // Owner: the shard's execut
     init(
         _ step: WordStep,
         _ tokens: [TokenRange],
+        within spans: [TokenRange],
         _ isCancelled: @escaping @Sendable () -> Bool,
         _ done: @escaping @Sendable (Result<WordAnswer?, StorageError>) -> Void
     ) {
         (self.step, self.tokens, self.isCancelled, self.done) = (step, tokens, isCancelled, done)
+        ownTokens = tokens.common(with: spans)
     }
 
     /// Whether it has met damaged postings, and must wait for new ones.
@@ -37,7 +41,7 @@ private final class WordJob: @unchecked Sendable {  // Owner: the shard's execut
     func work() throws(StorageError) -> Bool {
         while var state = states.last {
             if task == nil {
-                try state.find(tokens)
+                try state.find(state.segment is FileWords ? ownTokens : tokens)
                 task = state.ordinals.isEmpty ? nil : task(in: state)
             }
             guard try task?.work(&budget, into: &answer) != false else { return false }
@@ -81,7 +85,7 @@ extension ShardStore {
         guard let view = table.wordView(of: index) else { return done(.success(nil)) }
         view.searchTime = environment.clock.monotonicNanoseconds()
         if options.compactsAutomatically, !exchange(&view.isTicking, with: true) { tick(view, of: table) }
-        begin(WordJob(step, tokens, isCancelled, done), view, table)
+        begin(WordJob(step, tokens, within: spans, isCancelled, done), view, table)
     }
 
     private func begin(_ job: WordJob, _ view: WordView, _ table: TableStore) {
