@@ -61,6 +61,12 @@ package struct IndexSchema: Hashable, Sendable {
     /// Marks a word index that has a definition.
     package static let wordsOption: String = "words"
 
+    /// Whether both have one definition. A text index keeps all but its first byte, the version, when it becomes a word index.
+    package func isDefined(as other: IndexSchema) -> Bool {
+        isWordIndex == other.isWordIndex
+            ? definition == other.definition : definition != nil && definition?.dropFirst() == other.definition?.dropFirst()
+    }
+
     /// Whether it serves ranked searches, and no conditions (docs/internals/search.md).
     package var isWordIndex: Bool {
         guard definition == nil else { return options[Self.wordsOption] != nil }

@@ -202,11 +202,11 @@ package struct RestorePlan {
             throw RestoreError("the collection \(table.qualifiedName) has other options than the saved one; drop it")
         }
         let indexes = translation.savedIndexes
-        let hasOtherIndexes: Bool = table.indexes.contains { own in !indexes.contains { $0.definition == own.definition } }
+        let hasOtherIndexes: Bool = table.indexes.contains { own in !indexes.contains { $0.isDefined(as: own) } }
         for index in indexes {
             guard let column = translation.columnIDs[index.column] else { continue }
             let similar = table.indexes.filter { $0.column == column && $0.part == index.part }
-            if similar.contains(where: { $0.definition == index.definition }) { continue }
+            if similar.contains(where: { $0.isDefined(as: index) }) { continue }
             // The names and keys of a collection's indexes are opaque here, and must not clash.
             if table.collection != nil, hasOtherIndexes {
                 throw RestoreError("the collection \(table.qualifiedName) has other indexes than the saved one; drop them")

@@ -81,3 +81,27 @@ def test_doctor_notes_a_large_older_index_until_it_is_rebuilt(new_node):
         client.app.c.drop_index("body_text")
         client.app.c.create_index([("body", "text")])
         assert "body_text" not in node.admin("doctor")
+
+
+@pytest.mark.parametrize("options", [[], ["--files"]])
+def test_a_backup_of_the_older_index_merges_into_the_rebuilt_one(new_node, tmp_path, options):
+    node = new_node(feature_level=8).start()
+    with node.connect() as client:
+        client.app.c.insert_one({"_id": 1, "body": "oak"})
+        client.app.c.create_index([("body", "text")])
+        node.admin("backup", *options, tmp_path / "backup")
+        node.admin("raisefeaturelevel")
+        client.app.c.drop()
+        client.app.c.create_index([("body", "text")])
+        node.admin("restore", tmp_path / "backup", "app.c", "--merge")
+        assert best(client.app.c, {"$text": {"$search": "oak"}}, 5) == [(1, 1.1)]
+        assert len(list(client.app.c.list_indexes())) == 2
+
+
+def test_a_dry_run_knows_that_a_held_level_refuses_a_word_index(new_node, tmp_path):
+    source, target = new_node().start(), new_node(feature_level=8).start()
+    with source.connect() as client:
+        client.app.c.create_index([("body", "text")])
+    source.admin("backup", tmp_path / "backup")
+    with pytest.raises(AssertionError, match="feature level 9 is needed"):
+        target.admin("restore", tmp_path / "backup", "--dry-run")

@@ -4,6 +4,7 @@ import AdminProtocol
 internal import BSON
 import Bytes
 import CQL
+internal import Cluster
 internal import ControlPlane
 internal import Documents
 internal import Environment
@@ -117,6 +118,12 @@ struct Restore: Sendable {
         let obstacles = context.obstacles(toWriting: written, in: await node.placedSchema(of: plan))
         var check = check
         check.conflicts += obstacles + (replacement?.conflicts(in: schema) ?? [])
+        // A real restore is refused when it changes the schema.
+        if check.isDryRun, let feature = ClusterMetadata().feature(neededBy: plan.edits), feature.level > .documents,
+            feature.level > node.featureLevel
+        {
+            check.conflicts.append(feature.refusal(at: node.featureLevel))
+        }
         check.add(plan, merged: merged, context)
         for translation in merged where !check.merges {
             if let snapshot = files[translation.source.qualifiedName] {

@@ -75,7 +75,7 @@ struct RestoreCheck {
         for index in saved.indexes {
             let isKept = table.indexes.contains {
                 $0.column == translation.columnIDs[index.column] && $0.part == index.part
-                    && $0.comparableDefinition == index.comparableDefinition
+                    && $0.isDefined(as: index)
             }
             if isKept { continue }
             let title = CollectionTables.indexes(of: saved.changing(indexes: [index]), with: "key").first ?? index.name
