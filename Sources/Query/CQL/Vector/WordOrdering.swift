@@ -37,6 +37,7 @@ struct WordOrdering: Sendable {
         guard let column = table.collection == nil ? table.column(first.column.name) : nil else {
             throw .invalid("BM25() takes a column of text with a fulltext index, and the table has no \(first.column.name)")
         }
+        guard table.view == nil else { throw .invalid("A materialized view has no fulltext index; search its base table") }
         guard let index = table.indexes.first(where: { $0.column == column.id && $0.isWordIndex }) else {
             let target: String = "\(SchemaText.qualifiedName(table)) (\(CQLIdentifier.quotedIfNeeded(column.name)))"
             throw .invalid(

@@ -67,7 +67,7 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
 
     private init(_ name: String, _ operand: Value, _ context: QueryContext) throws {
         guard let given = operand.asDocument else {
-            let code: ErrorCode = name == Self.name || operand.type == .array ? 10065 : .failedToParse
+            let code: ErrorCode = (name == Self.name) != (operand.type == .array) ? 10065 : .failedToParse
             throw DocumentError(code, name, needs: "a document", got: operand)
         }
         let options: SearchOptions = try SearchOptions(

@@ -166,6 +166,15 @@ extension IndexSchema {
     }
 }
 
+/// Gives the storage the words of a document for a text index that is a word index.
+struct TextExtractor: WordExtractor {
+    let definition: IndexDefinition
+
+    func extract(cell: ByteView, into sink: any WordSink) {
+        definition.extractWords(from: Document(borrowing: RecordKey.split(cell).document), into: sink)
+    }
+}
+
 /// Gives the storage the terms of a document for a search index of type `search`.
 struct SearchExtractor: WordExtractor {
     private let words: DocumentWords

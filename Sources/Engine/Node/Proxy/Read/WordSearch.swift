@@ -58,7 +58,7 @@ package struct WordSearch: Sendable {
         let result: Result<WordAnswer, ProxyError> = await completion { done in
             proxy.node.homeShard.run { shard in
                 guard let coordinator = proxy.coordinator(of: table.keyspace, on: shard) else {
-                    return proxy.node.search(request, isCancelled: isCancelled) { done($0) }
+                    return request.run(on: proxy.node, isCancelled: isCancelled) { done($0) }
                 }
                 ReplicaWords(request, of: self, at: level, proxy, coordinator, owner: shard) { done($0) }.start()
             }
@@ -67,24 +67,24 @@ package struct WordSearch: Sendable {
     }
 }
 
-extension Node {
-    /// Asks the shards of this node, and merges their answers. `done` runs on any of them.
-    fileprivate func search(
-        _ request: WordRequest,
+extension WordRequest {
+    /// Asks the shards of a node, and merges their answers. `done` runs on any of them.
+    fileprivate func run(
+        on node: Node,
         isCancelled: @escaping @Sendable () -> Bool,
         done: @escaping @Sendable (Result<WordAnswer, ProxyError>) -> Void
     ) {
         let answers: Collected<[WordAnswer]> = Collected([])
-        let gate: Countdown<ProxyError> = Countdown(shards.count) { error in
-            done(error.map { .failure($0) } ?? .success(request.step.merge(answers.value)))
+        let gate: Countdown<ProxyError> = Countdown(node.shards.count) { error in
+            done(error.map { .failure($0) } ?? .success(step.merge(answers.value)))
         }
-        let tokens: [TokenRange] = TokenRange.joined(request.tokens)
-        for shard in shards {
+        let tokens: [TokenRange] = TokenRange.joined(tokens)
+        for shard in node.shards {
             // Queued even on the caller's own shard, so that the others do not wait for its share of the work.
             shard.executor.execute {
-                guard let table = shard.store.table(storageID: request.storageID) else { return gate.finish(.tableDropped) }
+                guard let table = shard.store.table(storageID: storageID) else { return gate.finish(.tableDropped) }
                 guard !tokens.common(with: shard.store.spans).isEmpty else { return gate.finish() }
-                shard.store.search(request.step, in: request.index, of: table, tokens: tokens, isCancelled: isCancelled) { result in
+                shard.store.search(step, in: index, of: table, tokens: tokens, isCancelled: isCancelled) { result in
                     switch result {
                     case .failure(let error): gate.finish(.storage(error))
                     case .success(nil): gate.finish(.staleSchema)
@@ -142,7 +142,7 @@ private final class ReplicaWords: FanOutQuery, Sendable {
     }
 
     func readHere(_ view: ClusterView) {
-        node.search(request, isCancelled: { [self] in interruption != nil }) { [self] outcome in
+        request.run(on: node, isCancelled: { [self] in interruption != nil }) { [self] outcome in
             fanOut.owner.run { [self] _ in
                 if let failure = fanOut.coordinator.replica.staleness(of: RequestTerms(epoch: view.epoch)) {
                     return fanOut.retry(self, after: failure)
@@ -175,7 +175,7 @@ extension ReplicaService {
         done: @escaping @Sendable (Result<WordAnswer, RequestFailure>) -> Void
     ) {
         let clock: any Clock = node.environment.clock
-        node.search(request, isCancelled: { clock.monotonicNanoseconds() >= terms.deadline }) { [self] outcome in
+        request.run(on: node, isCancelled: { clock.monotonicNanoseconds() >= terms.deadline }) { [self] outcome in
             // Afterwards, since rows may have moved while the shards were reading.
             if let failure = staleness(of: terms) { return done(.failure(failure)) }
             switch outcome {

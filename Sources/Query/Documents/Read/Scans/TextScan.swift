@@ -1,20 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
-internal import Bytes
 internal import DocumentQuery
 internal import Model
 internal import Node
 internal import Words
-
-/// Gives the storage the words of a document for a text index that is a word index.
-struct TextExtractor: WordExtractor {
-    let definition: IndexDefinition
-
-    func extract(cell: ByteView, into sink: any WordSink) {
-        definition.extractWords(from: Document(borrowing: RecordKey.split(cell).document), into: sink)
-    }
-}
 
 /// Finds the matches of a `$text` query in a word index. The filter and MongoDB's scores are computed on the documents.
 struct TextScan {
