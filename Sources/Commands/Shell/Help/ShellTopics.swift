@@ -168,6 +168,21 @@ enum ShellTopics {
                 """
         ),
         .init(
+            name: "SEARCH",
+            summary: "find texts by their words, best first",
+            text: """
+                CREATE CUSTOM INDEX ON table (column) USING 'fulltext_index'
+                  [WITH OPTIONS = {'analyzer': 'english'}];
+                SELECT …, BM25(column, 'words') FROM table
+                  WHERE BM25(column, 'words') > 0 [AND …] ORDER BY BM25(column, 'words') LIMIT n;
+
+                A row matches if it has any of the words. LIMIT is at most 1000. For documents:
+
+                db.posts.createSearchIndex({mappings: {dynamic: true}})
+                db.posts.aggregate([{$search: {text: {query: 'quick fox', path: 'body'}}}, {$limit: 10}])
+                """
+        ),
+        .init(
             name: "SERIAL CONSISTENCY",
             summary: "set the consistency of conditional writes",
             text: """

@@ -205,25 +205,6 @@ enum StatementTopics {
                 """
         ),
         .init(
-            name: "SEARCH",
-            summary: "find texts by their words, best first",
-            text: """
-                CREATE CUSTOM INDEX ON table (column) USING 'fulltext_index' [WITH OPTIONS = {'analyzer': 'english'}];
-                SELECT …, BM25(column, 'words') FROM table
-                  WHERE BM25(column, 'words') > 0 [AND …] ORDER BY BM25(column, 'words') LIMIT n;
-
-                A row matches if it has any of the words. LIMIT is at most 1000. For documents:
-
-                db.posts.createSearchIndex({mappings: {dynamic: true}})
-                db.posts.aggregate([{$search: {text: {query: 'quick fox', path: 'body'}}}, {$limit: 10}])
-                """,
-            examples: """
-                CREATE TABLE posts (id int PRIMARY KEY, body text);
-                CREATE CUSTOM INDEX ON posts (body) USING 'fulltext_index';
-                SELECT id FROM posts WHERE BM25(body, 'fox') > 0 ORDER BY BM25(body, 'fox') LIMIT 10;
-                """
-        ),
-        .init(
             name: "SELECT",
             summary: "read rows",
             text: """
