@@ -8,6 +8,9 @@ internal import Model
 ///
 /// A hit is only a promise: its row may have changed, or score less than its bound. Such a row goes back into the queue with its true
 /// score. A row leaves when neither a queued hit nor one of a later round can precede it.
+///
+/// A write between two rounds can move a row ahead of the hits so far. So each round begins at the top again, as long as rounds grow.
+/// If they had to go on from a hit instead, a last *sweep* in the order of the keys, which no write changes, finds the rows that are left.
 package final class RankedRows: @unchecked Sendable {  // Owner: the step of its search that runs.
     package enum Need {
         /// Pass the answer of this step to `take(_:of:)`.
@@ -44,6 +47,10 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
     private var horizon: WordHit?
     private var isExhausted: Bool = false
     private var limit: Int = 0
+    private var needsSweep: Bool = false
+    private var isSweeping: Bool = false
+    /// The score of the last row that has left.
+    private var lastScore: Float = .infinity
     /// Hashes of the keys that were judged. An update can make a later round name a key again.
     private var seen: Set<SIMD2<UInt64>> = []
     private var rows: [[UInt8]: [UInt8]] = [:]
@@ -64,9 +71,14 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
     package func need(wanted: Int) -> Need {
         let wanted: Int = min(max(wanted, 1), WordStep.limitMax)
         guard let first else {
-            guard !isExhausted else { return .nothing }
+            if isExhausted {
+                guard needsSweep else { return .nothing }
+                (needsSweep, isSweeping, isExhausted, horizon) = (false, true, false, nil)
+            }
             // Rounds grow, since the caller may be dropping most rows.
-            return .round(.rank(query, limit: min(max(wanted, 4 * limit), WordStep.limitMax), after: horizon))
+            let next: Int = min(max(wanted + limit, 4 * limit), WordStep.limitMax)
+            let after: WordHit? = hasFixedOrder || next == limit ? horizon : nil
+            return .round(.rank(isSweeping ? query.unscored : query, limit: next, after: after))
         }
         if !needsRows, first.hit.isExact, !first.isRescored { return .rows([]) }
         let count: Int = min(max(wanted, readCount), Self.keysPerRead)
@@ -76,8 +88,10 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
     }
 
     package func take(_ answer: WordAnswer, of step: WordStep) {
-        guard case .rank(_, let asked, _) = step else { return }
+        guard case .rank(_, let asked, let after) = step else { return }
         (limit, hits, isExhausted) = (asked, answer.hits[...], answer.hits.count < asked)
+        needsSweep = needsSweep || after != nil && !hasFixedOrder
+        if isSweeping { for index in hits.indices { hits[index].isExact = false } }
         horizon = answer.hits.last ?? horizon
         needsRows = needsRows || answer.isOfSeveralReplicas
         keyBytes = max(keyBytes, horizon?.key.count ?? 0)
@@ -98,7 +112,7 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
         while let entry = first {
             if !needsRows, entry.hit.isExact, !entry.isRescored {
                 seen.insert(Self.hash(hits.removeFirst().key))
-                return Row(score: entry.hit.score, key: entry.hit.key, fragment: [])
+                return leaving(entry.hit.key, score: entry.hit.score, fragment: [])
             }
             guard let fragment = rows[entry.hit.key] else { return nil }
             let verdict: (score: Float?, version: UInt64) = try fragment.withView { (view) throws(MalformedBytes) in
@@ -116,14 +130,22 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
                 rejectedCount += 1
                 continue
             }
-            // A row that has improved since its round cannot overtake those that have left.
-            guard score < entry.hit.score, !entry.isRescored else {
-                return Row(score: entry.hit.score, key: entry.hit.key, fragment: fragment)
+            guard score < entry.hit.score, !entry.isRescored, !isSweeping else {
+                return leaving(entry.hit.key, score: isSweeping ? score : entry.hit.score, fragment: fragment)
             }
             push(Entry(hit: WordHit(score: score, key: entry.hit.key, version: verdict.version, isExact: true), isRescored: true))
         }
         return nil
     }
+
+    /// A row that has improved cannot overtake those that have left.
+    private func leaving(_ key: [UInt8], score: Float, fragment: [UInt8]) -> Row {
+        lastScore = min(lastScore, score)
+        return Row(score: lastScore, key: key, fragment: fragment)
+    }
+
+    /// Whether the hits come in the order of their keys.
+    private var hasFixedOrder: Bool { isSweeping || query.clauses.last?.isConstant == true }
 
     /// The best entry, unless a later round may have a better one.
     private var first: Entry? {

@@ -124,19 +124,36 @@ package struct WordQuery: Hashable, Sendable {
     }
 
     /// The terms of the clauses that are within no `mustNot`.
-    package var wantedTerms: Set<[UInt8]> {
-        var open: [[[UInt8]]] = []
+    package struct WantedTerms {
+        fileprivate var terms: Set<[UInt8]> = []
+        fileprivate var ranges: [WordRange] = []
+
+        package init() {}
+
+        package func contains(_ term: [UInt8]) -> Bool {
+            terms.contains(term) || term.withView { view in ranges.contains { $0.contains(view) } }
+        }
+    }
+
+    package var wantedTerms: WantedTerms {
+        var open: [[Leaf.Test]] = []
         for clause in clauses {
-            var terms: [[UInt8]] = []
+            var terms: [Leaf.Test] = []
             if clause.kind == .compound {
                 terms = open.suffix(clause.count).flatMap(\.self)
                 open.removeLast(clause.count)
             } else {
-                for case .term(let term) in leaves[clause.first..<clause.first + clause.count].map(\.test) { terms.append(term) }
+                terms = leaves[clause.first..<clause.first + clause.count].map(\.test)
             }
             open.append(clause.role == .mustNot ? [] : terms)
         }
-        return Set(open.joined())
+        var wanted: WantedTerms = WantedTerms()
+        for test in open.joined() {
+            if case .term(let term) = test { wanted.terms.insert(term) }
+            // Several ranges are the values of `in`, which are no words.
+            if case .ranges(let ranges) = test, ranges.count == 1 { wanted.ranges += ranges }
+        }
+        return wanted
     }
 
     // MARK: Statistics

@@ -105,6 +105,8 @@ package final class DocumentWords {
 
     /// Passes on the beginnings of a word that have so many characters, the shortest first.
     static func forEachPrefix(of word: ByteView, lengths: ClosedRange<Int>, _ body: (ByteView) -> Void) {
+        // An ideograph or a hiragana is a word by itself, which would always be too short.
+        if word.count == 3, (0xE3...0xE9).contains(word[0]) { return body(word) }
         var length: Int = 0
         for end in stride(from: 1, through: word.count, by: 1) where end == word.count || word[end] & 0xC0 != 0x80 {
             length += 1

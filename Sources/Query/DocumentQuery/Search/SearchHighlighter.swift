@@ -18,8 +18,7 @@ struct SearchHighlighter {
 
     /// The value of `searchHighlights`. A passage scores the number of its hits, and each path keeps its best ones in their order.
     ///
-    /// - Parameter terms: `WordQuery.wantedTerms`.
-    func highlights(in document: Document, of terms: Set<[UInt8]>, _ words: DocumentWords) throws(DocumentError) -> Value {
+    func highlights(in document: Document, of terms: WordQuery.WantedTerms, _ words: DocumentWords) throws(DocumentError) -> Value {
         var passages: [(path: [UInt8], hitCount: Int, texts: [Value])] = []
         words.forEachValue(in: document) { path, mapping, field, _ in
             guard field.type == .string, let bytes = field.stringBytes, case let path = path.array, paths.contains(path) else {
@@ -59,7 +58,7 @@ struct SearchHighlighter {
         in text: ByteView,
         at path: [UInt8],
         _ mapping: DocumentWords.Mapping,
-        _ terms: Set<[UInt8]>,
+        _ terms: WordQuery.WantedTerms,
         _ words: DocumentWords
     ) -> [Range<Int>] {
         var hits: [Int: Range<Int>] = [:]

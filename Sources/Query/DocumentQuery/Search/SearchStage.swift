@@ -156,7 +156,7 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
         _ words: DocumentWords,
         summary: Document?
     ) -> any DocumentStream {
-        let terms: Set<[UInt8]> = highlighter == nil ? [] : query.wantedTerms
+        let terms: WordQuery.WantedTerms = highlighter == nil ? WordQuery.WantedTerms() : query.wantedTerms
         return source.matches(of: query, needsDocuments: true) { (document, score) throws(DocumentError) in
             var values: [(Metadata.Kind, Value)] = [(.searchScore, .double(Double(score)))]
             if let highlighter { values.append((.searchHighlights, try highlighter.highlights(in: document, of: terms, words))) }

@@ -217,6 +217,19 @@ def test_what_an_index_cannot_do_is_refused_by_name(films, definition, words):
         films.create_search_index({"name": "other", "definition": definition})
 
 
+def test_a_wildcard_is_highlighted(films):
+    search = {"wildcard": {"query": "soc*", "path": "title", "allowAnalyzedField": True}, "highlight": {"path": "title"}}
+    found = films.aggregate([{"$search": search}, {"$project": {"h": {"$meta": "searchHighlights"}}}]).next()
+    assert [part["value"] for part in found["h"][0]["texts"] if part["type"] == "hit"] == ["Society"]
+
+
+def test_ideographs_are_completed(db):
+    definition = {"mappings": {"fields": {"name": {"type": "autocomplete"}}}}
+    places = indexed(db.c, [{"_id": 1, "name": "東京都"}, {"_id": 2, "name": "北京大学"}], definition)
+    assert ids(places, {"autocomplete": {"query": "東京", "path": "name"}}) == [1, 2]
+    assert ids(places, {"autocomplete": {"query": "東京", "path": "name", "tokenOrder": "sequential"}}) == [1]
+
+
 def test_explain_names_the_index(films):
     command = {"aggregate": films.name, "pipeline": [{"$search": text("quick", "title")}, {"$match": {"_id": 1}}], "cursor": {}}
     answer = films.database.command("explain", command, verbosity="executionStats")

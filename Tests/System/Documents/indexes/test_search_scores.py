@@ -124,6 +124,20 @@ def test_files_that_shards_share_count_once(new_node, tmp_path, options):
         check(draw, documents, client.copy.texts, 4)
 
 
+@pytest.mark.parametrize(("count", "read"), [(400, 20), (8400, 8150)])
+def test_a_cursor_gives_documents_that_improve_while_it_is_open(db, count, read):
+    """The larger cursor goes beyond the most hits of one round."""
+    db.c.insert_many({"_id": id, "body": "tea" + " x" * (3 if id < count - 100 else 9)} for id in range(count))
+    db.c.create_search_index({"definition": naive_search.DEFINITION})
+    stages = [{"$search": {"text": {"query": "tea", "path": "body"}}}, {"$project": {"score": {"$meta": "searchScore"}}}]
+    cursor = db.c.aggregate(stages, batchSize=read)
+    found = list(itertools.islice(cursor, read))
+    db.c.update_many({"_id": {"$gte": count - 50}}, {"$set": {"body": "tea"}})
+    found += cursor
+    assert sorted(each["_id"] for each in found) == list(range(count))
+    assert all(a["score"] >= b["score"] for a, b in itertools.pairwise(found))
+
+
 def test_documents_that_are_being_rewritten_are_each_found_once(db):
     db.c.insert_many({"_id": id, "body": "steady"} for id in range(40))
     db.c.create_search_index({"definition": naive_search.DEFINITION})
