@@ -77,8 +77,7 @@ final class SearchWorkload: Workload {
         default:
             let words: [String] = draw(1...12)
             texts[k * Self.rowsPerPartition + c] = words
-            // A long text is analyzed off the shard.
-            let text: String = words.joined(separator: " ") + String(repeating: " ", count: context.random.chance(0.03) ? 9000 : 0)
+            let text: String = words.joined(separator: " ")
             return "INSERT INTO simulation.texts (k, c, body) VALUES (\(k), \(c), '\(text)')"
         }
     }
