@@ -71,6 +71,7 @@ package final class RowScorer: WordSink {
     }
 
     package func add(word term: ByteView, position: Int) {
+        noteRanges(with: term)
         guard let text else { return }
         fields[text.field] = (fields[text.field].length + 1, text.start + position)
         for index in leavesByTerm[Checksum.xxh3(term)] ?? [] {
@@ -80,8 +81,13 @@ package final class RowScorer: WordSink {
     }
 
     package func add(value term: ByteView, frequency: Int) {
-        guard Work.charge(8 + 8 * rangeLeaves.count) else { return }
+        guard Work.charge(8) else { return }
         for index in leavesByTerm[Checksum.xxh3(term)] ?? [] where frequencies[index] == 0 { frequencies[index] = frequency }
+        noteRanges(with: term)
+    }
+
+    private func noteRanges(with term: ByteView) {
+        guard !rangeLeaves.isEmpty, Work.charge(8 * rangeLeaves.count) else { return }
         for (leaf, ranges) in rangeLeaves {
             let count: Int = ranges.prefixCount { $0.lower.withView { $0.compare(term) <= 0 } }
             if count > 0, ranges[count - 1].contains(term) { frequencies[leaf] += 1 }

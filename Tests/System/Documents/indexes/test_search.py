@@ -223,6 +223,19 @@ def test_a_wildcard_is_highlighted(films):
     assert [part["value"] for part in found["h"][0]["texts"] if part["type"] == "hit"] == ["Society"]
 
 
+def test_a_wildcard_matches_documents_that_are_scored_again(films):
+    """A phrase makes the search score the document itself, and so does an edit between two batches."""
+    wildcard = {"wildcard": {"query": "f*", "path": "title", "allowAnalyzedField": True}}
+    assert ids(films, {"compound": {"must": [{"phrase": {"query": "quick brown", "path": "title"}}, wildcard]}}) == [1]
+    films.insert_many({"_id": id, "title": "fig"} for id in range(10, 400))
+    found = []
+    for film in films.aggregate([{"$search": wildcard}], batchSize=20):
+        found.append(film["_id"])
+        if len(found) % 100 == 1:
+            films.update_many({}, {"$inc": {"views": 1}})
+    assert sorted(found) == [1, *range(10, 400)]
+
+
 def test_ideographs_are_completed(db):
     definition = {"mappings": {"fields": {"name": {"type": "autocomplete"}}}}
     places = indexed(db.c, [{"_id": 1, "name": "東京都"}, {"_id": 2, "name": "北京大学"}], definition)
