@@ -148,7 +148,7 @@ QUOTED = {"docs/client.md": "Tests/Unit/LibraryTests/SessionTests+Documents.swif
 TYPED = re.compile(
     r"(\$ )?(\S*/)?(tholos|tools/\S+|packaging/\S+|python|swift|curl|pip|sudo|sudoedit|tar|cd|export|use)( |$)"
     r"|(docker|helm|kubectl|mongodump|mongorestore) "
-    r"|(SELECT|CREATE|ALTER|GRANT|COPY) |db\.|\w+=|\[Service]|dependencies: |targets: "
+    r"|(SELECT|CREATE|ALTER|GRANT|COPY|IMPORT) |db\.|\w+=|\[Service]|dependencies: |targets: "
 )
 # These pages also indent diagrams, grammars and the contents of files.
 DRAWN = ("docs/internals/architecture.md", "docs/internals/layout.md", "docs/internals/simulation.md", "docs/internals/formats/")
