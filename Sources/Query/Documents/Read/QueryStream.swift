@@ -523,7 +523,9 @@ final class QueryStream: FoldableStream {
     ) async throws(DocumentError) -> any DocumentStream {
         index.uses.wrappingAdd(1, ordering: .relaxed)
         guard let text = try await operation.run({ () throws(DocumentError) in try TextScan(index, scan) }) else {
-            return sortedScan(for: plan, scan)
+            isFallback = true
+            let all: any DocumentStream = inSnapshot(TokenScan(scan), isSorted: false)
+            return sorted(IndexedTexts(all, in: index.definition, operation), by: plan.order)
         }
         // A snapshot may drop any stored match.
         if view == nil, let count = query.sort == nil ? query.bestCount : query.sort?.beginsWithTextScore == true ? query.end : nil,

@@ -105,3 +105,14 @@ def test_a_dry_run_knows_that_a_held_level_refuses_a_word_index(new_node, tmp_pa
     source.admin("backup", tmp_path / "backup")
     with pytest.raises(AssertionError, match="feature level 9 is needed"):
         target.admin("restore", tmp_path / "backup", "--dry-run")
+
+
+def test_a_hint_without_a_search_gives_the_documents_with_words(any_node, db):
+    with any_node.connect() as client:
+        texts = client[db.name].hinted
+        texts.insert_many([{"_id": 1, "body": "oak", "n": 1}, {"_id": 2, "body": "the", "n": 2}, {"_id": 3, "n": 4}])
+        name = texts.create_index([("body", "text")])
+        assert list(texts.find({}, {"n": 1}, hint=name)) == [{"_id": 1, "n": 1}]
+        assert texts.count_documents({}, hint=name) == 1
+        assert texts.aggregate([{"$group": {"_id": None, "n": {"$sum": "$n"}}}], hint=name).next()["n"] == 1
+        texts.drop()

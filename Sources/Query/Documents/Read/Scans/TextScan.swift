@@ -60,3 +60,23 @@ struct TextScan {
         return matches
     }
 }
+
+/// The documents that have a word in a text index. A hint of that index without a `$text` gives only those.
+final class IndexedTexts: DocumentStream {
+    private let input: any DocumentStream
+    private let definition: IndexDefinition
+    private let operation: Operation
+
+    init(_ input: any DocumentStream, in definition: IndexDefinition, _ operation: Operation) {
+        (self.input, self.definition, self.operation) = (input, definition, operation)
+    }
+
+    func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        guard let batch = try await input.next(wanted: wanted) else { return nil }
+        return try await operation.run { () throws(DocumentError) in
+            let kept: [Document] = batch.filter { !TextWords.terms(of: $0, in: definition).isEmpty }
+            try charge(0)
+            return kept
+        }
+    }
+}
