@@ -10,12 +10,14 @@ import threading
 import time
 from argparse import Namespace
 from collections.abc import Callable, Sequence
+from pathlib import Path
 
+from .failover import SECONDS_AFTER, SECONDS_BEFORE, Failover, read_seconds
 from .systems import Mongo, Server, Tholos, TholosCQL
 
 NEIGHBOURS = ["aggregate", "index", "bulk", "update", "backup", "compact"]
 # A transaction is last, since it starts Tholos's history and needs another form of MongoDB.
-SCENARIOS = ["capacity", "cached", "steady", *NEIGHBOURS, "idle", "rewrite", "overwrites", "transaction", "cluster"]
+SCENARIOS = ["capacity", "cached", "steady", *NEIGHBOURS, "idle", "rewrite", "overwrites", "transaction", "cluster", "failover"]
 PHASES = ["3, uniform keys", "3 nodes", "3, one killed", "3, it restarts", "3, first killed"]
 STEADY_FACTOR = 7.5
 SYSTEMS = ["mongodb", "documents", "cql"]
@@ -24,6 +26,10 @@ began = time.monotonic()
 
 def say(text: str) -> None:
     print(f"[{time.monotonic() - began:4.0f} s] {text}", file=sys.stderr, flush=True)
+
+
+def requests_file(server: Server, label: str) -> Path:
+    return Path(server.options.keep or server.options.scratch) / f"{server.name}-{label.replace(' ', '-')}.requests"
 
 
 def measure(
@@ -53,8 +59,8 @@ def measure(
         *([] if options.polite else ["-F"]),
         *arguments,
     ]
-    if options.keep:
-        arguments += ["-o", options.keep / f"{server.name}-{label.replace(' ', '-')}.requests"]
+    if options.keep or label == "failover":
+        arguments += ["-o", requests_file(server, label)]
     times: list[float] = []
     problems: list[str] = []
     is_over = threading.Event()
@@ -175,6 +181,28 @@ def run_cluster(server: Server, _: str, seconds: float) -> None:
     measure(server, PHASES[4], max(seconds / 2, 2), after_a_second(lambda: server.kill(0)), repeats=False)
 
 
+def run_failover(server: Server, label: str, _: float) -> None:
+    kills: list[float] = []
+
+    def kill_first() -> None:
+        time.sleep(SECONDS_BEFORE)
+        if isinstance(server, Mongo) and not server.is_first_primary():
+            raise RuntimeError("the first member is no longer the primary")
+        kills.append(time.monotonic())
+        server.kill(0)
+
+    measure(server, label, SECONDS_BEFORE + SECONDS_AFTER, kill_first, repeats=False)
+    result = server.options.results[label, server.name][-1]
+    if not kills:
+        raise RuntimeError("no node was killed")
+    seconds = read_seconds(requests_file(server, label), kills[0])
+    server.options.failovers.append(Failover(server.name, seconds, result["errors"] + result["unanswered"], result["retries"]))
+
+
+# Each of these leaves a node dead, so it needs a cluster of its own.
+CLUSTER_SCENARIOS = {"cluster": run_cluster, "failover": run_failover}
+
+
 def run_system(name: str, count: int, scenarios: list[str], options: Namespace) -> None:
     if not scenarios:
         return
@@ -187,7 +215,7 @@ def run_system(name: str, count: int, scenarios: list[str], options: Namespace) 
         say(f"{name} has {server.keys:,} records on {count} node{'s' * (count > 1)}")
         for scenario in scenarios:
             try:
-                (run_cluster if count > 1 else run_alone)(server, scenario, options.seconds)
+                CLUSTER_SCENARIOS.get(scenario, run_alone)(server, scenario, options.seconds)
             except Exception as error:  # noqa: BLE001 - the report names it.
                 options.notes.append(f"{name}, {scenario}: {error!r:.300}")
             if scenario != scenarios[-1]:

@@ -56,4 +56,6 @@ def print_table(options: Namespace) -> None:
                 f" {row['cores']:5.2f} {row['neighbour']:5.2f} {rest}".rstrip()
             )
             options.notes += [f"{row['system']}, {label}: {problem}" for problem in row["problems"]]
+    if options.failovers:
+        print("", *(failover.summary() for failover in options.failovers), sep="\n")
     print("\nThe worst second is the highest p99 of any one second.", *dict.fromkeys(options.notes), sep="\n")

@@ -255,6 +255,10 @@ class Mongo(Server):
                     "a primary",
                 )
 
+    def is_first_primary(self) -> bool:
+        with self.connect() as client:
+            return bool(client.admin.command("hello")["isWritablePrimary"])
+
     def flush(self) -> None:
         self.database.client.admin.command("fsync")
 
