@@ -191,6 +191,7 @@ package final class IndexMaintenance: Sendable {
         do throws(DocumentError) {
             // A client may have taken it over while it waited.
             guard isInterrupted(try Collection(table, in: schema), on: host.service.node) else { return }
+            host.notice("Resuming the interrupted build of a unique index of \(Self.name(of: table))")
             try await host.service.rebuildClaims(of: id, all: false)
         } catch {
             Self.report(error, in: table, host)
@@ -200,6 +201,8 @@ package final class IndexMaintenance: Sendable {
     private static func report(_ error: DocumentError, in table: TableSchema, _ host: Host) {
         // The next pass tries again; these are no faults of the collection.
         guard !error.isTransient, error.code != .interrupted, error.code != .queryPlanKilled else { return }
-        host.notice("Index maintenance of \(ExtendedJSON.quoted("\(table.keyspace).\(table.name)")): \(error.shortMessage)")
+        host.notice("Index maintenance of \(name(of: table)): \(error.shortMessage)")
     }
+
+    private static func name(of table: TableSchema) -> String { ExtendedJSON.quoted("\(table.keyspace).\(table.name)") }
 }

@@ -8,9 +8,9 @@ import datetime
 from command_line import Tools
 from nodes import wait_for
 from pymongo.errors import PyMongoError
-from sized_cluster import metric
 
 OLD = datetime.datetime(2020, 1, 1, tzinfo=datetime.UTC)
+RESUMING = "Resuming the interrupted build of a unique index of"
 
 
 @contextlib.contextmanager
@@ -84,19 +84,15 @@ def test_a_node_expires_its_share_without_reading_the_others(cluster, tmp_path):
 
 
 def test_a_unique_index_is_built_once(cluster):
-    def logged_by_build(node, field):
-        before = metric(node, "commit_log_written_bytes_total")
-        with node.connect() as client:
-            client.once.c.create_index(field, unique=True)
-        return metric(node, "commit_log_written_bytes_total") - before
-
     with cluster[0].connect() as client:
         # Each document has several terms, so that a build outlasts the interval.
-        client.once.c.insert_many({name: list(range(4 * n, 4 * n + 4)) for name in "abc"} for n in range(500))
-        alone = logged_by_build(cluster[0], "a")
+        client.once.c.insert_many({name: list(range(8 * n, 8 * n + 8)) for name in "ab"} for n in range(500))
         with frequent_passes(cluster):
             # At least one of them is not the node that looks after the whole cluster.
-            assert max(logged_by_build(cluster[0], "b"), logged_by_build(cluster[1], "c")) < 1.3 * alone
+            for node, field in zip(cluster, "ab", strict=False):
+                with node.connect() as builder:
+                    builder.once.c.create_index(field, unique=True)
+        assert not any(f'{RESUMING} "once.c"' in node.read_log() for node in cluster)
         client.drop_database("once")
 
 
@@ -109,3 +105,4 @@ def test_a_node_finishes_its_own_interrupted_build(new_node):
         node.kill()
     with node.start().connect() as client, frequent_passes([node]):
         wait_for(lambda: "a_1" not in client.db.c.index_information(), "the pass to find the duplicate")
+    assert f'{RESUMING} "db.c"' in node.read_log()
