@@ -533,9 +533,8 @@ final class QueryStream: FoldableStream {
         {
             return sorted(text.best(count), by: query.isOrdered ? plan.order : nil)
         }
-        let (matches, areFew): (any DocumentStream, Bool) = try await text.all()
-        guard query.sort != nil || query.needsOrder && areFew else { return inSnapshot(matches, isSorted: false) }
-        return sorted(inSnapshot(matches, isSorted: false), by: plan.order)
+        let matches: any DocumentStream = inSnapshot(text.all(), isSorted: false)
+        return query.sort != nil || query.needsOrder ? sorted(matches, by: plan.order) : matches
     }
 
     /// Stands in for the index `_id_`, or that of the record ids, while it is being rebuilt.

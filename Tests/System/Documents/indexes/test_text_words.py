@@ -33,7 +33,7 @@ def best(collection, filter, limit, session=None):
 
 
 @pytest.mark.parametrize("seed", range(2))
-def test_matches_and_scores_are_those_of_the_older_index(new_node, seed):
+def test_matches_scores_and_order_are_those_of_the_older_index(new_node, seed):
     draw, node = random.Random(seed), new_node(feature_level=8).start()
     with node.connect() as client:
         old, new = client.app.old, client.app.new
@@ -50,6 +50,8 @@ def test_matches_and_scores_are_those_of_the_older_index(new_node, seed):
                 assert best(new, filter, 0) == expected, filter
                 assert best(new, filter, 7) == expected[:7], filter
                 assert new.count_documents(filter) == len(expected), filter
+                for limit in 0, 3:
+                    assert list(new.find(filter, limit=limit)) == list(old.find(filter, limit=limit)), filter
 
 
 def test_a_top_ten_reads_few_documents(db):

@@ -8,9 +8,6 @@ internal import Words
 
 /// Finds the matches of a `$text` query in a word index. The filter and MongoDB's scores are computed on the documents.
 struct TextScan {
-    /// Up to so many candidates are worth sorting into the order that an ordered index would give.
-    private static let fewMax: Int = 256
-
     private let words: TextWords
     private let search: WordSearch
     private let reader: WordReader
@@ -23,18 +20,14 @@ struct TextScan {
         reader = WordReader(index.schema, of: scan.table, TextExtractor(definition: index.definition))
     }
 
-    /// All matches, in the order of their keys, and whether they are few.
-    func all() async throws(DocumentError) -> (matches: any DocumentStream, areFew: Bool) {
-        let query: WordQuery = words.query.unscored
-        let (rows, step): (RankedRows, WordStep) = (RankedRows(query, reader), .rank(query, limit: Self.fewMax + 1, after: nil))
-        let first: WordAnswer = try await search.run(step, for: scan.operation)
-        rows.take(first, of: step)
-        let matches: WordMatches = WordMatches(rows, of: search, scan.operation) { [scan] (document, _) throws(DocumentError) in
+    /// All matches, in the order of their keys.
+    func all() -> any DocumentStream {
+        WordMatches(RankedRows(words.query.unscored, reader), of: search, scan.operation) {
+            [scan] (document, _) throws(DocumentError) in
             let isMatch: Bool = try scan.filter.matches(document)
             try scan.note(keys: 1, documents: 1, matches: isMatch ? 1 : 0)
             return isMatch ? .give(document) : .skip
         }
-        return (matches, first.hits.count <= Self.fewMax)
     }
 
     /// The `count` matches with the best scores, all that tie with them, and a few more.
