@@ -262,7 +262,7 @@ package final class Simulation {
         }
         // The reads come second, since they would repair what the nodes must repair by themselves.
         let check = RecoveryCheck(context: context)
-        if let excess = check.excess(over: RecoveryCheck(context: twin.context).measure()) { violate(excess, of: "space") }
+        if let excess = check.excess(over: check.baseline(by: RecoveryCheck(context: twin.context))) { violate(excess, of: "space") }
         for sentence in check.unservedTables() { violate(sentence, of: "progress") }
     }
 

@@ -33,6 +33,12 @@ struct RecoveryCheck {
         return unserved.sorted()
     }
 
+    /// What this cluster may hold, by the bytes of `calm`. A fault can undo a decommission, which leaves more nodes.
+    func baseline(by calm: RecoveryCheck) -> [String: Int] {
+        let calmCount: Int = max(calm.nodes.count, 1)
+        return calm.measure().mapValues { $0 * max(nodes.count, calmCount) / calmCount }
+    }
+
     /// Waits until the cluster has at most 1.5 times the bytes of `baseline`. Otherwise describes where they are.
     func excess(over baseline: [String: Int]) -> String? {
         let end = context.now + Self.minutes * SimulatedTime.minute
