@@ -7,6 +7,7 @@
 /// Lucene's variant of Okapi BM25, with k1 = 1.2 and b = 0.75, in 32-bit floats.
 ///
 /// A term scores its `weight` times its `saturation`. Postings and rows both get them from here, so that they round alike.
+@usableFromInline
 package enum BM25 {
     /// Lengths below this are their own codes.
     private static let exactLengths: Int = 24

@@ -5,6 +5,7 @@ internal import Bytes
 /// What a search asks of a word index: a tree of clauses, whose children stand before them.
 ///
 /// A language builds it from its words. `expand` then replaces the fuzzy clauses, and `weigh` adds the statistics.
+@usableFromInline
 package struct WordQuery: Hashable, Sendable {
     /// The most clauses that a client may write, as in Lucene.
     package static let clausesMax: Int = 1024
@@ -15,6 +16,7 @@ package struct WordQuery: Hashable, Sendable {
     package enum Role: UInt8, Sendable { case should, must, filter, mustNot }
 
     /// What a posting of a leaf counts, before its clause's weight.
+    @usableFromInline
     package enum Scoring: Hashable, Sendable {
         case constant
         case bm25(averageLength: Float)

@@ -28,9 +28,12 @@ package protocol SearchSource: AnyObject {
 struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
     static let name: String = "$search"
     static let metaName: String = "$searchMeta"
-    private static let unsupported: Set<String> = [
+    private static let known: Set<String> = SearchCompiler.operators.union([
+        "index", "facet", "count", "highlight", "sort", "concurrent",
+    ])
+    private static let unsupported: Set<String> = SearchCompiler.unsupportedOperators.union([
         "searchAfter", "searchBefore", "returnStoredSource", "returnScope", "scoreDetails", "tracking", "searchNodePreference",
-    ]
+    ])
 
     private let context: QueryContext
     private let index: String
@@ -73,8 +76,8 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
         let options: SearchOptions = try SearchOptions(
             .document(given.detached),
             named: name,
-            known: SearchCompiler.operators.union(["index", "facet", "count", "highlight", "sort", "concurrent"]),
-            unsupported: Self.unsupported.union(SearchCompiler.unsupportedOperators)
+            known: Self.known,
+            unsupported: Self.unsupported
         )
         self.context = context
         index = try options.string("index") ?? "default"

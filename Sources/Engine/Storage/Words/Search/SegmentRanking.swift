@@ -13,14 +13,31 @@ final class SegmentRanking: SegmentTask {
 
     private struct Leaf {
         let number: Int
-        /// `LeafCursors` keeps it.
-        unowned(unsafe) let cursor: WordCursor
+        /// `LeafCursors` keeps it. Counting its references would take a quarter of a ranking.
+        let borrowed: Unmanaged<WordCursor>
         let scoring: WordQuery.Scoring
         let best: Match
         /// The last ordinal of the chunk whose bound was last found competitive.
         var checkedChunk: Int = -1
         /// Up to this value, it cannot make a row competitive that has only optional leaves besides.
         var weakValue: Float = -1
+
+        var cursor: WordCursor { borrowed.takeUnretainedValue() }
+
+        @inline(__always)
+        func withCursor<Value>(_ body: (WordCursor) throws(StorageError) -> Value) throws(StorageError) -> Value {
+            try borrowed._withUnsafeGuaranteedRef { (cursor) -> Result<Value, StorageError> in
+                do throws(StorageError) { return .success(try body(cursor)) } catch { return .failure(error) }
+            }.get()
+        }
+
+        @inline(__always)
+        var posting: WordPosting { borrowed._withUnsafeGuaranteedRef { $0.posting } }
+
+        @inline(__always)
+        func advance(to ordinal: Int) throws(StorageError) {
+            try withCursor { (cursor) throws(StorageError) in try cursor.advance(to: ordinal) }
+        }
     }
 
     /// Trying each leaf as an optional one takes quadratic time. Of more leaves, only the commonest are tried, together.
@@ -86,7 +103,8 @@ final class SegmentRanking: SegmentTask {
             scorer.leaves[number] = cursor == nil ? Match(.maybe, 1) : .none
             guard let cursor, cursor.whole.count.rows > 0 else { continue }
             let scoring: WordQuery.Scoring = query.leaves[number].scoring
-            leaves.append(Leaf(number: number, cursor: cursor, scoring: scoring, best: Match(.maybe, cursor.whole.bound(scoring))))
+            let best: Match = Match(.maybe, cursor.whole.bound(scoring))
+            leaves.append(Leaf(number: number, borrowed: .passUnretained(cursor), scoring: scoring, best: best))
         }
         (self.least, isOpen) = (least, true)
         chooseOptional()
@@ -152,10 +170,10 @@ final class SegmentRanking: SegmentTask {
     private func nextCandidate() throws(StorageError) -> Int {
         var (first, second, leading): (Int, Int, Int) = (WordCursor.end, WordCursor.end, 0)
         for place in optionalCount..<leaves.count {
-            let cursor: WordCursor = leaves[place].cursor
-            try cursor.advance(to: next)
-            if cursor.chunkLast != leaves[place].checkedChunk { try skipWeakChunks(place) }
-            let ordinal: Int = cursor.posting.ordinal
+            let leaf: Leaf = leaves[place]
+            try leaf.advance(to: next)
+            if leaf.borrowed._withUnsafeGuaranteedRef({ $0.chunkLast }) != leaf.checkedChunk { try skipWeakChunks(place) }
+            let ordinal: Int = leaf.posting.ordinal
             if ordinal < first { (first, second, leading) = (ordinal, first, place) } else { second = min(second, ordinal) }
         }
         leader = (leading, second)
@@ -166,7 +184,9 @@ final class SegmentRanking: SegmentTask {
     @inline(__always)
     private func passWeakRows(_ budget: inout Int) throws(StorageError) -> Int {
         let leaf: Leaf = leaves[leader.place]
-        return try leaf.cursor.pass(before: leader.aloneBefore, upTo: leaf.weakValue, by: leaf.scoring, &budget)
+        return try leaf.withCursor { (cursor) throws(StorageError) in
+            try cursor.pass(before: leader.aloneBefore, upTo: leaf.weakValue, by: leaf.scoring, &budget)
+        }
     }
 
     @inline(never)
@@ -200,7 +220,7 @@ final class SegmentRanking: SegmentTask {
         }
         guard optionalCount > 0 else { return bound }
         for place in 0..<optionalCount {
-            try leaves[place].cursor.advance(to: ordinal)
+            try leaves[place].advance(to: ordinal)
             note(leaves[place], at: ordinal)
         }
         return competitiveMatch()
@@ -208,7 +228,7 @@ final class SegmentRanking: SegmentTask {
 
     @inline(__always)
     private func note(_ leaf: Leaf, at ordinal: Int) {
-        let posting: WordPosting = leaf.cursor.posting
+        let posting: WordPosting = leaf.posting
         guard posting.ordinal == ordinal else { return scorer.leaves[leaf.number] = .none }
         scorer.leaves[leaf.number] = Match(
             .yes,
