@@ -154,11 +154,6 @@ extension IndexSchema {
     /// Whether it is a part of a `SearchIndex`.
     var isSearchIndex: Bool { definition?.first == SearchIndex.marker }
 
-    /// Its definition, in a form that is the same for a text index of ordered postings and for one that is a word index.
-    package var comparableDefinition: [UInt8]? {
-        definition.flatMap(IndexDefinition.init(stored:)).flatMap { $0.isText ? $0.asWordIndex.stored : nil } ?? definition
-    }
-
     /// The name of a text index of ordered postings that would be a word index if it were created again.
     package var outdatedTextIndexName: String? {
         guard !isWordIndex, let index = definition.flatMap(IndexDefinition.init(stored:)), index.suitsWordIndex else { return nil }

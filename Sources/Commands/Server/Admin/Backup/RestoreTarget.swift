@@ -61,6 +61,15 @@ extension AdminContext {
         return (lost + altered.map { "the present fields of the type \($0.name)" }).sorted()
     }
 
+    /// Equal for indexes of one definition.
+    private struct DefinedIndex: Hashable {
+        let schema: IndexSchema
+
+        static func == (left: Self, right: Self) -> Bool { left.schema.isDefined(as: right.schema) }
+
+        func hash(into hasher: inout Hasher) { hasher.combine(schema.definition?.count) }
+    }
+
     /// The parts of a table's definition, by what a plan calls them.
     private static func parts(of table: TableSchema, in schema: Schema) -> [String: AnyHashable] {
         var parts: [String: AnyHashable] = [:]
@@ -79,7 +88,7 @@ extension AdminContext {
         }
         for index in CollectionTables.renewingCollations(of: table).indexes {
             let names = CollectionTables.indexes(of: table.changing(indexes: [index]), with: "key")
-            for name in names { parts["the index \(name)"] = index.comparableDefinition }
+            for name in names { parts["the index \(name)"] = DefinedIndex(schema: index) }
         }
         parts["its present options"] = options
         return parts
