@@ -116,10 +116,11 @@ struct TableProposal {
         }
     }
 
-    /// A sentence for each text column that an option would turn into dates, times or numbers.
+    /// A sentence for each column that an option would turn into dates, times or other numbers.
     var spellingWarnings: [String] {
-        columns.filter { $0.type == .text && !$0.isChosen }.compactMap { column in
+        columns.filter { ($0.type == .text || $0.type == .double) && !$0.isChosen }.compactMap { column in
             let field = sample.columns[column.field]
+            if column.type == .double { return field.inference.thousandsAdvice.map { "\(field.name) is stored with fractions; \($0)" } }
             let time = field.inference.timeOfDay.map { "--type \(Self.argument("\(column.name)=time")) reads \($0) as a time of day" }
             return field.spellingWarning ?? (time ?? field.inference.sparseNumberAdvice).map { "\(field.name) is stored as text; \($0)" }
         }

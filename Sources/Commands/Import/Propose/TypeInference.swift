@@ -316,10 +316,13 @@ struct TypeInference {
         }
     }
 
+    /// For a column whose fractions all look like 1.155.
+    var thousandsAdvice: String? { mayHaveThousands ? "if the point separates thousands, pass --decimal ," : nil }
+
     private func spellingRemark(_ option: (String) -> String) -> String? {
         if type.isCollection { return elements.first?.spellingRemark(option) }
         if type == .decimal { return nil }
-        let thousands = mayHaveThousands ? "if the point separates thousands, pass --decimal ," : nil
+        let thousands = thousandsAdvice
         guard let respelled else { return thousands }
         var data = ByteWriter()
         _ = respelled.text.withView { ValueConverter(type, format: format).convert($0, kind: .text, into: &data) }

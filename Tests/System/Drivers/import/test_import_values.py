@@ -121,6 +121,13 @@ def test_a_proposal_names_the_value_and_line_behind_its_choice(tmp_path, name, t
     assert code == 0 and [line for line in lines if line not in said] == [], said
 
 
+@pytest.mark.parametrize(("other", "is_warned"), [("744", True), ("7.5", False)])
+def test_a_point_that_may_separate_thousands_gets_a_warning(tmp_path, other, is_warned):
+    (tmp_path / "in.csv").write_text(f"id;count\n1;{other}\n2;1.155\n")
+    code, said = run(tmp_path, "--embedded", "data", "in.csv")
+    assert code == 0 and ("warning: count is stored with fractions; if the point separates" in said) == is_warned, said
+
+
 def test_a_new_key_column_keeps_versions_and_codes_apart(session, load):
     said = load("t", "a,b,price\n1.1,1000,19.90\n1.10,1e3,19.90\n", "--create", "--key", "(a, b, price)")
     assert "overwr" not in said
