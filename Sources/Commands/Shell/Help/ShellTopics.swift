@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CQL
+
 /// What `HELP` says of the shell's own commands.
 enum ShellTopics {
     static let all: [HelpTopics.Topic] = [
@@ -221,8 +223,10 @@ enum ShellTopics {
                 Joins, subqueries, WITH, windows, CASE and most functions need DuckDB 1.4 or later on the
                 PATH, or in THOLOS_DUCKDB.
 
-                A statement that is valid CQL keeps CQL's meaning, and a warning says where SQL differs.
                 The columns of a collection are its fields, which DESCRIBE lists.
+
+                A statement that is valid CQL keeps CQL's meaning. A warning says where SQL differs:
+                \(SQLDifference.allCases.map { "  \($0.example) gives \($0.result)".filter { $0 != "`" } }.joined(separator: "\n"))
                 """
         ),
         .init(

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import CQL
 internal import Model
 import ShellLanguage
 internal import ToolSupport
@@ -17,9 +18,9 @@ extension StatementWarnings {
             words.isEmpty ? nil : await doubleSlash(in: statement, tables), await timeAsText(in: filter, tables),
         ]
         if isByCQL {
-            warnings += [Self.truncatedQuotient(in: filter), Self.hiddenAlias(in: words)]
+            warnings += [Self.truncatedQuotient(in: filter), Self.hiddenAlias(in: words), await floatBound(in: filter, tables)]
         } else {
-            warnings.append(await ignoredAnalyzer(in: filter, tables))
+            warnings += [await ignoredAnalyzer(in: filter, tables), await shortCast(in: words, tables)]
         }
         warnings.compactMap { $0 }.forEach(shell.warn)
     }
@@ -29,7 +30,7 @@ extension StatementWarnings {
         for match in statement.replacing(#/'[^']*'/#, with: "''").matches(of: #/[\w)"][ \t]*\/\/[ \t]*(\(|\w+)/#) {
             var isOperand: Bool = match.1 == "(" || match.1.first?.isNumber == true
             for table in tables where !isOperand { isOperand = await types(of: table)[match.1.lowercased()] != nil }
-            if isOperand { return "// begins a comment, so the rest of its line is ignored; write divide(a, b) to divide integers" }
+            if isOperand { return SQLDifference.doubleSlash.warning() }
         }
         return nil
     }
@@ -43,7 +44,54 @@ extension StatementWarnings {
             guard let left = integer(at: index - 1, beside: index - 2), let right = integer(at: index + 1, beside: index + 2),
                 right > 0, left % right != 0
             else { continue }
-            return "CQL has answered, in which \(left) / \(right) is \(left / right); write \(left).0 to keep the fraction"
+            return SQLDifference.truncatedBound.warning("\(left)", "\(right)", "\(left / right)")
+        }
+        return nil
+    }
+
+    /// Only the stored values decide whether these matter, so a session hears of each once.
+    private func floatBound(in filter: [StatementWord], _ tables: [TableName]) async -> String? {
+        guard let table = tables.first else { return nil }
+        for index in filter.indices where filter[index].isName {
+            let rest: ArraySlice<StatementWord> = filter.dropFirst(index + 1)
+            let sign: String = rest.prefix { ["<", ">", "="].contains(where: $0.matches) }.map(\.text).joined()
+            let number: String = rest.dropFirst(sign.count).prefix {
+                $0.text.first?.isNumber == true || $0.matches("-") || $0.matches(".")
+            }
+            .map(\.text).joined()
+            guard !sign.isEmpty, let value = Double(number), value == 0 || number.lowercased().contains("e"),
+                let type = await types(of: table)[filter[index].name], type == "float" || type == "double"
+            else { continue }
+            let name: String = CQLIdentifier.quotedIfNeeded(filter[index].name)
+            var warning: String?
+            if value != 0 {
+                if type == "float", Double(Float(value)) != value { warning = SQLDifference.floatLiteral.warning(name) }
+            } else if sign == "=" {
+                warning = SQLDifference.negativeZero.warning(name, "\(name) >= -0.0 AND \(name) <= 0")
+            } else if case let zero = sign == "<" || sign == ">=" ? -0.0 : 0.0, zero.sign != value.sign {
+                warning = SQLDifference.negativeZero.warning(name, "\(name) \(sign) \(zero)")
+            }
+            if let warning, givenOnce.insert("\(table) \(warning)").inserted { return warning }
+        }
+        return nil
+    }
+
+    private func shortCast(in words: [StatementWord], _ tables: [TableName]) async -> String? {
+        /// The last words of what is cast to the type without a precision.
+        func operands(castTo type: String) -> [StatementWord] {
+            words.indices.dropFirst(3).compactMap { index in
+                let next: StatementWord? = words.dropFirst(index + 1).first
+                guard words[index].matches(type), next?.matches("(") != true else { return nil }
+                if words[index - 1].matches(":") { return words[index - 3] }
+                return words[index - 1].matches("AS") && next?.matches(")") == true ? words[index - 2] : nil
+            }
+        }
+        if !operands(castTo: "decimal").isEmpty { return SQLDifference.preciseCast.warning("decimal", "three", "decimal(38, 10)") }
+        // Only a column of that type has nanoseconds.
+        for operand in operands(castTo: "time") where operand.isName {
+            for table in tables where await types(of: table)[operand.name] == "time" {
+                return SQLDifference.preciseCast.warning("time", "six", "time_ns")
+            }
         }
         return nil
     }
@@ -54,7 +102,7 @@ extension StatementWarnings {
         for index in selectors.indices.dropFirst().dropLast() where selectors[index].matches("AS") {
             let alias: String = selectors[index + 1].name
             guard order.contains(alias), selectors[index - 1].name != alias else { continue }
-            return "CQL has answered, which sorts by the column \(alias) and not by that alias; choose another alias"
+            return SQLDifference.hiddenAlias.warning(alias)
         }
         return nil
     }
@@ -64,7 +112,7 @@ extension StatementWarnings {
         for table in tables {
             for index in await indexes(of: table)
             where index.isAnalyzed && filter.contains(where: { $0.isName && $0.name == index.column }) {
-                return "SQL has answered, which compares \(index.column) byte by byte, unlike its index; lower(…) ignores case"
+                return SQLDifference.analyzedText.warning(index.column)
             }
         }
         return nil

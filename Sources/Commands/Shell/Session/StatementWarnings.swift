@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CQL
 internal import Import
 internal import Model
 internal import ToolSupport
@@ -10,6 +11,8 @@ final class StatementWarnings {
     typealias Index = (column: String, isAnalyzed: Bool)
 
     unowned let shell: ShellSession
+    /// The warnings that are not repeated, each after its table.
+    var givenOnce: Set<String> = []
     /// A script has many statements for one table, so the schema is read once.
     private var checkedKeys: Set<TableName> = []
     private var columnTypes: [TableName: [String: String]] = [:]
@@ -66,8 +69,8 @@ final class StatementWarnings {
         for word in filter {
             if word.isName, let type = types[word.name] { column = (word.name, type) }
             guard Self.beginsWithYear(word), let (name, type) = column, type == "date" || type == "timestamp" else { continue }
-            return "\(name) is a \(type), so CQL reads \(word.text) as a number of \(type == "date" ? "days" : "milliseconds"), "
-                + "and the filter may match all rows or none; write a whole date, such as '\(word.text.prefix(4))-01-01'"
+            let unit: String = type == "date" ? "days" : "milliseconds"
+            return SQLDifference.yearAsCount.warning(name, type, word.text, unit, String(word.text.prefix(4)))
         }
         return nil
     }

@@ -43,6 +43,11 @@ def ask(tools, statement):
     ("statement", "warning", "harmless"),
     [
         ("SELECT cast(price AS int) FROM users", "cut off a half", "SELECT cast(price AS int) FROM users WHERE id = 2"),
+        ("SELECT id FROM users WHERE price < 0", "write price < -0.0", "SELECT id FROM users WHERE price < -0.0"),
+        ("SELECT id FROM users WHERE price = 0", "-0.0 is less", "SELECT id FROM users WHERE price >= -0.0 AND price <= 0"),
+        ("SELECT price::decimal FROM users", "three digits", "SELECT price::decimal(38, 10) FROM users"),
+        ("SELECT round(price * 1e20) FROM users", "cut a number down", "SELECT round(price * 1e10) FROM users"),
+        ("SELECT cast(price * 1e7 AS text) FROM users", "spelled a number", "SELECT cast(price AS text) FROM users"),
         ("SELECT log(price) FROM users", "natural logarithm", "SELECT log10(price) FROM users"),
         ("SELECT id,\n age // 2 AS half\nFROM users", "divide(a, b)", "SELECT id // the key\nFROM users WHERE email = 'a//1'"),
         ("SELECT id FROM users WHERE age >= 15 / 2 ALLOW FILTERING", "15 / 2 is 7", "SELECT id FROM users WHERE age >= 15 / 2"),

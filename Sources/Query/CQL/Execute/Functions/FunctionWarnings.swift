@@ -4,46 +4,34 @@ internal import Bytes
 internal import Model
 
 /// The ways in which selected functions and operators have given Cassandra's value, which is not that of SQL.
-struct FunctionWarnings: OptionSet {
-    let rawValue: UInt8
+struct FunctionWarnings {
+    /// A bit for each `SQLDifference`.
+    private var bits: UInt64 = 0
 
-    /// Drivers get only this one.
-    static let wrappedSum: Self = Self(rawValue: 1)
-    static let truncatedAverage: Self = Self(rawValue: 2)
-    static let wrappedOperation: Self = Self(rawValue: 4)
-    static let truncatedQuotient: Self = Self(rawValue: 8)
-    static let roundedHalf: Self = Self(rawValue: 16)
-    static let truncatedFunction: Self = Self(rawValue: 32)
-    static let truncatedCast: Self = Self(rawValue: 64)
-    static let naturalLogarithm: Self = Self(rawValue: 128)
+    var texts: [String] { bits == 0 ? [] : SQLDifference.allCases.filter(contains).map { $0.warning() } }
 
-    var texts: [String] {
-        guard !isEmpty else { return [] }
-        let remark = AggregateWarning.remarkPrefix
-        let all: [(warning: Self, text: String)] = [
-            (.wrappedSum, "collection_sum overflowed the type of the elements and wrapped around; select the elements instead"),
-            (.truncatedAverage, remark + "collection_avg keeps the type of the elements, and has dropped a fraction"),
-            (.wrappedOperation, remark + "integer arithmetic overflowed and wrapped around; use cast(… AS varint) on an operand"),
-            (.truncatedQuotient, remark + "a division of integers has dropped a fraction; use cast(… AS double) on an operand"),
-            (.roundedHalf, remark + "round has taken a negative half towards zero; use round(cast(… AS decimal))"),
-            (.truncatedFunction, remark + "log, log10 or exp of an integer has dropped a fraction; use cast(… AS double) inside"),
-            (
-                .truncatedCast,
-                remark + "a cast to an integer has cut off a half or more, or has overflowed; SQL would round or fail"
-            ),
-            (.naturalLogarithm, remark + "log is the natural logarithm, where SQL's has the base 10; log10 has it in both"),
-        ]
-        return all.filter { contains($0.warning) }.map(\.text)
-    }
+    func contains(_ difference: SQLDifference) -> Bool { bits & 1 << difference.rawValue != 0 }
 
-    /// Compares the result of an operator on integers of up to 64 bits with the exact one.
-    mutating func check(_ sign: ArithmeticOperator, _ left: [UInt8], _ right: [UInt8], result: [UInt8], type: CQLType) {
-        switch type {
-        case .tinyint, .smallint, .int, .bigint, .varint: break
-        default: return
+    mutating func insert(_ difference: SQLDifference) { bits |= 1 << difference.rawValue }
+
+    /// Compares the result of an operator with the exact one.
+    mutating func check(
+        _ sign: ArithmeticOperator,
+        _ operands: ([UInt8], [UInt8]),
+        _ types: [CQLType],
+        result: [UInt8],
+        type: CQLType
+    ) {
+        if sign == .remainder, type == .decimal, types.contains(where: { $0 == .float || $0 == .double || $0 == .varint }) {
+            insert(.exactRemainder)
         }
-        func integer(_ value: [UInt8]) -> Int128? { value.withView { Int64(twosComplement: $0) }.map { Int128($0) } }
-        guard let left = integer(left), let right = integer(right), let result = integer(result) else { return }
+        if sign == .divide, type == .varint {
+            func number(_ value: [UInt8]) -> BigInteger { value.withView { BigInteger(twosComplement: $0) } }
+            if number(result) * number(operands.1) != number(operands.0) { insert(.truncatedQuotient) }
+        }
+        guard Self.isOfFixedWidth(type), let left = Self.integer(operands.0), let right = Self.integer(operands.1),
+            let result = Self.integer(result)
+        else { return }
         switch sign {
         case .add: if result != left + right { insert(.wrappedOperation) }
         case .subtract: if result != left - right { insert(.wrappedOperation) }
@@ -53,19 +41,27 @@ struct FunctionWarnings: OptionSet {
         }
     }
 
-    /// Compares the result of a cast to an integer with the nearest one.
     mutating func check(castOf value: [UInt8], from: CQLType, result: [UInt8]?, to: CQLType) {
-        guard [.tinyint, .smallint, .int, .bigint, .varint].contains(to), from != to, let result else { return }
-        func number(_ bytes: [UInt8], _ type: CQLType) -> Double? {
-            (try? Cast.convert(bytes, from: type, to: .double)).flatMap { Arithmetic.floating($0, .double) }
+        guard let result else { return }
+        switch to {
+        case .text, .ascii: if !contains(.spelledCast), Self.isSpelledOtherwise(value, from) { insert(.spelledCast) }
+        case .tinyint, .smallint, .int, .bigint, .varint:
+            guard from != to, let exact = Self.double(value, from), let given = Self.double(result, to) else { return }
+            if !(abs(exact - given) < 0.5) { insert(.truncatedCast) }
+        default: break
         }
-        if let exact = number(value, from), let given = number(result, to), !(abs(exact - given) < 0.5) { insert(.truncatedCast) }
     }
 
     /// Checks a function of one number, whose result has that number's type.
     mutating func check(_ function: GenericFunction, of value: [UInt8], type: CQLType) {
         switch function {
-        case .rounding: if Arithmetic.floating(value, type)?.truncatingRemainder(dividingBy: 1) == -0.5 { insert(.roundedHalf) }
+        case .negation, .absolute:
+            guard Self.isOfFixedWidth(type), value.first == 0x80, value.dropFirst().allSatisfy({ $0 == 0 }) else { return }
+            insert(.wrappedOperation)
+        case .rounding:
+            guard let number = Arithmetic.floating(value, type) else { return }
+            if number.truncatingRemainder(dividingBy: 1) == -0.5 { insert(.roundedHalf) }
+            if !(abs(number) <= (type == .float ? 0x1p31 : 0x1p63)) { insert(.clampedRound) }
         case .exponential, .logarithm, .decimalLogarithm:
             if function == .logarithm { insert(.naturalLogarithm) }
             guard !value.isEmpty, type != .float, type != .double, type != .decimal else { return }
@@ -75,5 +71,22 @@ struct FunctionWarnings: OptionSet {
             if number != (function == .exponential ? 0 : 1) { insert(.truncatedFunction) }
         default: break
         }
+    }
+
+    private static func isSpelledOtherwise(_ value: [UInt8], _ type: CQLType) -> Bool {
+        guard let size = Arithmetic.floating(value, type)?.magnitude else {
+            return type == .time || type == .timestamp || (type == .inet && value.count == 16)
+        }
+        return size != 0 && !(0.001..<1e7).contains(size)
+    }
+
+    private static func isOfFixedWidth(_ type: CQLType) -> Bool {
+        type == .tinyint || type == .smallint || type == .int || type == .bigint
+    }
+
+    private static func integer(_ value: [UInt8]) -> Int128? { value.withView { Int64(twosComplement: $0) }.map { Int128($0) } }
+
+    private static func double(_ value: [UInt8], _ type: CQLType) -> Double? {
+        (try? Cast.convert(value, from: type, to: .double)).flatMap { Arithmetic.floating($0, .double) }
     }
 }

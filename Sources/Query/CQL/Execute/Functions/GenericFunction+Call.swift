@@ -14,7 +14,7 @@ extension GenericFunction {
         _ types: [CQLType],
         _ result: CQLType
     ) throws(CQLError) -> [UInt8]? {
-        var ignored: FunctionWarnings = []
+        var ignored: FunctionWarnings = FunctionWarnings()
         return try call(arguments, types, result, warnings: &ignored)
     }
 
@@ -85,7 +85,7 @@ extension GenericFunction {
         case .operation(let sign):
             guard let other = arguments[1] else { return nil }
             let computed = try Arithmetic.compute(sign, (value, types[0]), (other, types[1]), result)
-            if let computed { warnings.check(sign, value, other, result: computed, type: result) }
+            if let computed { warnings.check(sign, (value, other), types, result: computed, type: result) }
             return computed
         case .similarity(let similarity):
             guard let other = arguments[1] else { return nil }
@@ -146,10 +146,10 @@ extension GenericFunction {
                 try charge(4)
                 try state.add(element)
             }
-            switch state.reasonToWarn {
-            case .wrapped: warnings.insert(.wrappedSum)
-            case .droppedFraction: warnings.insert(.truncatedAverage)
-            case .noValues, nil: break
+            switch state.difference {
+            case .wrappedSum: warnings.insert(.wrappedCollectionSum)
+            case .truncatedAverage: warnings.insert(.truncatedCollectionAverage)
+            default: break
             }
             return try state.result()
         }

@@ -144,7 +144,7 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
                 rowCount = 1
             }
             // Only the general path sends warnings.
-            return cost.tombstones < tombstonesMax && !evaluator.warnings.contains(.wrappedSum)
+            return cost.tombstones < tombstonesMax && !evaluator.warnings.contains(.wrappedCollectionSum)
         }
         guard isMetered ? (try? Work.limit(to: 100_000) { try fill() }) == true : (try? fill()) == true else { return false }
         rows.refill(cells.view, rowCount: rowCount, columns: columns, omitsColumns: request.skipMetadata)

@@ -82,11 +82,11 @@ struct AggregateState {
     }
 
     /// Why the result is not that of SQL; nil if it is.
-    var reasonToWarn: AggregateWarning.Reason? {
-        guard let numbers else { return nil }
-        if numbers.count == 0 { return .noValues }
-        if aggregate.kind == .sum { return numbers.sumWraps ? .wrapped : nil }
-        return numbers.averageDropsFraction ? .droppedFraction : nil
+    var difference: SQLDifference? {
+        guard let numbers else { return extreme != nil && aggregate.type == .duration ? .orderOfDurations : nil }
+        if numbers.count == 0 { return .aggregateOfNothing }
+        if aggregate.kind == .sum { return numbers.sumWraps ? .wrappedSum : nil }
+        return numbers.averageDropsFraction ? .truncatedAverage : nil
     }
 
     /// The result; nil is null.

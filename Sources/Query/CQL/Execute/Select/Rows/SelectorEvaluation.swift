@@ -21,7 +21,7 @@ struct SelectorEvaluator {
     var aggregates: [[UInt8]?] = []
     /// How many bytes of the row that has been: a statement can call functions of the same long value by the thousand.
     var takenBytes = 0
-    var warnings: FunctionWarnings = []
+    var warnings: FunctionWarnings = FunctionWarnings()
     /// The row's, in a search with `BM25`.
     var score: Float = 0
 
