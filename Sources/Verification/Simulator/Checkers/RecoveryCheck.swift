@@ -33,11 +33,17 @@ struct RecoveryCheck {
         return unserved.sorted()
     }
 
-    /// What this cluster may hold, by the bytes of `calm`. A fault can undo a decommission, which leaves more nodes.
+    /// What this cluster may hold, by the bytes of `calm`. A fault can prevent an operator's step, which leaves more nodes or replicas.
     func baseline(by calm: RecoveryCheck) -> [String: Int] {
-        let calmCount: Int = max(calm.nodes.count, 1)
-        return calm.measure().mapValues { $0 * max(nodes.count, calmCount) / calmCount }
+        func ratio(_ count: (RecoveryCheck) -> Int) -> Double { max(Double(count(self)) / Double(max(count(calm), 1)), 1) }
+        var sizes: [String: Int] = calm.measure().mapValues { Int(Double($0) * max(ratio(\.nodes.count), ratio(\.replicaCount))) }
+        // These logs keep each change of the schema, and faults alter how many of the requests are such changes.
+        for log in ["cluster", "metadata"] { sizes[log] = sizes[log].map { Int(Double($0) * ratio(\.epoch)) } }
+        return sizes
     }
+
+    private var epoch: Int { nodes.first?.node.coordinator.map { Int($0.view.epoch) } ?? 1 }
+    private var replicaCount: Int { nodes.first?.node.proxy.replicaCount(of: ReplicationChanges.keyspace) ?? 1 }
 
     /// Waits until the cluster has at most 1.5 times the bytes of `baseline`. Otherwise describes where they are.
     func excess(over baseline: [String: Int]) -> String? {
