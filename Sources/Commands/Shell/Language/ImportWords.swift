@@ -2,14 +2,28 @@
 
 /// Splits `IMPORT …` into arguments. They are those of a command line, so `--`, `//` and `/*` begin no comment in a word.
 enum ImportWords {
-    /// The arguments behind the first word, without their quotes. A `--` that stands alone begins a comment.
+    /// The marks that begin a comment if they stand alone, each with what ends it.
+    static let commentEnds: [String: String] = ["--": "\n", "//": "\n", "/*": "*/"]
+
+    /// Whether a line begins with an option. In CQL it would be a comment, and the import would run without it.
+    static func isContinuation(_ line: [UInt8]) -> Bool {
+        let start: [UInt8] = Array(line.drop { $0 <= 0x20 }.prefix(3))
+        return start.count == 3 && start[0] == UInt8(ascii: "-")
+            && Unicode.Scalar(start[start[1] == start[0] ? 2 : 1]).properties.isAlphabetic
+    }
+
+    /// The arguments behind the first word, without their quotes and comments.
     static func split(_ text: String) throws(InputError) -> [String] {
         var words: [String] = []
         var rest: Substring = text.drop(while: \.isWhitespace).drop(while: \.isLetter)
         while true {
             rest = rest.drop(while: \.isWhitespace)
-            guard !rest.isEmpty, rest.prefix(while: { !$0.isWhitespace }) != "--" else { return words }
-            words.append(try takeWord(from: &rest))
+            guard !rest.isEmpty else { return words }
+            if let end = commentEnds[String(rest.prefix { !$0.isWhitespace })] {
+                rest = rest.utf8.firstRange(of: end.utf8).map { rest[$0.upperBound...] } ?? ""
+            } else {
+                words.append(try takeWord(from: &rest))
+            }
         }
     }
 

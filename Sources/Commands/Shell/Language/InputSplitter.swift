@@ -7,7 +7,8 @@
 /// end of their line, too. Each byte is looked at once, however many lines a statement has.
 ///
 /// A statement in MongoDB's syntax ends at a semicolon, or with the line that closes its brackets. In that case it is held
-/// until the next line shows that no `.method(…)` or `else` continues it, or until `release`.
+/// until the next line shows that no `.method(…)` or `else` continues it, or until `release`. So is an `IMPORT`, which a line of
+/// options continues.
 package struct InputSplitter {
     /// A complete statement and where it stood.
     package struct Statement: Equatable, Sendable {
@@ -60,6 +61,7 @@ package struct InputSplitter {
     /// Nil unless the statement is in MongoDB's syntax.
     private var scanner: StatementScanner?
     private var language: InputLanguage = .cql
+    private var holdsImport: Bool = false
     /// The names that the JavaScript statements so far have defined.
     private var names: Set<String> = []
 
@@ -111,6 +113,8 @@ package struct InputSplitter {
         lineCount += 1
         var found: [Statement] = []
         if scanner?.isComplete == true, scanner?.isContinued(by: bytes[...]) == false { found = release() }
+        if holdsImport, !ImportWords.isContinuation(bytes) { found = release() }
+        holdsImport = false
         let isQuoted = ![.plain, .blockComment].contains(mode)
         if !statement.isEmpty { statement.append(followsReturn && isQuoted ? 0x0D : 0x0A) }
         let indentation = bytes.firstIndex { $0 > 0x20 } ?? 0
@@ -127,7 +131,12 @@ package struct InputSplitter {
         if mode == .lineComment { mode = .plain }
         words.finishWord()
         let endsWithLine: Bool = language == .misspelt || words.endsWithLine
-        if language == .neither || (mode == .plain && !statement.isEmpty && endsWithLine) { finish(&found) }
+        if mode == .plain, words.isImport {
+            // As on a command line, a backslash continues it too.
+            if statement.suffix(2).elementsEqual(" \\".utf8) { statement.removeLast() } else { holdsImport = true }
+        } else if language == .neither || (mode == .plain && !statement.isEmpty && endsWithLine) {
+            finish(&found)
+        }
         return found
     }
 
@@ -146,7 +155,7 @@ package struct InputSplitter {
     /// Returns the statement that is held in case the next line continues it, if there is one.
     package mutating func release() -> [Statement] {
         var found: [Statement] = []
-        if scanner?.isComplete == true { finish(&found) }
+        if scanner?.isComplete == true || holdsImport { finish(&found) }
         return found
     }
 
@@ -165,6 +174,7 @@ package struct InputSplitter {
     package mutating func cancel() {
         statement = []
         hasBegun = false
+        holdsImport = false
         mode = .plain
         words = Words()
         scanner = nil
@@ -225,7 +235,7 @@ package struct InputSplitter {
         }
         words.finishWord()
         // The options, patterns and addresses of IMPORT look like comments, which would hide its semicolon.
-        if words.isImport, "-/$".utf8.contains(byte), !Self.isLoneDashes(bytes, at: index) {
+        if words.isImport, "-/$".utf8.contains(byte), !Self.isLoneCommentMark(bytes, at: index) {
             keep(byte)
             return 1
         }
@@ -263,8 +273,9 @@ package struct InputSplitter {
         return 2
     }
 
-    private static func isLoneDashes(_ bytes: [UInt8], at index: Int) -> Bool {
-        (index == 0 || bytes[index - 1] <= 0x20) && bytes[index...].prefix(3).prefix { $0 > 0x20 }.elementsEqual("--".utf8)
+    private static func isLoneCommentMark(_ bytes: [UInt8], at index: Int) -> Bool {
+        let word: String = String(decoding: bytes[index...].prefix(3).prefix { $0 > 0x20 }, as: UTF8.self)
+        return (index == 0 || bytes[index - 1] <= 0x20) && ImportWords.commentEnds[word] != nil
     }
 
     /// Notes where the statement starts if the next byte is its first. A line may hold thousands: none looks at those before.

@@ -44,6 +44,12 @@ def test_without_a_keyspace_a_file_goes_into_test(local):
     assert sorted(row["id"] for row in local.query("SELECT id FROM sales")) == [1, 2]
 
 
+@pytest.mark.parametrize("gap", ["\n  ", " \\\n", " -- a note\n", " // it's a note\n", " /* a note */ ", "\r\n"])
+def test_options_may_follow_on_the_next_line_or_behind_a_comment(local, gap):
+    script = f"IMPORT 'sales.csv'{gap}--decimal ,{gap}--key id\n-- no option\nSELECT sum(amount) AS total FROM test.sales;"
+    assert rows(local.shell("--format", "json", input=script)) == [{"total": 1253.5}]
+
+
 def test_the_login_and_tls_of_the_shell_serve_the_import(secure, tmp_path):
     (tmp_path / "a.csv").write_text("id,v\n1,one\n")
     (tmp_path / "b.jsonl").write_text('{"_id": 2, "v": [2]}\n')
