@@ -53,6 +53,13 @@ struct CollectionWriter: Sendable {
         _ = try await run(["create": .string(name.table)], allowing: .namespaceExists)
     }
 
+    /// Replaces the recipe. The documents are stored, so a failure is only worth a warning.
+    func remember(_ recipe: Recipe, output: ImportOutput) async {
+        do { _ = try await run(["collMod": .string(name.table), "importRecipe": .string(recipe.json)]) } catch {
+            output.warn("\(name) cannot keep the options of this import, so pass them again with later files")
+        }
+    }
+
     func drop() async throws(ImportError) { _ = try await run(["drop": .string(name.table)], allowing: .namespaceNotFound) }
 
     /// Takes the place of another collection in one step.

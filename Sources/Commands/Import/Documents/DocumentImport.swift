@@ -99,6 +99,7 @@ final class DocumentImport {
             try await run.readFiles(into: queue, pipes: pipes, types: types, isNew: isNew)
             await queue.close(writesRest: false)
             if let endpoint { try await bindings.requireAll(through: endpoint) }
+            if let recipe = job.laterRecipe { await writer?.remember(recipe, output: job.output) }
             // Before the state is removed: a run that is killed while the database closes must not start over.
             try await writer?.close()
         } catch {

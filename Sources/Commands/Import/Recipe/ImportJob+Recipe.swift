@@ -16,8 +16,12 @@ extension ImportJob {
         let stored = try await StoredTable(self)
         var json = stored?.extensions[.recipe]
         if stored == nil, options.isDocuments { json = try await collection(options.table)?.recipe() }
-        if stored?.isCollection == false, json == nil || json.flatMap(Recipe.init(json:)) != nil {
-            laterRecipe = Recipe.remembering(options, files: files, in: json.flatMap(Recipe.init(json:)))
+        if options.appends, json == nil || json.flatMap(Recipe.init(json:)) != nil,
+            let later = Recipe.remembering(options, files: files, in: json.flatMap(Recipe.init(json:)))
+        {
+            var isStored: Bool = stored != nil
+            if !isStored, options.isDocuments { isStored = try await collection(options.table)?.identity() != nil }
+            laterRecipe = isStored ? later : nil
         }
         guard let json else { return }
         if files.allSatisfy({ SnapshotFile.isName(FilePath.name(of: $0.path)[...]) }) { return notes[.recipe] = json }

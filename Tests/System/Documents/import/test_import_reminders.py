@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """The import warns of rows of totals, and of the reading options that an earlier run had."""
 
+import gzip
 import json
 
+import pyarrow
+import pyarrow.parquet
 import pytest
 from command_line import Tools
 from nodes import BINARY
+from parquet_fixtures import DUCKDB
 
 
 def load(folder, name, text, *options):
@@ -18,6 +22,28 @@ def load(folder, name, text, *options):
 def test_a_total_of_a_csv_file_gets_a_warning(tmp_path, last, is_total):
     said = load(tmp_path, "a.csv", f"region,units,amount\nNorth,3,120\nSouth,5,800\n{last}\n")
     assert ("the totals in line 4" in said) == is_total
+
+
+@pytest.mark.parametrize("options", [[], ["--documents"]])
+@pytest.mark.parametrize("name", ["a.csv.gz", "a.json", "a.parquet"])
+@pytest.mark.parametrize("total", [920, 40])
+def test_so_does_a_total_of_any_other_format(tmp_path, monkeypatch, name, options, total):
+    monkeypatch.setenv("THOLOS_DUCKDB", DUCKDB)
+    records = [{"region": region, "amount": amount} for region, amount in [("North", 120), ("South", 800), ("Total", total)]]
+    (tmp_path / "a.csv.gz").write_bytes(gzip.compress(f"region,amount\nNorth,120\nSouth,800\nTotal,{total}\n".encode()))
+    (tmp_path / "a.json").write_text(json.dumps(records))
+    pyarrow.parquet.write_table(pyarrow.Table.from_pylist(records), tmp_path / "a.parquet")
+    done = Tools(tmp_path, "test").run([BINARY, "import", "--embedded", "data", *options, name])
+    assert ("the totals in" in done.stdout + done.stderr) == (total == 920)
+
+
+def test_a_collection_remembers_the_options_of_a_later_run(tmp_path):
+    text = "n,at\n1,2024-05-14 10:00:00\n"
+    load(tmp_path, "a.csv", text, "--documents", "--type", "at=date")
+    load(tmp_path, "b.csv", text.replace("1,", "2,"), "--documents", "--time-zone", "Europe/Oslo")
+    said = load(tmp_path, "c.csv", text.replace("1,", "3,"), "--documents")
+    assert "--time-zone 'Europe/Oslo', which this import does not use" in said
+    assert "--type at=date, which this import uses" in said
 
 
 @pytest.mark.parametrize(

@@ -30,6 +30,7 @@ struct CollectionChange: Sendable {
         let checked: UUID? = try await checkUniqueness()
         if isDryRun { return Document() }
         try await finishPendingIndex()
+        let hasRecipe: Bool = try invocation.arguments.string(ImportRecipe.fieldName) != nil
         let reply: Collected<Document> = Collected(Document())
         let schema: Schema = try await invocation.changeDefinition { (schema) throws(DocumentError) in
             if let table = Catalog.table(namespace, in: schema), table.isDocumentView {
@@ -39,7 +40,7 @@ struct CollectionChange: Sendable {
             let found = Result { () throws(DocumentError) in try Catalog.existing(namespace, in: schema) }
             let changes: Document = try CollectionOptions.parse(namespace, invocation, changing: try? found.get())
             let collection: Collection = try found.get()
-            guard !changes.isEmpty || indexChange != nil || rateLimit != nil else {
+            guard !changes.isEmpty || indexChange != nil || rateLimit != nil || hasRecipe else {
                 // As in MongoDB, change streams get the event `modify` all the same.
                 return collection.history == nil ? [] : [.putTable(collection.table)]
             }
@@ -47,7 +48,7 @@ struct CollectionChange: Sendable {
             reply.change { $0 = result?.reply ?? Document() }
             let merged: Document = Self.merging(changes, into: collection.options)
             let definition: [UInt8] = CollectionTables.definition(options: merged)
-            var table: TableSchema = result?.table ?? collection.table
+            var table: TableSchema = try ImportRecipe.adding(invocation.arguments, to: result?.table ?? collection.table)
             if let series = try TimeSeries(options: merged) { table = try series.updatingExpiry(of: table) }
             if changes["size"] != nil || changes["max"] != nil {
                 guard collection.capped != nil else {

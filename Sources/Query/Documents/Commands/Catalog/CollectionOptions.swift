@@ -17,7 +17,9 @@ enum CollectionOptions {
         "capped", "size", "max", "idIndex", "storageEngine", "indexOptionDefaults", "collation", "clusteredIndex",
         "encryptedFields", "flags", InsertionOrder.optionName, ImportRecipe.fieldName,
     ])
-    static let changeFields = sharedFields.union(["index", "cappedSize", "cappedMax", "dryRun", "per_partition_rate_limit"])
+    static let changeFields = sharedFields.union([
+        "index", "cappedSize", "cappedMax", "dryRun", "per_partition_rate_limit", ImportRecipe.fieldName,
+    ])
 
     /// The options of the collection or view that `create` defines.
     static func ofNew(_ namespace: Namespace, _ invocation: Invocation) throws(DocumentError) -> Document {

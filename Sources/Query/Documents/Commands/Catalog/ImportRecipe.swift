@@ -19,7 +19,7 @@ enum ImportRecipe {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// The new collection with the recipe that `create` gives it, if any.
+    /// The collection with the recipe that `create` or `collMod` gives it, if any.
     static func adding(_ arguments: Arguments, to table: TableSchema) throws(DocumentError) -> TableSchema {
         guard let text = try arguments.string(fieldName) else { return table }
         guard text.utf8.count <= sizeMax else {
