@@ -52,8 +52,15 @@ final class TableLocator {
         self.opening = opening
         dataFolders = DataFolders(fileSystem, errors: errors)
         var owners: [String: (root: String, table: TableSchema)?] = [:]
+        var backups: [String] = []
         for path in paths {
             let saved: SavedFiles? = SavedFiles(in: path, fileSystem)
+            if saved != nil { backups.append(path) }
+            if saved != nil, backups.count == 2 {
+                errors.note(
+                    "warning: the backups \(backups[0]) and \(path) are merged, so deleted rows may reappear; name only one"
+                )
+            }
             savedRanges.merge(saved?.ranges ?? [:]) { first, _ in first }
             if saved != nil {
                 for (file, error) in try MissingFiles(below: [path], fileSystem).problems.sorted(by: { $0.key < $1.key }) {

@@ -21,6 +21,7 @@ def test_each_backup_has_its_own_rows_and_their_pool_gets_a_warning(new_node, tm
         assert sorted(json.loads(line)["id"] for line in done.stdout.splitlines()) == ids
         assert ("without a manifest" in done.stderr) == (folder == "nightly")
         tools.run([BINARY, "sstable", "verify", folder])
+    assert "are merged" in tools.run([BINARY, "sstable", "query", "SELECT id FROM k.t", "nightly/mon", "nightly/tue"]).stderr
     for lost in (tmp_path / "alone").glob("*.sst"):
         lost.unlink()
     tools.run([BINARY, "sstable", "verify", "alone"], code=1)
