@@ -18,8 +18,10 @@ enum ISOText {
         }
     }
 
-    /// Its spelling, with 0 for each digit; nil if it is no time.
+    /// Its spelling, with 0 for each digit but those of its offset; nil if it is no time.
     static func form(of text: String) -> String? {
-        Array(text.utf8).withView(isTime) ? String(text.map { $0.isNumber ? "0" : $0 }) : nil
+        guard Array(text.utf8).withView(isTime) else { return nil }
+        let offset: Substring = text.dropFirst(dateSize).drop { $0 != "+" && $0 != "-" }
+        return String(text.dropLast(offset.count).map { $0.isNumber ? "0" : $0 }) + offset
     }
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import BSON
 internal import CQL
 internal import Model
 import ShellLanguage
@@ -15,7 +14,7 @@ extension StatementWarnings {
             .compactMap { table(after: $0, in: words) }
         let filter: [StatementWord] = Array(words.drop { !$0.matches("WHERE") })
         var warnings: [String?] = [
-            words.isEmpty ? nil : await doubleSlash(in: statement, tables), await timeAsText(in: filter, tables),
+            words.isEmpty ? nil : await doubleSlash(in: statement, tables), await timeAsText(in: words, tables),
         ]
         if isByCQL {
             warnings += [Self.truncatedQuotient(in: filter), Self.hiddenAlias(in: words), await floatBound(in: filter, tables)]
@@ -23,6 +22,7 @@ extension StatementWarnings {
             warnings += [await ignoredAnalyzer(in: filter, tables), await shortCast(in: words, tables)]
         }
         warnings.compactMap { $0 }.forEach(shell.warn)
+        fieldsReadAsTimes = []
     }
 
     private func doubleSlash(in statement: String, _ tables: [TableName]) async -> String? {
@@ -41,10 +41,14 @@ extension StatementWarnings {
             return filter.indices.contains(outer) && filter[outer].matches(".") ? nil : Int(filter[index].text)
         }
         for index in filter.indices where filter[index].matches("/") {
+            let hasBrackets: Bool = filter[index - 1].matches(")") || filter.dropFirst(index + 1).first?.matches("(") == true
+            if hasBrackets, !filter.contains(where: { $0.matches(".") }) {
+                return SQLDifference.truncatedBound.warning("a quotient of integers", "an integer", "one operand with .0")
+            }
             guard let left = integer(at: index - 1, beside: index - 2), let right = integer(at: index + 1, beside: index + 2),
                 right > 0, left % right != 0
             else { continue }
-            return SQLDifference.truncatedBound.warning("\(left)", "\(right)", "\(left / right)")
+            return SQLDifference.truncatedBound.warning("\(left) / \(right)", "\(left / right)", "\(left).0")
         }
         return nil
     }
@@ -87,6 +91,12 @@ extension StatementWarnings {
             }
         }
         if !operands(castTo: "decimal").isEmpty { return SQLDifference.preciseCast.warning("decimal", "three", "decimal(38, 10)") }
+        let multiplies: Bool = zip(words, words.dropFirst()).contains { left, right in
+            ["*", "/", "%"].contains {
+                (left.matches(")") || left.matches("varint")) && right.matches($0) || left.matches($0) && right.matches("cast")
+            }
+        }
+        if multiplies, !operands(castTo: "varint").isEmpty { return SQLDifference.exactProduct.warning() }
         // Only a column of that type has nanoseconds.
         for operand in operands(castTo: "time") where operand.isName {
             for table in tables where await types(of: table)[operand.name] == "time" {
@@ -101,7 +111,10 @@ extension StatementWarnings {
         let selectors: [StatementWord] = Array(words.prefix { !$0.matches("FROM") })
         for index in selectors.indices.dropFirst().dropLast() where selectors[index].matches("AS") {
             let alias: String = selectors[index + 1].name
-            guard order.contains(alias), selectors[index - 1].name != alias else { continue }
+            let isColumn: Bool =
+                index > 1 && selectors[index - 1].name == alias
+                && ["SELECT", "DISTINCT", ","].contains(where: selectors[index - 2].matches)
+            guard order.contains(alias), !isColumn else { continue }
             return SQLDifference.hiddenAlias.warning(alias)
         }
         return nil
@@ -111,48 +124,12 @@ extension StatementWarnings {
         guard filter.contains(where: { $0.kind == .string }) else { return nil }
         for table in tables {
             for index in await indexes(of: table)
-            where index.isAnalyzed && filter.contains(where: { $0.isName && $0.name == index.column }) {
+            where index.isAnalyzed
+                && zip(filter, filter.dropFirst()).contains(where: { $0.isName && $0.name == index.column && !$1.matches(")") })
+            {
                 return SQLDifference.analyzedText.warning(index.column)
             }
         }
         return nil
-    }
-
-    /// A space sorts before a T, so the same time in another spelling is another text.
-    private func timeAsText(in filter: [StatementWord], _ tables: [TableName]) async -> String? {
-        func isOperator(_ word: StatementWord) -> Bool {
-            ["=", "<", ">", "!", "NOT", "BETWEEN", "IN"].contains(where: word.matches)
-        }
-        var subject: String?
-        var checked: Set<[String]> = []
-        for index in filter.indices.dropFirst() {
-            let (word, before): (StatementWord, StatementWord) = (filter[index], filter[index - 1])
-            if isOperator(word), !isOperator(before) { subject = before.isName ? before.text : nil }
-            guard word.kind == .string, let name = subject, let form = ISOText.form(of: word.text), form.count > ISOText.dateSize,
-                isOperator(before) || ["AND", ",", "("].contains(where: before.matches), checked.insert([name, form]).inserted
-            else { continue }
-            for table in tables {
-                guard let stored = await firstText(of: name, in: table), ISOText.form(of: stored).map({ $0 != form }) == true else {
-                    continue
-                }
-                return "\(name) is text such as '\(stored)', so it is compared with '\(word.text)' letter by letter; "
-                    + "spell the time alike, or write \(name)::timestamptz"
-            }
-        }
-        return nil
-    }
-
-    private func firstText(of name: String, in table: TableName) async -> String? {
-        let types: [String: String] = await types(of: table)
-        guard types.keys.sorted() != SQLSource.collectionColumns.sorted() else {
-            guard let source = try? await SQLSource.find([table.keyspace, table.table], shell), source.isCollection else {
-                return nil
-            }
-            let reader: SQLReader = SQLReader(source, shell)
-            try? await reader.sample()
-            return reader.source.columns.first { $0.path.last?.foldingCase == name.foldingCase }?.firstText
-        }
-        guard let column = [name, name.lowercased()].first(where: { types[$0] == "text" }) else { return nil }
-        return await shell.schemaRows("SELECT \(CQLIdentifier.quoted(column)) FROM \(table.cql) LIMIT 20", 1).first?[0]
     }
 }

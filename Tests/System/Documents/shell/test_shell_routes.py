@@ -48,6 +48,13 @@ def ask(tools, statement):
         ("SELECT price::decimal FROM users", "three digits", "SELECT price::decimal(38, 10) FROM users"),
         ("SELECT round(price * 1e20) FROM users", "cut a number down", "SELECT round(price * 1e10) FROM users"),
         ("SELECT cast(price * 1e7 AS text) FROM users", "spelled a number", "SELECT cast(price AS text) FROM users"),
+        ("SELECT cast(age AS varint) * 2 FROM users ORDER BY id", "as a double", "SELECT cast(age AS varint) * 2 FROM users"),
+        ("SELECT id FROM users WHERE age >= 15 / (1 + 1) ALLOW FILTERING", "is an integer", "SELECT id FROM users WHERE age >= 7"),
+        (
+            "SELECT 10 - lap AS lap FROM laps WHERE race = 1 ORDER BY lap",
+            "not by that alias",
+            "SELECT speed, lap AS lap FROM laps WHERE race = 1 ORDER BY lap",
+        ),
         ("SELECT log(price) FROM users", "natural logarithm", "SELECT log10(price) FROM users"),
         ("SELECT id,\n age // 2 AS half\nFROM users", "divide(a, b)", "SELECT id // the key\nFROM users WHERE email = 'a//1'"),
         ("SELECT id FROM users WHERE age >= 15 / 2 ALLOW FILTERING", "15 / 2 is 7", "SELECT id FROM users WHERE age >= 15 / 2"),
@@ -74,6 +81,33 @@ def ask(tools, statement):
 def test_a_difference_gets_a_warning_and_its_neighbour_none(folder, statement, warning, harmless):
     assert warning in ask(folder, statement)[1]
     assert warning not in ask(folder, harmless)[1]
+
+
+@pytest.mark.parametrize(
+    ("rest", "is_warned"),
+    [
+        ("sum(CASE WHEN created < '2024-05-14 23:00:00' THEN 1 END) FROM events", True),
+        ("count(*) FILTER (WHERE created < '2024-05-14 23:00:00') FROM events", True),
+        ("count(*) FROM events HAVING max(created) < '2024-05-15 23:00:00'", True),
+        ("count(*) FROM events e WHERE '2024-05-14 12:00:00' > e.created", True),
+        ("count(*) FROM events JOIN users ON created = seen", True),
+        ("count(*) FROM events WHERE created < '2024-5-14'", True),
+        ("count(*) FROM events WHERE created IN ('2024-05-14T08:30:00Z', '2024-05-14T10:30:00+02:00')", True),
+        ("count(*) FROM events a JOIN events b ON a.created = b.created", False),
+        ("count(*) FROM events WHERE substr(created, 1, 16) < '2024-05-14T09:00'", False),
+        ("count(*) FROM events WHERE year(created) = 2024 AND created < '2024-05-14 12:00:00'", False),
+    ],
+)
+def test_text_that_is_compared_with_another_spelling_of_a_time_gets_a_warning_anywhere(folder, rest, is_warned):
+    assert ("letter by letter" in ask(folder, f"SELECT {rest}")[1]) == is_warned
+
+
+def test_an_index_of_text_loses_no_times(folder):
+    folder.query("db.days.insertOne({day: '2024-05-02', at: '2024-05-02T01:30:00Z'}); db.days.createIndexes([{day: 1}, {at: 1}])")
+    assert ask(folder, "SELECT year(day) FROM days WHERE day = '2024-5-2'")[0] == [[2024]]
+    assert ask(folder, """SELECT year("at") FROM days WHERE "at" = '2024-05-02 01:30:00'""")[0] == [[2024]]
+    rows, notes = ask(folder, "SELECT year(day) FROM days WHERE day = '2024-05-02'")
+    assert rows == [[2024]] and "whole" not in notes
 
 
 def test_a_list_of_ids_beyond_the_shells_parser_gets_the_warning_too(folder):

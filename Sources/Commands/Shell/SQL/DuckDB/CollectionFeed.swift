@@ -111,6 +111,7 @@ final class CollectionFeed: RowFeed {
             guard lists.count == uses.count, source.columns.count(where: { $0.name.foldingCase == field.name.foldingCase }) == 1
             else { continue }
             let literals: [SQLSelect.Literal] = Array(lists.joined())
+            guard !Self.mayCompareTimes(field, with: literals, in: uses) else { continue }
             if field.name != "_id" {
                 if knowsFields(of: uses) { filter = await reader.lookup(of: literals, in: field) }
             } else if case let ids = literals.compactMap({ Self.value(of: $0, for: field) }), ids.count == literals.count {
@@ -120,6 +121,21 @@ final class CollectionFeed: RowFeed {
         guard filter != nil else { return }
         // The fields need their types even if those documents lack them.
         try await reader.readSample { root.append(fieldsOf: $0, to: &rows.out) }
+    }
+
+    /// If the query uses a field of text elsewhere too, it may run again with times. Other spellings then equal the literals.
+    private static func mayCompareTimes(
+        _ field: SQLSource.Column,
+        with literals: [SQLSelect.Literal],
+        in uses: [QuerySyntax.TableUse]
+    ) -> Bool {
+        guard let stored = field.firstText.flatMap(ISOText.form) else { return false }
+        let isDate: Bool = stored.count == ISOText.dateSize
+        if isDate, literals.allSatisfy({ if case .string(let text) = $0 { ISOText.form(of: text) == stored } else { false } }) {
+            return false
+        }
+        return uses.contains { use in use.needsAllColumns || use.paths.count { $0.last?.foldingCase == field.name.foldingCase } > 1
+        }
     }
 
     /// Whether the sample has all fields that the query may mean. Others are known only from reading all documents.

@@ -93,6 +93,7 @@ final class DuckDBQuery {
         }
         let answer = try runUntilAccepted(orders: &orders)
         orders.warnings.forEach(shell.warn)
+        shell.statementWarnings.fieldsReadAsTimes = times
         for (name, type) in inputs.flatMap(\.textTimes) where times.contains(name) && type != "DATE" {
             shell.warn("\(name) is text, which this statement reads as times in UTC, so one with an offset may get another day")
         }

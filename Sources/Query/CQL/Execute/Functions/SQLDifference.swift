@@ -10,7 +10,7 @@ package enum SQLDifference: Int, CaseIterable, Sendable {
     case aggregateOfNothing, ungroupedColumn, orderOfDurations
     case roundedHalf, clampedRound, naturalLogarithm, exactRemainder, spelledCast
     // The shell sees these in the statement.
-    case yearAsCount, truncatedBound, negativeZero, floatLiteral, preciseCast, hiddenAlias, analyzedText, doubleSlash
+    case yearAsCount, truncatedBound, negativeZero, floatLiteral, preciseCast, exactProduct, hiddenAlias, analyzedText, doubleSlash
 
     /// In a warning, `{0}` stands for its first detail.
     private typealias Row = (example: String, result: String, warning: String)
@@ -114,7 +114,7 @@ package enum SQLDifference: Int, CaseIterable, Sendable {
         case .truncatedBound:
             (
                 "`age >= 15 / 2`", "a comparison with 7",
-                "CQL has answered, in which {0} / {1} is {2}; write {0}.0 to keep the fraction"
+                "CQL has answered, in which {0} is {1}; write {2} to keep the fraction"
             )
         case .negativeZero:
             (
@@ -130,6 +130,11 @@ package enum SQLDifference: Int, CaseIterable, Sendable {
             (
                 "`cast(0.12345 AS decimal)`; likewise a `time`", "all digits, where SQL keeps three, or six",
                 "SQL has answered, in which a {0} has {1} digits after the point; {2} keeps more"
+            )
+        case .exactProduct:
+            (
+                "`cast(total AS varint) * 2`", "all digits, where SQL gives a double",
+                "SQL has answered, which multiplies and divides a varint as a double; a cast to hugeint keeps 38 digits"
             )
         case .hiddenAlias:
             (
