@@ -74,7 +74,8 @@ class Table:
         cql = "CREATE KEYSPACE test WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}; USE test;"
         cql += f"CREATE TABLE t (p int, id int, {', '.join(map(' '.join, self.columns.items()))}, PRIMARY KEY (p, id));"
         self.sql = "SET TimeZone = 'UTC'; SET autoinstall_known_extensions = false;"
-        self.sql += f"CREATE TABLE t (p int, id int, {', '.join(f'{name} {TYPES[type][0]}' for name, type in self.columns.items())});"
+        definitions = ", ".join(f"{name} {TYPES[type][0]}" for name, type in self.columns.items())
+        self.sql += f"CREATE TABLE t (p int, id int, {definitions});"
         for p, id, row in rows:
             literals = ", ".join("null" if value is None else str(value) for value in row)
             cql += f"INSERT INTO t (p, id, {', '.join(self.columns)}) VALUES ({p}, {id}, {literals});"
@@ -88,9 +89,8 @@ class Table:
 
     def run(self, command, script, mark, count, duckdb=DUCKDB):
         variables = os.environ | {"THOLOS_DUCKDB": duckdb}
-        done = subprocess.run(
-            command, input=script, cwd=self.tools.folder, env=variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
-        )
+        streams = {"input": script, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        done = subprocess.run(command, cwd=self.tools.folder, env=variables, text=True, timeout=600, check=False, **streams)
         outputs = done.stdout.split(mark + "\n")[1:]
         assert len(outputs) == count, done.stdout[-2000:]
         return outputs
