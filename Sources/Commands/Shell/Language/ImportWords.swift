@@ -5,9 +5,12 @@ enum ImportWords {
     /// The marks that begin a comment if they stand alone, each with what ends it.
     static let commentEnds: [String: String] = ["--": "\n", "//": "\n", "/*": "*/"]
 
-    /// Whether a line begins with an option. In CQL it would be a comment, and the import would run without it.
+    /// Whether a line begins with an option, or may stand before one that does.
+    ///
+    /// In CQL, an option would be a comment, and the import would run without it.
     static func isContinuation(_ line: [UInt8]) -> Bool {
         let start: [UInt8] = Array(line.drop { $0 <= 0x20 }.prefix(3))
+        if start.isEmpty || commentEnds[String(decoding: start.prefix { $0 > 0x20 }, as: UTF8.self)] == "\n" { return true }
         return start.count == 3 && start[0] == UInt8(ascii: "-")
             && Unicode.Scalar(start[start[1] == start[0] ? 2 : 1]).properties.isAlphabetic
     }

@@ -133,7 +133,9 @@ package struct InputSplitter {
         let endsWithLine: Bool = language == .misspelt || words.endsWithLine
         if mode == .plain, words.isImport {
             // As on a command line, a backslash continues it too.
-            if statement.suffix(2).elementsEqual(" \\".utf8) { statement.removeLast() } else { holdsImport = true }
+            let end: Int = statement.lastIndex { $0 > 0x20 } ?? 0
+            holdsImport = !statement[...end].suffix(2).elementsEqual(" \\".utf8)
+            if !holdsImport { statement.removeSubrange(end...) }
         } else if language == .neither || (mode == .plain && !statement.isEmpty && endsWithLine) {
             finish(&found)
         }

@@ -131,7 +131,7 @@ struct SQLSource {
                 columns[place].kind = kind
                 columns[place].type = Self.type(of: value)
             }
-            if columns[place].firstText == nil { columns[place].firstText = value.asString }
+            if columns[place].firstText?.isEmpty != false { columns[place].firstText = value.asString }
             if value.type == .array { columns[place].hasArray = true }
             if columns[place].kind != kind { (isExact, columns[place].isMixed) = (false, true) }
         }

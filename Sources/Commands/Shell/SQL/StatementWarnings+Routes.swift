@@ -57,12 +57,7 @@ extension StatementWarnings {
     private func floatBound(in filter: [StatementWord], _ tables: [TableName]) async -> String? {
         guard let table = tables.first else { return nil }
         for index in filter.indices where filter[index].isName {
-            let rest: ArraySlice<StatementWord> = filter.dropFirst(index + 1)
-            let sign: String = rest.prefix { ["<", ">", "="].contains(where: $0.matches) }.map(\.text).joined()
-            let number: String = rest.dropFirst(sign.count).prefix {
-                $0.text.first?.isNumber == true || $0.matches("-") || $0.matches(".")
-            }
-            .map(\.text).joined()
+            let (sign, number): (String, String) = Self.bound(in: filter.dropFirst(index + 1))
             guard !sign.isEmpty, let value = Double(number), value == 0 || number.lowercased().contains("e"),
                 let type = await types(of: table)[filter[index].name], type == "float" || type == "double"
             else { continue }
@@ -78,6 +73,20 @@ extension StatementWarnings {
             if let warning, givenOnce.insert("\(table) \(warning)").inserted { return warning }
         }
         return nil
+    }
+
+    /// The operator and the number that follow a column. Of BETWEEN that is its lower bound, and of a list its zero.
+    private static func bound(in words: ArraySlice<StatementWord>) -> (sign: String, number: String) {
+        func number(_ rest: ArraySlice<StatementWord>) -> String {
+            rest.prefix { $0.text.first?.isNumber == true || $0.matches("-") || $0.matches(".") }.map(\.text).joined()
+        }
+        if words.first?.matches("BETWEEN") == true { return (">=", number(words.dropFirst())) }
+        if words.first?.matches("IN") == true {
+            let listed: [String] = words.dropFirst(2).prefix { !$0.matches(")") }.split { $0.matches(",") }.map(number)
+            return ("=", listed.first { Double($0) == 0 } ?? "")
+        }
+        let sign: String = words.prefix { ["<", ">", "="].contains(where: $0.matches) }.map(\.text).joined()
+        return (sign, number(words.dropFirst(sign.count)))
     }
 
     private func shortCast(in words: [StatementWord], _ tables: [TableName]) async -> String? {

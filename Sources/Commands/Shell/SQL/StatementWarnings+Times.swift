@@ -17,7 +17,10 @@ extension StatementWarnings {
 
     func timeAsText(in words: [StatementWord], _ tables: [TableName]) async -> String? {
         var samples: [TableName: SQLSource?] = [:]
-        for (names, literals) in Self.comparisons(in: words).compactMap(Self.operands) where names.count + literals.count > 1 {
+        let aliases: [String: String] = Self.aliases(in: words)
+        for comparison in Self.comparisons(in: words) {
+            guard let (paths, literals) = Self.operands(of: comparison), paths.count + literals.count > 1 else { continue }
+            let names: [[String]] = paths.map { path in path.last.flatMap { aliases[$0.foldingCase] }.map { [$0] } ?? path }
             var fields: [(name: String, text: String)] = []
             for path in names where !fieldsReadAsTimes.contains(where: { $0.foldingCase == path.last?.foldingCase }) {
                 for table in tables {
@@ -26,13 +29,33 @@ extension StatementWarnings {
                 }
             }
             guard let (name, stored) = fields.first else { continue }
-            // A date alone sorts before all times of its day.
-            let others: [String] = fields.map(\.text) + literals.filter { ISOText.form(of: $0)?.count != ISOText.dateSize }
+            // A date alone sorts before its midnight, which only `>=` and `<` do not notice.
+            let sign: String = comparison.filter { ["<", ">", "="].contains(where: $0.matches) }.map(\.text).joined()
+            let isDateFirst: Bool = comparison.prefix { !["<", ">", "="].contains(where: $0.matches) }.contains {
+                $0.kind == .string
+            }
+            let takesDates: Bool = (isDateFirst ? ["<=", ">"] : [">=", "<"]).contains(sign)
+            let others: [String] =
+                fields.map(\.text) + literals.filter { !takesDates || ISOText.form(of: $0)?.count != ISOText.dateSize }
             guard let other = others.first(where: { ISOText.form(of: $0) != ISOText.form(of: stored) }) else { continue }
             return "\(name) is text such as '\(stored)', so it is compared with '\(other)' letter by letter; "
                 + "spell the time alike, or write \(name)::timestamptz"
         }
         return nil
+    }
+
+    /// The names behind the aliases of plain columns, and of functions that give one of their values.
+    private static func aliases(in words: [StatementWord]) -> [String: String] {
+        var names: [String: String] = [:]
+        for index in words.indices.dropFirst(2).dropLast() where words[index].matches("AS") {
+            let isCall: Bool = index > 3 && words[index - 1].matches(")") && keepingFunctions.contains(words[index - 4].name)
+            let column: Int = isCall ? index - 2 : index - 1
+            guard words[column].isName, isCall || ["SELECT", "DISTINCT", ",", "."].contains(where: words[column - 1].matches) else {
+                continue
+            }
+            names[words[index + 1].text.foldingCase] = words[column].text
+        }
+        return names
     }
 
     private static func comparisons(in words: [StatementWord]) -> [[StatementWord]] {
@@ -49,7 +72,11 @@ extension StatementWarnings {
                 parts[parts.count - 1].append(word)
             }
         }
-        return parts.filter { $0.contains { word in ["=", "<", ">", "BETWEEN", "IN"].contains(where: word.matches) } }
+        return parts.filter { $0.contains(where: isOperator) }
+    }
+
+    private static func isOperator(_ word: StatementWord) -> Bool {
+        ["=", "<", ">", "BETWEEN", "IN"].contains(where: word.matches)
     }
 
     /// The paths, and the texts that begin with a date. Nil if a cast or a function may have made something else of them.
@@ -63,7 +90,9 @@ extension StatementWarnings {
                 !["BETWEEN", "AND", "NOT", "ALLOW", "FILTERING", "LIMIT"].contains(where: word.matches)
             else { continue }
             if words.dropFirst(index + 1).first?.matches("(") == true {
-                guard keepingFunctions.contains(word.name) else { return nil }
+                // A function of the comparison's outcome does not touch its operands.
+                let arguments: ArraySlice<StatementWord> = words.dropFirst(index).prefix { !$0.matches(")") }
+                guard keepingFunctions.contains(word.name) || arguments.contains(where: isOperator) else { return nil }
             } else if index > 1, words[index - 1].matches("."), !names.isEmpty {
                 names[names.count - 1].append(word.text)
             } else {
@@ -80,7 +109,8 @@ extension StatementWarnings {
             guard let name = path.last, let column = [name, name.lowercased()].first(where: { types[$0] == "text" }) else {
                 return nil
             }
-            return await shell.schemaRows("SELECT \(CQLIdentifier.quoted(column)) FROM \(table.cql) LIMIT 20", 1).first?[0]
+            return await shell.schemaRows("SELECT \(CQLIdentifier.quoted(column)) FROM \(table.cql) LIMIT 20", 1).map { $0[0] }
+                .first { !$0.isEmpty }
         }
         if samples[table] == nil { samples[table] = .some(await sample(of: table)) }
         let spellings: [[String]] = [path, Array(path.dropFirst())].map { $0.map(\.foldingCase) }

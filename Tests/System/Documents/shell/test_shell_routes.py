@@ -45,6 +45,8 @@ def ask(tools, statement):
         ("SELECT cast(price AS int) FROM users", "cut off a half", "SELECT cast(price AS int) FROM users WHERE id = 2"),
         ("SELECT id FROM users WHERE price < 0", "write price < -0.0", "SELECT id FROM users WHERE price < -0.0"),
         ("SELECT id FROM users WHERE price = 0", "-0.0 is less", "SELECT id FROM users WHERE price >= -0.0 AND price <= 0"),
+        ("SELECT id FROM users WHERE price BETWEEN 0 AND 5", "-0.0 is less", "SELECT id FROM users WHERE price BETWEEN -0.0 AND 5"),
+        ("SELECT id FROM users WHERE price IN (1, 0)", "-0.0 is less", "SELECT id FROM users WHERE price IN (1, 2)"),
         ("SELECT price::decimal FROM users", "three digits", "SELECT price::decimal(38, 10) FROM users"),
         ("SELECT round(price * 1e20) FROM users", "cut a number down", "SELECT round(price * 1e10) FROM users"),
         ("SELECT cast(price * 1e7 AS text) FROM users", "spelled a number", "SELECT cast(price AS text) FROM users"),
@@ -93,6 +95,11 @@ def test_a_difference_gets_a_warning_and_its_neighbour_none(folder, statement, w
         ("count(*) FROM events JOIN users ON created = seen", True),
         ("count(*) FROM events WHERE created < '2024-5-14'", True),
         ("count(*) FROM events WHERE created IN ('2024-05-14T08:30:00Z', '2024-05-14T10:30:00+02:00')", True),
+        ("count(*) FROM events WHERE created BETWEEN '2024-05-13' AND '2024-05-14'", True),
+        ("count_if(created > '2024-05-14 09:00:00') FROM events", True),
+        ("count(*) FROM (SELECT created AS z FROM events) WHERE z > '2024-05-14 09:00:00'", True),
+        ("max(created) AS newest FROM events HAVING newest > '2024-05-14 09:00:00'", True),
+        ("count(*) FROM events WHERE '2024-05-13' <= created AND created < '2024-05-14'", False),
         ("count(*) FROM events a JOIN events b ON a.created = b.created", False),
         ("count(*) FROM events WHERE substr(created, 1, 16) < '2024-05-14T09:00'", False),
         ("count(*) FROM events WHERE year(created) = 2024 AND created < '2024-05-14 12:00:00'", False),
@@ -106,8 +113,8 @@ def test_an_index_of_text_loses_no_times(folder):
     folder.query("db.days.insertOne({day: '2024-05-02', at: '2024-05-02T01:30:00Z'}); db.days.createIndexes([{day: 1}, {at: 1}])")
     assert ask(folder, "SELECT year(day) FROM days WHERE day = '2024-5-2'")[0] == [[2024]]
     assert ask(folder, """SELECT year("at") FROM days WHERE "at" = '2024-05-02 01:30:00'""")[0] == [[2024]]
-    rows, notes = ask(folder, "SELECT year(day) FROM days WHERE day = '2024-05-02'")
-    assert rows == [[2024]] and "whole" not in notes
+    rows, notes = ask(folder, "SELECT count(*) + 0 FROM days WHERE day = '2024-05-02'")
+    assert rows == [[1]] and "whole" not in notes
 
 
 def test_a_list_of_ids_beyond_the_shells_parser_gets_the_warning_too(folder):

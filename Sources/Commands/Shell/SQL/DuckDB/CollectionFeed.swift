@@ -111,7 +111,7 @@ final class CollectionFeed: RowFeed {
             guard lists.count == uses.count, source.columns.count(where: { $0.name.foldingCase == field.name.foldingCase }) == 1
             else { continue }
             let literals: [SQLSelect.Literal] = Array(lists.joined())
-            guard !Self.mayCompareTimes(field, with: literals, in: uses) else { continue }
+            guard !Self.mayCompareTimes(field, in: uses) else { continue }
             if field.name != "_id" {
                 if knowsFields(of: uses) { filter = await reader.lookup(of: literals, in: field) }
             } else if case let ids = literals.compactMap({ Self.value(of: $0, for: field) }), ids.count == literals.count {
@@ -124,16 +124,8 @@ final class CollectionFeed: RowFeed {
     }
 
     /// If the query uses a field of text elsewhere too, it may run again with times. Other spellings then equal the literals.
-    private static func mayCompareTimes(
-        _ field: SQLSource.Column,
-        with literals: [SQLSelect.Literal],
-        in uses: [QuerySyntax.TableUse]
-    ) -> Bool {
-        guard let stored = field.firstText.flatMap(ISOText.form) else { return false }
-        let isDate: Bool = stored.count == ISOText.dateSize
-        if isDate, literals.allSatisfy({ if case .string(let text) = $0 { ISOText.form(of: text) == stored } else { false } }) {
-            return false
-        }
+    private static func mayCompareTimes(_ field: SQLSource.Column, in uses: [QuerySyntax.TableUse]) -> Bool {
+        guard field.firstText.flatMap(ISOText.form) != nil else { return false }
         return uses.contains { use in use.needsAllColumns || use.paths.count { $0.last?.foldingCase == field.name.foldingCase } > 1
         }
     }
