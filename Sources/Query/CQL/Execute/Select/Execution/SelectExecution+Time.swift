@@ -30,11 +30,12 @@ extension SelectExecution {
     ///
     /// - Parameter work: what isn't in `cost` yet.
     func pause(behind key: [UInt8], _ work: Int = 0) -> Outcome {
-        let hasCostEnough = cost.work + work >= limits.pageWorkMax
-        guard endsEarly, rowCount > 0, hasCostEnough || isShortOfSpace else { return .yield }
+        guard isPageDue(work) else { return .yield }
         endPage(behind: key)
         return .workDone
     }
+
+    func isPageDue(_ work: Int) -> Bool { endsEarly && rowCount > 0 && (cost.work + work >= limits.pageWorkMax || isShortOfSpace) }
 
     /// Has the next page begin behind a key, up to which nothing is left to be given out.
     private func endPage(behind key: [UInt8]) {

@@ -466,7 +466,9 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
             if let lastToken, Key.token(of: entry.key) != lastToken {
                 return try suspend(behind: entry.key.prefix(8).array) ?? .yield
             }
-            if let preempting, preemption.isDue(on: preempting.executor) { lastToken = Key.token(of: entry.key) }
+            if let preempting, preemption.isDue(on: preempting.executor) || isHalfDone(entry.work) {
+                lastToken = Key.token(of: entry.key)
+            }
             stepEntries += 1
             unchargedSize += entry.value.count + rowOverhead
             do throws(CQLError) {
@@ -488,6 +490,15 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         } catch {
             return try postpone(after: error) { [self] () throws(CQLError) in try leavePartition() ?? .pieceDone }
         }
+    }
+
+    /// Whether the step should end with its partition, before a limit ends it within one. The end of a page is left to `pause`.
+    @inline(__always)
+    private func isHalfDone(_ work: Int) -> Bool {
+        let hasHalf: Bool =
+            2 * stepEntries >= Self.entriesPerStep || 2 * (stepWork + work) >= Self.workPerStep
+            || cells.count + Self.bytesPerStep / 2 >= stepCellsEnd
+        return hasHalf && !isPageDue(work)
     }
 
     /// Notes that the next step goes on behind a key, up to which nothing is left to be given out; an
