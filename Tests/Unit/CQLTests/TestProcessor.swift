@@ -132,6 +132,8 @@ final class TestProcessor {
 
     /// How long each job of a shard takes while a statement is executed.
     var secondsPerJob: UInt64 = 0
+    /// Statements of other clients. One begins after each job of the next statement.
+    var rivals: [String] = []
     /// Whether the client's driver takes an empty page for the last one.
     var driverEndsAtEmptyPage = false
 
@@ -383,6 +385,7 @@ final class TestProcessor {
         let origin = StatementOrigin(keyspace: keyspace, endsAtEmptyPage: driverEndsAtEmptyPage)
         processor.query(text, parameters, origin) { box.outcome = $0 }
         while box.outcome == nil, executors.contains(where: { $0.runOne() }) {
+            if let rival = rivals.popLast() { processor.query(rival, QueryParameters(), origin) { _ in } }
             clock.advance(nanoseconds: secondsPerJob * 1_000_000_000)
         }
         Environment.runUntilIdle(executors)
