@@ -44,7 +44,7 @@ def test_without_a_keyspace_a_file_goes_into_test(local):
     assert sorted(row["id"] for row in local.query("SELECT id FROM sales")) == [1, 2]
 
 
-@pytest.mark.parametrize("gap", ["\n  ", " \\\n", " -- a note\n", " // it's a note\n", " /* a note */ ", " \\ \r\n", "\n\n-- off\n"])
+@pytest.mark.parametrize("gap", ["\n  ", " \\\n", " -- a note\n", " // it's a note\n", " /* note */ ", " \\ \r\n", "\n\n-- off\n"])
 def test_options_may_follow_on_the_next_line_or_behind_a_comment(local, gap):
     script = f"IMPORT 'sales.csv'{gap}--decimal ,{gap}--key id\n-- no option\nSELECT sum(amount) AS total FROM test.sales;"
     assert rows(local.shell("--format", "json", input=script)) == [{"total": 1253.5}]
