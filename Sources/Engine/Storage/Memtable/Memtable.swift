@@ -67,6 +67,8 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     var sharedSegments: [SharedSegment] = []
     /// Set while snapshots read an earlier state of it.
     var undo: UndoLog?
+    /// Its bytes, while pinned partitions keep it after its flush.
+    var pinnedMemory: MemoryReservation?
     /// Nil unless its table keeps tombstones for absent replicas.
     var arrivals: DeletionArrivals?
     /// The row that was inserted last. The rows of a batch mostly belong next to each other.

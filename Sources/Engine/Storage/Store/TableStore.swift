@@ -220,6 +220,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     @ShardOwned var openSnapshot: TableSnapshot?
     /// The shard's.
     @ShardOwned var frozenSnapshots: FrozenSnapshots?
+    /// The partitions within which reads will go on, by token.
+    @ShardOwned var pins: [UInt64: [PinnedPartition]] = [:]
     /// Set if this is the view of a frozen snapshot.
     @ShardOwned private(set) var past: TableSnapshot.Sources?
     /// The shard's; nil in a view.
@@ -283,6 +285,9 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         view.firstTerms.slots = firstTerms.slots
         return view
     }
+
+    /// Gives a view its memtables.
+    func show(_ memtables: [Memtable]) { flushing = memtables }
 
     private static func byTimestamp(_ sstables: [LiveSSTable]) -> [LiveSSTable] {
         sstables.sorted {
@@ -377,6 +382,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     ) throws(MalformedBytes) -> (added: Int, isDone: Bool) {
         freezeSnapshot()
         if let active { active.undo?.save(key, of: active) }
+        if !pins.isEmpty { notePinnedWrite(key) }
         tombstoneRuns.noteWrite(key, value)
         rowVersions?.noteWrite(at: Key.token(of: key))
         if !wordViews.isEmpty { for view in wordViews { try view.noteWrite(key, value, in: self) } }
@@ -434,6 +440,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         let memtable = flushing.removeFirst()
         rowVersions?.noteChangeOfAll()
         for snapshot in frozenSnapshots?.all ?? [] { snapshot.noteFlush(of: memtable, to: written) }
+        notePinnedFlush(of: memtable)
         if let position = memtable.lastPosition {
             replayable.append((position.segment, memtable.minTimestamps))
         }
@@ -522,6 +529,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     /// Adds SSTables that have become live. Together, since each change puts all of them in their orders anew.
     func add(_ new: [LiveSSTable]) {
         freezeSnapshot()
+        freezePins()
         sstables = (sstables + new).sorted { $0.number > $1.number }
         deadTerms.removeAll()
         segmentCounts = nil

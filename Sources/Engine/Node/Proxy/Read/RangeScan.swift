@@ -41,6 +41,8 @@ package struct ScanRequest: Sendable {
     package var rowSizeMin: Int = 0
     /// Takes the rows instead of the page.
     package var sink: (any RowSink)?
+    /// The `pin` of the page before.
+    var pin: PartitionPin?
 
     package init(_ table: TableSchema, at level: Consistency, bounds: KeyBounds? = nil, filter: Filter? = nil) {
         self.table = table
@@ -62,6 +64,8 @@ package struct ScanPage: Sendable {
     package internal(set) var examinedCount = 0
     /// The keys still to be read; nil at the end of the scan.
     package internal(set) var remaining: KeyBounds?
+    /// The CQL partition of which a sink has got only a part from a shard.
+    var pin: PartitionPin?
 }
 
 /// Reads one page of a scan, from the shard or the replicas that own its first key.
@@ -84,6 +88,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
     @ShardOwned private var refusal: ProxyError?
     /// Whether the page goes on at `lower` in a later turn.
     @ShardOwned private var isPreempted: Bool = false
+    private var pin: PartitionPin?
 
     init(
         _ request: ScanRequest,
@@ -96,6 +101,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
         self.proxy = proxy
         self.completion = completion
         lower = request.bounds.lower
+        pin = request.pin
         token = request.bounds.lower.withView { Key.token(of: $0) }
         self.now = now ?? proxy.node.environment.clock.secondsSinceEpoch()
     }
@@ -130,8 +136,13 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
             guard let table = shard.store.table(storageID: request.table.storageID) else { throw .tableDropped }
             guard request.rowSizeMin == 0 || table.mayHaveRows(from: request.rowSizeMin) else { return resume(at: shardEnd) }
             do throws(StorageError) {
-                try fill(from: table.cursor(lower: lower, upper: shardEnd ?? request.bounds.upper, now: now), upTo: shardEnd, shard)
+                let upper = shardEnd ?? request.bounds.upper
+                let window = try pin?.window(lower: lower, upper: upper)
+                let cursor = try (window?.table ?? table).cursor(lower: lower, upper: window?.upper ?? upper, now: now)
+                try fill(from: cursor, upTo: window?.horizon.map { $0 + [0] } ?? shardEnd, shard)
+                page.pin = page.remaining.flatMap { pinPartition(of: $0.lower, in: table, on: shard) }
             } catch {
+                pin = pinPartition(of: lower, in: table, on: shard)
                 throw .storage(error)
             }
         } done: { [self] result in
@@ -141,6 +152,12 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
             guard request.durable, case .success = result else { return completion(result.map { page }) }
             shard.store.whenDurable { [self] error in completion(error.map { .failure(.storage($0)) } ?? .success(page)) }
         }
+    }
+
+    /// A sink folds the rows of many turns into one answer, which must not show half of a batch.
+    private func pinPartition(of next: [UInt8], in table: TableStore, on shard: Shard) -> PartitionPin? {
+        guard request.sink != nil, request.table.collection == nil else { return nil }
+        return next.withView { shard.store.pin(partitionOf: $0, in: table, keeping: pin) }
     }
 
     private func read(from source: ReplicaSource) {

@@ -112,7 +112,7 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
     }
 
     /// Reads a page of a visit in a later turn of its shard.
-    private func read(_ bounds: KeyBounds, of visit: ShardSweep.Visit, _ done: @escaping Completion) {
+    private func read(_ bounds: KeyBounds, of visit: ShardSweep.Visit, pin: PartitionPin? = nil, _ done: @escaping Completion) {
         let shard: Shard = node.shards[visit.shard]
         weight = visit.role == .leader ? node.shards.count : 1
         excess = visit.role == .follower ? min(outputMax, 512 << 10) : 0
@@ -124,6 +124,7 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
             }
             var scan: ScanRequest = ScanRequest(table.schema, at: .one, bounds: bounds)
             scan.sink = self
+            scan.pin = pin
             scan.examinedMax = min(Self.turnRowCount, max(Self.spanRowCount / weight, Self.sparseRowCount))
             RangeScan(scan, proxy: node.proxy, now: request.now) { [self] in finishPage($0, of: visit, done) }.start(on: shard)
         }
@@ -149,7 +150,9 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
                 sweep.advance(isSparse: addsDigests && rowCount < Self.sparseRowCount && isSmall)
                 break
             }
-            guard let program, !mayGoOn(program, in: visit, rowCount: rowCount) else { return read(rest, of: visit, done) }
+            guard let program, !mayGoOn(program, in: visit, rowCount: rowCount) else {
+                return read(rest, of: visit, pin: page.pin, done)
+            }
             switch visit.role {
             case .inOrder: return finish(before: rest.lower, done)
             case .leader: sweep.stopLeader(before: rest.lower)

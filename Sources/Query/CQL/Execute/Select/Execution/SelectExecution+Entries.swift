@@ -55,7 +55,8 @@ extension SelectExecution {
         guard let shard else { return }
         try key.withView { (view) throws(CQLError) in
             let fragment = try storage { () throws(StorageError) in
-                try shard.currentTable(storageID: plan.table.storageID).get(view, partitionLength: view.count - 1)
+                let table = try shard.currentTable(storageID: plan.table.storageID)
+                return try (pin?.table(forStaticRow: view) ?? table).get(view, partitionLength: view.count - 1)
             }
             guard let fragment else { return }
             try malformed { () throws(MalformedBytes) in

@@ -39,8 +39,11 @@ extension SelectExecution {
     }
 
     /// Postpones `rest` if `error` comes from the end of the time slice, and else throws it.
-    func postpone(after error: CQLError, _ rest: @escaping Postponed) throws(CQLError) -> Outcome {
+    ///
+    /// - Parameter key: behind which the read goes on afterwards. Its partition is pinned meanwhile.
+    func postpone(behind key: [UInt8]? = nil, after error: CQLError, _ rest: @escaping Postponed) throws(CQLError) -> Outcome {
         if Work.charge(0) { throw error }
+        if let key { resumeKey = key }
         postponed = rest
         return .postponed
     }
@@ -49,7 +52,7 @@ extension SelectExecution {
     @inline(never)
     func postpone(_ entry: RowCursor.Entry, after error: CQLError) throws(CQLError) -> Outcome {
         let (key, value, length): ([UInt8], [UInt8], Int) = (entry.key.array, entry.value.array, entry.partitionLength)
-        return try postpone(after: error) { [self] () throws(CQLError) in
+        return try postpone(behind: key, after: error) { [self] () throws(CQLError) in
             let outcome: Outcome? = try key.withView { (key) throws(CQLError) in
                 try value.withView { (value) throws(CQLError) in
                     let entry: RowCursor.Entry = RowCursor.Entry(key: key, value: value, partitionLength: length, work: 0)
@@ -58,9 +61,7 @@ extension SelectExecution {
                     return try take(entry)
                 }
             }
-            if let outcome { return outcome }
-            resumeKey = key
-            return pause(behind: key)
+            return outcome ?? pause(behind: key)
         }
     }
 

@@ -30,12 +30,10 @@ extension SelectExecution {
     ///
     /// - Parameter work: what isn't in `cost` yet.
     func pause(behind key: [UInt8], _ work: Int = 0) -> Outcome {
-        guard isPageDue(work) else { return .yield }
+        guard endsEarly, rowCount > 0, cost.work + work >= limits.pageWorkMax || isShortOfSpace else { return .yield }
         endPage(behind: key)
         return .workDone
     }
-
-    func isPageDue(_ work: Int) -> Bool { endsEarly && rowCount > 0 && (cost.work + work >= limits.pageWorkMax || isShortOfSpace) }
 
     /// Has the next page begin behind a key, up to which nothing is left to be given out.
     private func endPage(behind key: [UInt8]) {

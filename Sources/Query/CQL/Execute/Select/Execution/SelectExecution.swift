@@ -117,6 +117,8 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     // Progress.
     var pieceIndex = 0
     var resumeKey: [UInt8]?
+    /// The partition within which the last step has ended.
+    var pin: PartitionPin?
     var remaining: Int
     var inPartition = 0
     var partition: [UInt8] = []
@@ -299,8 +301,12 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         shard.store.blocks.beginCount()
         defer { shard.store.blocks.endCount(into: &usage) }
         do throws(CQLError) {
-            return try readSlice(shard)
+            let next = try readSlice(shard)
+            if case .finish = next { return next }
+            pinOpenPartition(on: shard)
+            return next
         } catch {
+            if hasBegun { pinOpenPartition(on: shard) }
             if !hasBegun, openAt == nil, let question = wholeQuestion() {
                 sharedReads[shard.index].open(question)
                 openAt = sharedReads[shard.index]
@@ -334,6 +340,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     func complete(_ outcome: StatementOutcome) {
         var outcome = outcome
         outcome.kind = kind
+        pin = nil
         (usage.rowsRead, usage.rowsFiltered, usage.tombstones) = (rowsRead, rowsFiltered, cost.tombstones)
         meter?.add(usage)
         outcome.figures = meter.map(\.figures) ?? usage.figures
@@ -432,7 +439,8 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
 
     func read(_ piece: Piece, _ shard: Shard?) throws(CQLError) -> Outcome {
         let seen = shard?.store.blocks.seen ?? ReadCost()
-        let made = try storage { () throws(StorageError) in try makeCursor(piece, shard) }
+        var window: PartitionPin.Window?
+        let made = try storage { () throws(StorageError) in try makeCursor(piece, shard, &window) }
         guard let cursor = made else { return .yield }
         let workMax = max(min(Self.workPerStep, limits.pageWorkMax) - stepWork, 1)
         cursor.limitWork(workMax)
@@ -466,7 +474,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
             if let lastToken, Key.token(of: entry.key) != lastToken {
                 return try suspend(behind: entry.key.prefix(8).array) ?? .yield
             }
-            if let preempting, preemption.isDue(on: preempting.executor) || isHalfDone(entry.work) {
+            if let preempting, preemption.isDue(on: preempting.executor) {
                 lastToken = Key.token(of: entry.key)
             }
             stepEntries += 1
@@ -484,21 +492,13 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
             }
         }
         begin()
+        if let horizon = window?.horizon { return try suspend(behind: horizon) ?? pause(behind: horizon, cursor.cost.work) }
         if let horizon = cursor.horizon ?? pieceStretchEnd { return try suspend(behind: horizon) ?? .yield }
         do throws(CQLError) {
             return try leavePartition() ?? .pieceDone
         } catch {
             return try postpone(after: error) { [self] () throws(CQLError) in try leavePartition() ?? .pieceDone }
         }
-    }
-
-    /// Whether the step should end with its partition, before a limit ends it within one. The end of a page is left to `pause`.
-    @inline(__always)
-    private func isHalfDone(_ work: Int) -> Bool {
-        let hasHalf: Bool =
-            2 * stepEntries >= Self.entriesPerStep || 2 * (stepWork + work) >= Self.workPerStep
-            || cells.count + Self.bytesPerStep / 2 >= stepCellsEnd
-        return hasHalf && !isPageDue(work)
     }
 
     /// Notes that the next step goes on behind a key, up to which nothing is left to be given out; an
@@ -509,14 +509,24 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         do throws(CQLError) {
             if !isSame, let outcome = try leavePartition() { return outcome }
         } catch {
-            return try postpone(after: error) { [self] () throws(CQLError) in
-                if let outcome = try leavePartition() { return outcome }
-                resumeKey = key
-                return .yield
-            }
+            return try postpone(behind: key, after: error) { [self] () throws(CQLError) in try leavePartition() ?? .yield }
         }
         resumeKey = key
         return nil
+    }
+
+    /// Pins the partition within which the next step goes on, if there is one.
+    private func pinOpenPartition(on shard: Shard) {
+        var key = resumeKey
+        if key == nil, pieceIndex > firstPiece, pieceIndex < pieces.count, let next = pieces[pieceIndex].partition,
+            pieces[pieceIndex - 1].partition == next
+        {
+            key = next + [Key.staticRow]
+        }
+        guard let key, indexScan == nil, pieceIndex < pieces.count, pieces[pieceIndex].shard == shard.index,
+            let table = shard.store.table(storageID: plan.table.storageID)
+        else { return pin = nil }
+        pin = key.withView { shard.store.pin(partitionOf: $0, in: table, keeping: pin) }
     }
 
     /// Whether a key is of the current partition.
@@ -532,7 +542,13 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     }
 
     /// The cursor over what is left of a piece; nil when indexes need another step before.
-    private func makeCursor(_ piece: Piece, _ shard: Shard?) throws(StorageError) -> RowCursor? {
+    ///
+    /// - Parameter window: is set if the cursor reads a pinned partition that has changed.
+    private func makeCursor(
+        _ piece: Piece,
+        _ shard: Shard?,
+        _ window: inout PartitionPin.Window?
+    ) throws(StorageError) -> RowCursor? {
         let bounds = piece.bounds
         var lower = bounds.lower
         var upper = bounds.upper
@@ -574,10 +590,12 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
             case .none: break
             }
         }
+        window = try pin?.window(lower: lower, upper: upper, isReversed: plan.isReversed)
+        stepWork += window?.work ?? 0
         return .all(
-            try table.cursor(
-                lower: lower,
-                upper: upper,
+            try (window?.table ?? table).cursor(
+                lower: window?.lower ?? lower,
+                upper: window?.upper ?? upper,
                 isReversed: plan.isReversed,
                 conditions: columnBounds,
                 now: now
