@@ -22,8 +22,8 @@ extension StatementWarnings {
             guard let (paths, literals) = Self.operands(of: comparison), paths.count + literals.count > 1 else { continue }
             let names: [[String]] = paths.map { path in path.last.flatMap { aliases[$0.foldingCase] }.map { [$0] } ?? path }
             var fields: [(name: String, text: String)] = []
-            for path in names where !fieldsReadAsTimes.contains(where: { $0.foldingCase == path.last?.foldingCase }) {
-                for table in tables {
+            for path in names {
+                for table in tables where !isReadAsTime(path, in: table) {
                     guard let text = await firstText(at: path, in: table, &samples), ISOText.form(of: text) != nil else { continue }
                     fields.append((path.joined(separator: "."), text))
                 }
@@ -42,6 +42,12 @@ extension StatementWarnings {
                 + "spell the time alike, or write \(name)::timestamptz"
         }
         return nil
+    }
+
+    private func isReadAsTime(_ path: [String], in table: TableName) -> Bool {
+        fieldsReadAsTimes.contains {
+            ($0.keyspace, $0.collection, $0.name.foldingCase) == (table.keyspace, table.table, path.last?.foldingCase ?? "")
+        }
     }
 
     /// The names behind the aliases of plain columns, and of functions that give one of their values.

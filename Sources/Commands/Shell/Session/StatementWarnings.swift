@@ -14,7 +14,7 @@ final class StatementWarnings {
     /// The warnings that are not repeated, each after its table.
     var givenOnce: Set<String> = []
     /// The fields of text that DuckDB has taken for times in the present statement.
-    var fieldsReadAsTimes: Set<String> = []
+    var fieldsReadAsTimes: Set<TextTime> = []
     /// A script has many statements for one table, so the schema is read once.
     private var checkedKeys: Set<TableName> = []
     private var columnTypes: [TableName: [String: String]] = [:]

@@ -117,6 +117,12 @@ def test_an_index_of_text_loses_no_times(folder):
     assert rows == [[1]] and "whole" not in notes
 
 
+def test_only_the_field_that_needs_it_is_read_as_times(folder):
+    folder.query("db.sent.insertOne({k: 1, day: '2024-05-02T01:30:00Z'})")
+    folder.query("db.got.insertOne({k: 1, day: '2024-05-03T23:30:00-04:00'})")
+    assert ask(folder, "SELECT year(s.day), g.day FROM sent s JOIN got g USING (k)")[0] == [[2024, "2024-05-03T23:30:00-04:00"]]
+
+
 def test_a_list_of_ids_beyond_the_shells_parser_gets_the_warning_too(folder):
     listed = ", ".join(f"'{n}'" for n in range(1000, 3500))
     assert "not the field id" in ask(folder, f"SELECT * FROM events WHERE id IN ({listed})")[1]

@@ -22,7 +22,7 @@ final class DuckDBQuery {
     /// The columns whose integers have 64 bits, in folded case.
     private var widened: Set<String> = []
     /// The fields whose texts are read as dates or times.
-    private var times: Set<String> = []
+    private var times: Set<TextTime> = []
     /// When DuckDB must have answered, on the monotonic clock.
     private var deadline: UInt64 = .max
 
@@ -94,7 +94,7 @@ final class DuckDBQuery {
         let answer = try runUntilAccepted(orders: &orders)
         orders.warnings.forEach(shell.warn)
         shell.statementWarnings.fieldsReadAsTimes = times
-        for (name, type) in inputs.flatMap(\.textTimes) where times.contains(name) && type != "DATE" {
+        for name in Set(times.filter { $0.type != "DATE" }.map(\.name)).sorted() {
             shell.warn("\(name) is text, which this statement reads as times in UTC, so one with an offset may get another day")
         }
         for input in inputs {
@@ -175,9 +175,9 @@ final class DuckDBQuery {
 
     /// Finds the fewest fields of text with which, as dates or times, DuckDB accepts the statement. Returns whether there are such.
     private func readTextAsTimes() throws -> Bool {
-        let names: [String] = Array(Set(inputs.flatMap(\.textTimes).map(\.name)).sorted().prefix(5))
-        for choice in (1..<1 << names.count).sorted(by: { ($0.nonzeroBitCount, $0) < ($1.nonzeroBitCount, $1) }) {
-            times = Set(names.indices.filter { choice >> $0 & 1 == 1 }.map { names[$0] })
+        let fields: [TextTime] = Array(inputs.flatMap(\.textTimes).sorted { $0.name < $1.name }.prefix(6))
+        for choice in (1..<1 << fields.count).sorted(by: { ($0.nonzeroBitCount, $0) < ($1.nonzeroBitCount, $1) }) {
+            times = Set(fields.indices.filter { choice >> $0 & 1 == 1 }.map { fields[$0] })
             do {
                 _ = try withSession { try columns(of: query, in: $0) }
                 return true

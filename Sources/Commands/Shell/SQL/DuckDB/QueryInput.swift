@@ -4,6 +4,15 @@ internal import Model
 internal import Parquet
 import ShellLanguage
 
+/// A field of one collection whose texts are all dates or all times.
+struct TextTime: Hashable {
+    let keyspace: String
+    let collection: String
+    let name: String
+    /// The type of DuckDB that reads them.
+    let type: String
+}
+
 /// A table or collection that DuckDB reads, with all places where the query names it.
 struct QueryInput {
     let feed: any RowFeed
@@ -16,8 +25,9 @@ struct QueryInput {
     var names: [String] { uses.flatMap(\.paths).map { $0[0] } }
 
     /// The fields that the query names, and that have dates or times as text.
-    var textTimes: [(name: String, type: String)] {
-        collection?.textTimes.filter { names.map(\.foldingCase).contains($0.name.foldingCase) } ?? []
+    var textTimes: [TextTime] {
+        (collection?.textTimes ?? []).filter { names.map(\.foldingCase).contains($0.name.foldingCase) }
+            .map { TextTime(keyspace: source.keyspace, collection: source.table, name: $0.name, type: $0.type) }
     }
 
     /// Finds the tables of a query, and reads no more than a sample.
@@ -145,15 +155,15 @@ struct QueryInput {
     /// - Parameters:
     ///   - keyed: the types whose columns are the records of `OrderKey`.
     ///   - widened: the columns whose integers have 64 bits.
-    ///   - times: the names of the `textTimes` that are read as dates and timestamps.
-    func define(in session: DuckDBSession, keyed: [CQLType], widened: Set<String>, times: Set<String>) throws {
+    ///   - times: the `textTimes` that are read as dates and timestamps.
+    func define(in session: DuckDBSession, keyed: [CQLType], widened: Set<String>, times: Set<TextTime>) throws {
         let columns = try feed.columns(spelledAs: names).kept.map { column -> RowFile.Column in
             if let record = keyed.lazy.compactMap({ table?.keyed(column, of: $0) }).first { return record }
             guard widened.contains(column.field.name.foldingCase) else { return column }
             return (column.key, .init(column.field.name, column.field.type.widened))
         }
         let dotted = Self.dottedFields(of: source, among: names).map { ", \($0.quotedPath) AS \(CQLIdentifier.quoted($0.name))" }
-        let casts: [String] = textTimes.filter { times.contains($0.name) }.filter { time in
+        let casts: [String] = textTimes.filter(times.contains).filter { time in
             columns.contains { $0.field.name == time.name }
         }.map {
             "CAST(\(CQLIdentifier.quoted($0.name)) AS \($0.type)) AS \(CQLIdentifier.quoted($0.name))"
