@@ -61,7 +61,7 @@ extension InputFile {
             for member in (try? ExtendedJSON.parse(record.text))?.asDocument ?? Document() {
                 let address: CellAddress = CellAddress(row: count, column: columns[member.name] ?? columns.count)
                 columns[member.name] = address.column
-                if let number = member.value.asDouble {
+                if let number = member.value.asDouble ?? member.value.asString.flatMap({ Double($0) }) {
                     totals.add(.number(number), at: address, hasFormula: false, sumsOwnColumn: false)
                 } else if let text = member.value.asString {
                     Array(text.utf8).withView { totals.add(.text($0), at: address, hasFormula: false, sumsOwnColumn: false) }

@@ -25,13 +25,14 @@ def test_a_total_of_a_csv_file_gets_a_warning(tmp_path, last, is_total):
 
 
 @pytest.mark.parametrize("options", [[], ["--documents"]])
-@pytest.mark.parametrize("name", ["a.csv.gz", "a.json", "a.parquet"])
+@pytest.mark.parametrize("name", ["a.csv.gz", "a.json", "texts.json", "a.parquet"])
 @pytest.mark.parametrize("total", [920, 40])
 def test_so_does_a_total_of_any_other_format(tmp_path, monkeypatch, name, options, total):
     monkeypatch.setenv("THOLOS_DUCKDB", DUCKDB)
     records = [{"region": region, "amount": amount} for region, amount in [("North", 120), ("South", 800), ("Total", total)]]
     (tmp_path / "a.csv.gz").write_bytes(gzip.compress(f"region,amount\nNorth,120\nSouth,800\nTotal,{total}\n".encode()))
     (tmp_path / "a.json").write_text(json.dumps(records))
+    (tmp_path / "texts.json").write_text(json.dumps([{**record, "amount": str(record["amount"])} for record in records]))
     pyarrow.parquet.write_table(pyarrow.Table.from_pylist(records), tmp_path / "a.parquet")
     done = Tools(tmp_path, "test").run([BINARY, "import", "--embedded", "data", *options, name])
     assert ("the totals in" in done.stdout + done.stderr) == (total == 920)
