@@ -89,7 +89,10 @@ def spy(monkeypatch, tmp_path):
     """Returns the queries that DuckDB has got and the lines that it has answered, since the last call."""
     program, asked, answered = tmp_path / "spy", tmp_path / "asked", tmp_path / "answered"
     # The first tee would outlast an error of DuckDB, so it must not hold the output open.
-    program.write_text(f'#!/bin/bash\nset -o pipefail\nexec 3< <(tee -a "{asked}")\n"{DUCKDB}" "$@" <&3 | tee -a "{answered}"\n')
+    # A tee writes its standard output first. That is the file, since the shell kills the spy once it has the last answer.
+    program.write_text(
+        f'#!/bin/bash\nset -o pipefail\nexec 3< <(tee -a "{asked}")\n"{DUCKDB}" "$@" <&3 | tee -a /dev/fd/4 4>&1 >>"{answered}"\n'
+    )
     program.chmod(0o700)
     monkeypatch.setenv("THOLOS_DUCKDB", str(program))
 
