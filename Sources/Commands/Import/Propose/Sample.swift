@@ -17,12 +17,15 @@ struct Sample {
         /// What holds its values in all Parquet files, and how many of those were sampled.
         var declared: ParquetType.Field?
         var declaredCount: Int = 0
+        /// What those values look like, as long as all are times.
+        var declaredTimes: TypeInference?
         /// How many of the inference's values stand after the sample.
         var laterCount: Int = 0
 
         init(name: String, format: ValueFormat) {
             self.name = name
             inference = TypeInference(format: format)
+            declaredTimes = inference
         }
 
         /// The option that makes dates or numbers of its texts, if there is one.
@@ -260,6 +263,10 @@ struct Sample {
             return columns[index].inference.observe(view, kind: kind, isString: isJSON && isQuoted, line: reader.recordLine) | 1
         }
         columns[index].declaredCount += 1
+        if columns[index].declared?.type == .scalar(.text), columns[index].declaredTimes != nil {
+            _ = columns[index].declaredTimes?.observe(view, kind: .text, isString: false, line: reader.recordLine)
+            if columns[index].declaredTimes?.areTimes == false { columns[index].declaredTimes = nil }
+        }
         return Checksum.xxh3(view) | 1
     }
 

@@ -15,6 +15,8 @@ struct TableProposal {
         let field: Int
         /// Whether `--type` or a Parquet file names its type.
         var isChosen: Bool = false
+        /// Whether only the Parquet file does.
+        var isDeclared: Bool = false
     }
 
     let name: TableName
@@ -42,7 +44,8 @@ struct TableProposal {
         var parquet = ParquetColumns(table: name)
         columns = zip(names, fields).map { name, field in
             let declared = sample.columns[field].field.map { parquet.type(of: $0) }
-            return Column(name: name, type: declared ?? sample.columns[field].inference.type, field: field, isChosen: declared != nil)
+            let type = declared ?? sample.columns[field].inference.type
+            return Column(name: name, type: type, field: field, isChosen: declared != nil, isDeclared: declared != nil)
         }
         for index in columns.indices where sample.columns[fields[index]].name == options.rowNumber?.name {
             columns[index].type = .bigint
@@ -52,7 +55,7 @@ struct TableProposal {
             guard let index = mapping.column(column) else {
                 throw .usage("--type names \(column), which is no field of the input; its fields are " + FieldName.list(names))
             }
-            (columns[index].type, columns[index].isChosen) = (type, true)
+            (columns[index].type, columns[index].isChosen, columns[index].isDeclared) = (type, true, false)
         }
         guard let text = options.key ?? options.rowNumber?.name else { return }
         // A field's name with spaces needs no second pair of quotes.
@@ -118,8 +121,13 @@ struct TableProposal {
 
     /// A sentence for each column that an option would turn into dates, times or other numbers.
     var spellingWarnings: [String] {
-        columns.filter { ($0.type == .text || $0.type == .double) && !$0.isChosen }.compactMap { column in
+        columns.filter { ($0.type == .text || $0.type == .double) && (!$0.isChosen || $0.isDeclared) }.compactMap { column in
             let field = sample.columns[column.field]
+            if column.isDeclared {
+                guard let times = field.declaredTimes, times.valueCount > 0 else { return nil }
+                guard let type = times.timeOfDay != nil ? CQLType.time : times.type == .text ? nil : times.type else { return nil }
+                return "\(field.name) is stored as text; --type \(Self.argument("\(column.name)=\(type)")) converts it"
+            }
             if column.type == .double { return field.inference.thousandsAdvice.map { "\(field.name) is stored with fractions; \($0)" } }
             let time = field.inference.timeOfDay.map { "--type \(Self.argument("\(column.name)=time")) reads \($0) as a time of day" }
             return field.spellingWarning ?? (time ?? field.inference.sparseNumberAdvice).map { "\(field.name) is stored as text; \($0)" }

@@ -38,6 +38,17 @@ def test_so_does_a_total_of_any_other_format(tmp_path, monkeypatch, name, option
     assert ("the totals in" in done.stdout + done.stderr) == (total == 920)
 
 
+def test_a_table_from_parquet_warns_of_times_that_stay_text(tmp_path, monkeypatch):
+    monkeypatch.setenv("THOLOS_DUCKDB", DUCKDB)
+    records = [{"id": n, "day": f"2024-05-1{n}", "seen": f"2024-05-1{n}T08:00:00Z", "name": f"n{n}"} for n in range(3)]
+    pyarrow.parquet.write_table(pyarrow.Table.from_pylist(records), tmp_path / "a.parquet")
+    command = [BINARY, "import", "--embedded", "data", "a.parquet"]
+    said = Tools(tmp_path, "test").run(command).stderr
+    assert "--type day=date" in said and "--type seen=timestamp" in said and "name is stored" not in said
+    done = Tools(tmp_path, "test").run([*command, "--replace", "--type", "day=date", "--type", "seen=timestamp"])
+    assert "stored as text" not in done.stderr and "rejected 0" in done.stdout + done.stderr
+
+
 def test_a_collection_remembers_the_options_of_a_later_run(tmp_path):
     text = "n,at\n1,2024-05-14 10:00:00\n"
     load(tmp_path, "a.csv", text, "--documents", "--type", "at=date")
