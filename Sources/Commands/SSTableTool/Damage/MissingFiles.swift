@@ -73,7 +73,8 @@ struct MissingFiles {
     private mutating func check(snapshot folder: String) throws {
         guard !SavedFiles.isBackup(folder, fileSystem) else {
             for path in SavedFiles(in: folder, fileSystem)?.ranges.keys.sorted() ?? [] where try fileSystem.kind(path) == nil {
-                add(path, expected: "the SSTable that the backup's manifest names", advice: "use another backup")
+                let advice = "if the backup is a copy, copy the folder sstables beside it too; otherwise use another backup"
+                add(path, expected: "the SSTable that the backup's manifest names", advice: advice)
             }
             return
         }
