@@ -43,6 +43,18 @@ final class SQLReader {
         while try await runner.refill(&first) { first.take(.max).forEach(visit) }
     }
 
+    /// The texts of a field in some documents from all over the collection. Its first ones are mostly of one season.
+    func scatteredTexts(of column: SQLSource.Column) async -> [String] {
+        let count: Value = .integer(SQLSource.sampleSize)
+        var find: Document = [
+            "find": .string(source.table), "tokenRange": [.int64(.min), .int64(.max)], "limit": count, "batchSize": count,
+            "singleBatch": true,
+        ]
+        let field: String = column.path[0]
+        if SQLTranslation.isPlain(field) { find = find.merging(["projection": .document(Document([(field, Value.int32(1))]))]) }
+        return (try? await open(find))?.batch.compactMap { column.value(in: $0)?.asString } ?? []
+    }
+
     /// The collection's entry in `listCollections`, with its options.
     func listing() async throws(ShellError) -> Document? {
         let list: Document = ["listCollections": 1, "filter": ["name": .string(source.table)], "authorizedCollections": true]

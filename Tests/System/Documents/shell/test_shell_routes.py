@@ -94,6 +94,10 @@ def test_a_difference_gets_a_warning_and_its_neighbour_none(folder, statement, w
         ("count(*) FROM events e WHERE '2024-05-14 12:00:00' > e.created", True),
         ("count(*) FROM events JOIN users ON created = seen", True),
         ("count(*) FROM events WHERE created < '2024-5-14'", True),
+        ("count(*) FROM events WHERE created < '2024/05/14'", True),
+        ("count(*) FROM events WHERE created < '05/14/2024'", True),
+        ("count(*) FROM events WHERE created < '20240514'", True),
+        ("count(*) FROM events WHERE created >= '2024' AND created < '2024-06'", False),
         ("count(*) FROM events WHERE created IN ('2024-05-14T08:30:00Z', '2024-05-14T10:30:00+02:00')", True),
         ("count(*) FROM events WHERE created BETWEEN '2024-05-13' AND '2024-05-14'", True),
         ("count_if(created > '2024-05-14 09:00:00') FROM events", True),
@@ -107,6 +111,35 @@ def test_a_difference_gets_a_warning_and_its_neighbour_none(folder, statement, w
 )
 def test_text_that_is_compared_with_another_spelling_of_a_time_gets_a_warning_anywhere(folder, rest, is_warned):
     assert ("letter by letter" in ask(folder, f"SELECT {rest}")[1]) == is_warned
+
+
+@pytest.mark.parametrize("options", [[], ["--documents"]])
+@pytest.mark.parametrize(
+    ("first", "later", "is_warned"),
+    [
+        ("T02:30:00+02:00", "T02:10:00+01:00", True),
+        ("T10:00:00Z", "T10:00:00.5Z", True),
+        ("T10:00:00Z", " 23:00:00", True),
+        ("T10:00:00+00:00", "T10:00:00.5+00:00", False),
+        ("T10:00:00", "T10:00:00.5", False),
+    ],
+)
+def test_times_that_differ_in_their_spelling_are_not_ordered_in_silence(folder, tmp_path, options, first, later, is_warned):
+    tools = Tools(tmp_path, "test")
+    rows = [{"n": n, "t": f"2024-10-27{first if n < 300 else later}"} for n in range(400)]
+    (tmp_path / "log.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
+    tools.run([BINARY, "import", *tools.import_place, *options, "log.jsonl"])
+    for rest in ["n FROM log ORDER BY t DESC LIMIT 1", "n, t FROM log ORDER BY 2", "max(t) FROM log"]:
+        assert ("letter by letter" in ask(tools, f"SELECT {rest}")[1]) == is_warned, rest
+    assert not is_warned or "letter by letter" in ask(tools, f"SELECT n FROM log WHERE t > '2024-10-27{first}'")[1]
+    rows, notes = ask(tools, "SELECT n FROM log ORDER BY t::timestamptz DESC, n LIMIT 1")
+    assert rows == [[300]] and "letter by letter" not in notes
+
+
+def test_a_tables_text_is_read_as_times_too(folder):
+    assert ask(folder, "SELECT id, day(seen) FROM users ORDER BY id")[0] == [[1, 14], [2, 15]]
+    refused = folder.shell("--sql", "-k", "test", "-e", "SELECT day(email) FROM users", code=1).stderr
+    assert "::timestamptz" in refused and "whole" not in refused
 
 
 def test_an_index_of_text_loses_no_times(folder):

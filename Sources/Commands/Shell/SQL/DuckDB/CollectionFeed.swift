@@ -78,7 +78,6 @@ final class CollectionFeed: RowFeed {
         return root.fields.flatMap(\.losses) + (texts.isEmpty ? [] : ["the text of \(texts.joined(separator: ", ")) \(loss)"])
     }
 
-    /// The fields whose texts are all dates or all times, with the type of DuckDB that reads them.
     var textTimes: [(name: String, type: String)] { root.fields.compactMap { field in field.timeType.map { (field.name, $0) } } }
 
     /// The fields with values that DuckDB orders otherwise than MongoDB does.

@@ -12,6 +12,7 @@ final class ColumnShape {
     private let parts: [ColumnShape]
     private var scalars: ScalarWriter = ScalarWriter()
     private var hasNanoseconds: Bool = false
+    private var times: ISOText.Column = ISOText.Column()
     /// A bit for each version among its UUIDs.
     private var versions: UInt16 = 0
     /// The most months, days and nanoseconds among its durations.
@@ -36,6 +37,9 @@ final class ColumnShape {
         default: ParquetType(type, scale: nil)
         }
     }
+
+    /// The type for its texts, if they are all dates or times.
+    var timeType: String? { type == .text || type == .ascii ? times.type : nil }
 
     /// How DuckDB's values differ from the stored ones. Each continues the column's name.
     var losses: [String] {
@@ -68,7 +72,9 @@ final class ColumnShape {
     func append(_ value: ByteView?, to out: inout ByteWriter) throws(MalformedBytes) {
         guard let value else { return out.append(utf8: "null") }
         switch type {
-        case .text, .ascii: scalars.append(text: value, to: &out)
+        case .text, .ascii:
+            times.add(value)
+            scalars.append(text: value, to: &out)
         case .blob: ScalarWriter.append(hex: value, to: &out)
         // CQL also allows an empty int or timestamp.
         case _ where value.isEmpty: out.append(utf8: "null")

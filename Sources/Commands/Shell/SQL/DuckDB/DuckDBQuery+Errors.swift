@@ -82,7 +82,9 @@ extension DuckDBQuery {
         default:
             // A report shows a tab as an escape.
             let lines = error.message.split(separator: "\n").map { $0.hasPrefix("\t") ? "  " + $0.drop { $0 == "\t" } : String($0) }
-            return ShellError(name: name, message: lines.joined(separator: "\n"))
+            let wantsTime = error.kind == "Binder" && first.contains("VARCHAR") && error.message.contains(#/TIMESTAMP|DATE/#)
+            let advice = wantsTime ? ["For a time that is stored as text, write nullif(NAME, '')::timestamptz."] : []
+            return ShellError(name: name, message: (lines + advice).joined(separator: "\n"))
         }
     }
 }

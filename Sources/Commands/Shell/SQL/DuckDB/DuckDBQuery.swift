@@ -83,8 +83,7 @@ final class DuckDBQuery {
     private func compute() async throws -> Answer {
         defer { started = nil }
         let syntax = try await prepare()
-        // Tables have their columns before any row is read, so a mistake costs no scan.
-        if inputs.allSatisfy({ $0.table != nil }) { _ = try withSession { try columns(of: query, in: $0) } }
+        if inputs.allSatisfy({ $0.table != nil }) { try await checkBeforeReading() }
         var orders = QueryOrders(inputs, in: syntax.statement)
         try await readInputs()
         orders.rewrite(query)
@@ -104,6 +103,21 @@ final class DuckDBQuery {
         return answer
     }
 
+    /// Tables have their columns before any row is read, so a mistake costs no scan.
+    private func checkBeforeReading() async throws {
+        do {
+            _ = try withSession { try columns(of: query, in: $0) }
+        } catch let error as DuckDBSession.Refusal where error.kind == "Binder" {
+            // Until rows are read, every text may be a time. A sample tells which are, and all rows decide later.
+            var sampled: [TextTime] = []
+            for field in inputs.flatMap(\.textTimes) where await shell.statementWarnings.beginsWithTime(field) {
+                sampled.append(field)
+            }
+            guard try readAsTimes(among: sampled) else { throw error }
+            times = []
+        }
+    }
+
     private func readInputs() async throws {
         for input in inputs where input.feed.readsAll { try await shell.announceRead(of: input.source) }
         for input in inputs {
@@ -121,7 +135,8 @@ final class DuckDBQuery {
                 if error.kind == "Out of Range" {
                     guard widened.isEmpty, try widenIntegers() else { throw error }
                 } else if error.kind != "Binder" || !addNullColumn(missedBy: error) {
-                    if error.kind == "Binder", orders.query == nil, times.isEmpty, try readTextAsTimes() { continue }
+                    let mayNeedTimes = error.kind == "Binder" && orders.query == nil && times.isEmpty
+                    if mayNeedTimes, try readAsTimes(among: inputs.flatMap(\.textTimes)) { continue }
                     guard orders.query != nil, error.kind != "Out of Memory" else { throw error }
                     orders.giveUp()
                 }
@@ -174,8 +189,8 @@ final class DuckDBQuery {
     }
 
     /// Finds the fewest fields of text with which, as dates or times, DuckDB accepts the statement. Returns whether there are such.
-    private func readTextAsTimes() throws -> Bool {
-        let fields: [TextTime] = Array(inputs.flatMap(\.textTimes).sorted { $0.name < $1.name }.prefix(6))
+    private func readAsTimes(among candidates: [TextTime]) throws -> Bool {
+        let fields: [TextTime] = Array(candidates.sorted { $0.name < $1.name }.prefix(6))
         for choice in (1..<1 << fields.count).sorted(by: { ($0.nonzeroBitCount, $0) < ($1.nonzeroBitCount, $1) }) {
             times = Set(fields.indices.filter { choice >> $0 & 1 == 1 }.map { fields[$0] })
             do {

@@ -37,8 +37,7 @@ final class FieldShape {
     private var firstType: BSONType = .null
     private var scalars: ScalarWriter = ScalarWriter()
     private var hasDecimals: Bool = false
-    /// The size of its longest text, while all are dates or times.
-    private var timeSize: Int? = 0
+    private var times: ISOText.Column = ISOText.Column()
     /// Set once all of its values are written as text.
     private var reasonForText: String?
     private var isOutdated: Bool = false
@@ -82,9 +81,7 @@ final class FieldShape {
     }
 
     /// The type for its texts, if they are all dates or times.
-    var timeType: String? {
-        kind == .text && reasonForText == nil ? timeSize.map { $0 > ISOText.dateSize ? "TIMESTAMPTZ" : "DATE" } : nil
-    }
+    var timeType: String? { kind == .text && reasonForText == nil ? times.type : nil }
 
     var isObjectID: Bool { kind == .objectID && reasonForText == nil }
 
@@ -198,7 +195,7 @@ final class FieldShape {
 
     private func appendText(_ field: Field, to out: inout ByteWriter) {
         if let text = field.stringBytes {
-            if let size = timeSize { timeSize = ISOText.isTime(text) ? max(size, text.count) : nil }
+            times.add(text)
             return scalars.append(text: text, to: &out)
         }
         if field.type == .objectID { return ScalarWriter.append(hex: field.payload, to: &out) }

@@ -4,10 +4,10 @@ internal import Model
 internal import Parquet
 import ShellLanguage
 
-/// A field of one collection whose texts are all dates or all times.
+/// A column of one table or collection whose texts are all dates or all times.
 struct TextTime: Hashable {
     let keyspace: String
-    let collection: String
+    let table: String
     let name: String
     /// The type of DuckDB that reads them.
     let type: String
@@ -26,8 +26,8 @@ struct QueryInput {
 
     /// The fields that the query names, and that have dates or times as text.
     var textTimes: [TextTime] {
-        (collection?.textTimes ?? []).filter { names.map(\.foldingCase).contains($0.name.foldingCase) }
-            .map { TextTime(keyspace: source.keyspace, collection: source.table, name: $0.name, type: $0.type) }
+        feed.textTimes.filter { names.map(\.foldingCase).contains($0.name.foldingCase) }
+            .map { TextTime(keyspace: source.keyspace, table: source.table, name: $0.name, type: $0.type) }
     }
 
     /// Finds the tables of a query, and reads no more than a sample.

@@ -102,6 +102,8 @@ protocol RowFeed: AnyObject {
     var columns: [RowFile.Column] { get }
     /// How DuckDB's values differ from the stored ones, each in a clause that begins with a column.
     var losses: [String] { get }
+    /// The columns whose texts are all dates or all times, with the type of DuckDB that reads them.
+    var textTimes: [(name: String, type: String)] { get }
     var readsAll: Bool { get }
     /// How many rows to read at most.
     var rowLimit: Int? { get set }

@@ -22,6 +22,8 @@ final class TableFeed: RowFeed {
     var keyedTypes: [CQLType] = []
     /// The WHERE clause of each partition or indexed value to read; nil for the whole table.
     private var partitions: [String]?
+    /// The columns that those clauses name.
+    private var narrowing: [SQLSource.Column] = []
     let sent: [SQLSource.Column]
     /// The columns whose cells go to the stored rows, as the fields of a tuple.
     private let stored: [SQLSource.Column]
@@ -48,6 +50,13 @@ final class TableFeed: RowFeed {
     var columns: [RowFile.Column] { sent.indices.map { ("f\($0)", .init(sent[$0].name, shapes[$0].duckType)) } }
     var losses: [String] { zip(sent, shapes).flatMap { column, shape in shape.losses.map { "\(column.name) \($0)" } } }
 
+    /// A column that narrows the read is left out, since other spellings of its times have not been read.
+    var textTimes: [(name: String, type: String)] {
+        zip(sent, shapes).compactMap { column, shape in
+            partitions != nil && narrowing.contains { $0.path == column.path } ? nil : shape.timeType.map { (column.name, $0) }
+        }
+    }
+
     /// The columns with values that DuckDB orders otherwise than CQL does.
     var misordered: [SQLSource.Column] { zip(sent, shapes).filter { $1.isMisordered }.map { $0.0 } }
 
@@ -59,7 +68,8 @@ final class TableFeed: RowFeed {
 
     /// Reads only the partitions, or the values of an index, that the query names wherever it uses the table.
     func narrow(to uses: [QuerySyntax.TableUse]) async {
-        partitions = clauses(for: await shell.keyColumns(of: source).partition, in: uses)
+        narrowing = await shell.keyColumns(of: source).partition
+        partitions = clauses(for: narrowing, in: uses)
         guard partitions == nil, uses.allSatisfy({ use in source.columns.contains { use.values(of: $0.name) != nil } }) else {
             return
         }
@@ -67,8 +77,8 @@ final class TableFeed: RowFeed {
         // The query must see the masked values, and an index has the clear ones.
         guard await shell.statementWarnings.schema(["column_name"], from: "column_masks", of: table).isEmpty else { return }
         for index in await shell.statementWarnings.indexes(of: table) where !index.isAnalyzed && partitions == nil {
-            guard let found = clauses(for: source.columns.filter { $0.name == index.column }, in: uses), let first = found.first,
-                found.count <= Self.lookupCountMax
+            narrowing = source.columns.filter { $0.name == index.column }
+            guard let found = clauses(for: narrowing, in: uses), let first = found.first, found.count <= Self.lookupCountMax
             else { continue }
             // The index may still be in its build.
             let probe: String = "SELECT \(CQLIdentifier.quoted(index.column)) FROM \(source.quotedName)\(first) LIMIT 1"

@@ -47,7 +47,7 @@ package enum SQLDifference: Int, CaseIterable, Sendable {
             )
         case .truncatedFunction:
             (
-                "`log10` of the integer 9000; likewise `exp`", "3",
+                "`log10` of the integer 9000", "3; `exp` drops the fraction too",
                 Self.remark + "log, log10 or exp of an integer has dropped a fraction; use cast(… AS double) inside"
             )
         case .truncatedCast:
@@ -62,12 +62,12 @@ package enum SQLDifference: Int, CaseIterable, Sendable {
             )
         case .wrappedSum:
             (
-                "such a `sum`", "the same",
+                "a `sum` beyond its integer type", "a number that has wrapped around",
                 "sum({0}) overflowed the type {1} and wrapped around; use sum(cast({0} AS {2}))"
             )
         case .wrappedCollectionSum:
             (
-                "such a `collection_sum`", "the same",
+                "a `collection_sum` beyond its type", "a number that has wrapped around",
                 "collection_sum overflowed the type of the elements and wrapped around; select the elements instead"
             )
         case .aggregateOfNothing:
