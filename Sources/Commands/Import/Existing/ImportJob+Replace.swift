@@ -195,7 +195,10 @@ extension ImportJob {
             return false
         } catch {
             // CQL lists a collection like a table, so only the refusal tells.
-            if error.description.contains("is a document collection"), documents != nil || options.dryRun { return true }
+            if error.description.contains("is a document collection") {
+                if documents != nil || options.dryRun { return true }
+                throw .usage("\(options.table) is a document collection: import into it with --documents")
+            }
             let isOld = error.description.contains("Unknown property")
             let reason = isOld ? "the node is older than Tholos 0.5.0; drop the table instead" : "\(error)"
             // Who appends wants to keep the stored rows.

@@ -49,6 +49,13 @@ def test_a_table_from_parquet_warns_of_times_that_stay_text(tmp_path, monkeypatc
     assert "stored as text" not in done.stderr and "rejected 0" in done.stdout + done.stderr
 
 
+def test_the_replacement_of_a_collection_names_the_missing_option(tmp_path):
+    load(tmp_path, "a.csv", "id,n\n1,2\n", "--documents")
+    command = [BINARY, "import", "--embedded", "data", "--replace", "test.t", "a.csv"]
+    assert "with --documents" in Tools(tmp_path, "test").run(command, code=2).stderr
+    Tools(tmp_path, "test").run([*command, "--documents"])
+
+
 def test_a_collection_remembers_the_options_of_a_later_run(tmp_path):
     text = "n,at\n1,2024-05-14 10:00:00\n"
     load(tmp_path, "a.csv", text, "--documents", "--type", "at=date")
