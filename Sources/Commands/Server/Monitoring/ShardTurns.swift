@@ -7,24 +7,26 @@ internal import Reactor
 
 /// Shows operators how long the shards are busy between two polls, and logs their stalls.
 final class ShardTurns: Sendable {
-    /// The least time between two lines of the log, in nanoseconds.
+    /// The least time between two lines of one kind, in nanoseconds.
     private static let noticeInterval: UInt64 = 60_000_000_000
 
     private let loops: LoopGroup
 
     init(_ loops: LoopGroup, _ running: RunningRequests, _ environment: Environment, notice: @escaping @Sendable (String) -> Void) {
         self.loops = loops
-        let log: Collected<(quietUntil: UInt64, omitted: Int)> = Collected((0, 0))
+        // A stall without a request, as at the start, must not keep the log from naming a request.
+        let named: Collected<(quietUntil: UInt64, omitted: Int)> = Collected((0, 0))
+        let unnamed: Collected<(quietUntil: UInt64, omitted: Int)> = Collected((0, 0))
         for (shard, loop) in loops.executors.enumerated() {
             let report: @Sendable (Stall) -> Void = { stall in
                 let now: UInt64 = environment.clock.monotonicNanoseconds()
+                let oldest: (any RunningRequest)? = stall.cause == nil ? running.all.first { !$0.request.mayIdle }?.request : nil
                 var omitted: Int?
-                log.change { log in
+                (stall.cause == nil && oldest == nil ? unnamed : named).change { log in
                     guard now >= log.quietUntil else { return log.omitted += 1 }
                     (omitted, log) = (log.omitted, (now + Self.noticeInterval, 0))
                 }
                 guard let omitted else { return }
-                let oldest: (any RunningRequest)? = stall.cause == nil ? running.all.first { !$0.request.mayIdle }?.request : nil
                 // Describing a large request would be the next stall.
                 environment.computing.execute {
                     LogLevel.info.write(Self.line(stall, on: shard, oldest: oldest?.summary, omitted: omitted), to: notice)
