@@ -16,9 +16,8 @@ extension StatementWarnings {
 
         /// Set if its own values are spelled so differently that their order is not that of the times.
         var mixtureWarning: String? {
-            let examples: [String: String] = Dictionary(sample.compactMap { text in ISOText.form(of: text).map { ($0, text) } }) {
-                first, _ in first
-            }
+            let spelled: [(String, String)] = sample.compactMap { text in ISOText.form(of: text).map { ($0, text) } }
+            let examples: [String: String] = Dictionary(spelled) { first, _ in first }
             let forms: [String] = examples.keys.sorted()
             for form in forms {
                 guard let other = forms.first(where: { !ISOText.sortAlike(form, $0) }) else { continue }
