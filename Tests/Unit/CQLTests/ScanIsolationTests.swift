@@ -20,6 +20,20 @@ import Testing
         #expect(Set(rows).count > 1)
     }
 
+    @Test func thousandsOfRangeDeletionsDoNotEndTheIsolation() throws {
+        func batch(_ statements: [String]) -> String { "BEGIN UNLOGGED BATCH \(statements.joined(separator: ";")); APPLY BATCH" }
+        func insert(_ c: Int, _ v: Int) -> String { "INSERT INTO t (p, c, v) VALUES (1, \(c), \(v))" }
+        let rows = (0..<2200).flatMap { [insert(3 * $0, 0), insert(3 * $0 + 1, 7)] } + (10_000..<18_800).map { insert($0, 0) }
+        let deletions = (0..<2200).map { "DELETE FROM t WHERE p = 1 AND c > \(3 * $0) AND c < \(3 * $0 + 2)" }
+        let fill = [rows, deletions].flatMap { all in
+            stride(from: 0, to: all.count, by: 1100).map { batch(Array(all[$0..<$0 + 1100])) }
+        }
+        let processor = try TestProcessor.make(["CREATE TABLE t (p int, c int, v int, PRIMARY KEY (p, c))"] + fill)
+        processor.rivals = (1...20).map { batch([insert(0, $0), insert(20_000, -$0)]) }
+        #expect(processor.execute("SELECT sum(v) FROM t WHERE p = 1") == "0\n")
+        #expect(processor.rivals.count < 18)
+    }
+
     /// Batches that keep the sum of a partition at 0, wherever a read of it has paused.
     enum Change: CaseIterable {
         case overwrite, insert, deleteRanges, deletePartition

@@ -47,6 +47,8 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
 
     /// Whether it was set aside to be flushed, and so may be read by two threads.
     var isRotated = false
+    /// Set if a reader relies on it as it is. Its table rotates it before the next write.
+    var isSealed: Bool = false
     /// The bytes of the largest row that was written at once.
     private(set) var largestWriteSize: Int = 0
     /// How many of `rows` were inserted without a TTL and not deleted since.

@@ -20,7 +20,7 @@ final class PinnedPartition: @unchecked Sendable {  // Owner: the shard's execut
         let memory: MemoryReservation?
     }
 
-    /// The most range markers that a write copies.
+    /// The most range markers that a write copies. With more, the memtable takes no further writes instead.
     private static let markersMax: Int = 4096
     /// The most rows and bytes that a reader copies at once.
     private static let chunkMax: (rows: Int, bytes: Int) = (512, 256 << 10)
@@ -43,11 +43,14 @@ final class PinnedPartition: @unchecked Sendable {  // Owner: the shard's execut
     fileprivate func freeze(_ table: TableStore) {
         guard sources == nil, !hasLapsed else { return }
         var fixed: Memtable?
-        if let active = table.active, !copyDeletionsAndStaticRow(of: active, into: &fixed) { return lapse() }
+        if let active = table.active, active.isSealed || !copyDeletionsAndStaticRow(of: active, into: &fixed) {
+            active.isSealed = true
+            fixed = active
+        }
         let undo = UndoLog()
         undo.serials = [Self.undoSerial]
         sources = Sources(
-            active: table.active,
+            active: fixed === table.active ? nil : table.active,
             memtables: table.flushing + (fixed.map { [$0] } ?? []),
             sstables: table.sstables,
             unreadable: table.unreadable,

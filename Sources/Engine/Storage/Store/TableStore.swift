@@ -386,7 +386,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
         tombstoneRuns.noteWrite(key, value)
         rowVersions?.noteWrite(at: Key.token(of: key))
         if !wordViews.isEmpty { for view in wordViews { try view.noteWrite(key, value, in: self) } }
-        guard let active, active.hasRoom(keyCount: key.count, valueCount: value.count) else { return (0, false) }
+        guard let active, !active.isSealed, active.hasRoom(keyCount: key.count, valueCount: value.count) else { return (0, false) }
         let before = active.byteCount
         let oldest = active.minTimestamps
         let isDone = try active.apply(key: key, value: value)
@@ -403,7 +403,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     /// The memtable that takes an entry of these sizes, rotating a full one away.
     func memtable(forKey keyCount: Int, value valueCount: Int) -> Memtable {
         if let active {
-            if active.makeRoom(keyCount: keyCount, valueCount: valueCount) { return active }
+            if !active.isSealed, active.makeRoom(keyCount: keyCount, valueCount: valueCount) { return active }
             rotate()
         }
         // A table that is hardly written to would keep the reserve for long, and use nothing of it.
