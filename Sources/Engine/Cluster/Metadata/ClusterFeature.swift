@@ -127,6 +127,7 @@ package enum ClusterFeature: String, Sendable {
     case commandReceipts = "one receipt for the unchanged documents of a command"
     case columnCodec = "the column codec (ColumnCompressor)"
     case wordIndexes = "search indexes for text, and fulltext indexes"
+    case reversedParts = "reading several parts of a partition backward in one message"
 
     package var level: FeatureLevel {
         switch self {
@@ -138,7 +139,7 @@ package enum ClusterFeature: String, Sendable {
         case .transferUnits, .unitLoads, .fragments, .digestLists, .repairMarks: .fileTransfers
         case .emptyDataCenters, .preferredPrimaries, .distantTurns, .unorderedDigests: .fileTransfers
         case .peeks, .repairTurns, .orderByData, .backupChecks, .companions, .scanStages, .commandReceipts: .fairTurns
-        case .columnCodec, .wordIndexes: .fairTurns
+        case .columnCodec, .wordIndexes, .reversedParts: .fairTurns
         case .historyDeltas: .majorities
         case .paxosSurveys, .mixedBatches, .turns: .majorities
         case .sharedRounds, .confirmations: .safeguards

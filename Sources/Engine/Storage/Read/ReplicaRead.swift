@@ -165,6 +165,8 @@ package struct ReplicaRead: ~Copyable {
 
     /// Reads parts of a run, few rows of many, until it is enough. It never ends with a static row: who goes on behind a row
     /// asks for that of its partition again, and would get no further.
+    ///
+    /// - Parameter parts: in the order of the read, but a static row first.
     package static func read(
         _ parts: [KeyBounds],
         in run: Run,
@@ -175,7 +177,9 @@ package struct ReplicaRead: ~Copyable {
         var staticSize = 0
         let end = run.bounds.upper
         for part in parts where end.isEmpty || part.lower.lexicographicallyPrecedes(end) {
-            var own = Run(bounds: part, now: run.now)
+            var own = Run(bounds: part, isReversed: run.isReversed && !isStaticRow(part.lower), now: run.now)
+            // With a spare row, the answer is whole if each part has one row and all of them are wanted.
+            if run.rowsMax < .max { own.rowsMax = run.rowsMax - all.rowCount + 1 }
             own.bytesMax = max(run.bytesMax - (all.mutation.count - staticSize), 1)
             own.workMax = max(run.workMax - all.cost.work, 1)
             do throws(StorageError) {

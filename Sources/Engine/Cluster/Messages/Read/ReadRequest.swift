@@ -41,7 +41,7 @@ package struct ReadRequest: MessageBody, Hashable {
     /// What rows have to meet; empty: all entries are wanted. Otherwise rows alone come, with their static rows if
     /// those are wanted, and no deletions.
     package var conditions: [RowCondition]
-    /// The only parts of the run that are read, in order; empty for all of it.
+    /// The only parts of the run that are read, in the order of the read; empty for all of it.
     package var parts: [KeyBounds]
     /// Whether the answer should have the replica's `usage`. Nodes that don't gossip `StateKey.readUsage` refuse such a request.
     package var wantsUsage: Bool = false

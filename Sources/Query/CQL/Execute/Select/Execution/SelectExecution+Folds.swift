@@ -15,17 +15,39 @@ extension SelectExecution {
         var ahead: [Int: FoldedRange] = [:]
         /// For each row of the stretch that is still to be taken, the other rows of its group.
         var runs: ArraySlice<FoldedRun> = []
+        /// The last named piece that has turned out to be large.
+        var largePiece: Int?
     }
 
+    /// The rows of a named partition that are read before its replicas aggregate it.
+    static let unfoldedRowsMax: Int = 256
     /// Later pieces are asked for only while the outputs that wait have fewer bytes.
     private static let foldedAheadBytesMax: Int = 256 << 10
     /// How many pieces are asked for at once if the page may end before the last.
     private static let groupedPiecesMax: Int = 16
 
+    /// Whether the next answer only finds out if a named partition is small.
+    ///
+    /// The rows of a small one come in one round trip, and from another replica if one is slow.
+    var probesPiece: Bool {
+        guard let folds, plan.restrictions.namesPartitions, resumeKey == nil else { return false }
+        return folds.largePiece != pieceIndex && !readsSeveralParts
+    }
+
+    private var readsSeveralParts: Bool { pieces.count > 1 && pieces.first?.partition == pieces.last?.partition }
+
+    /// Whether a large partition is read anew from its start. Its rest, read later, could have the other half of a batch.
+    func discardsProbe(_ answers: MergedAnswers) -> Bool {
+        guard probesPiece, answers.horizon != nil, rowsLacking ?? .max > Self.unfoldedRowsMax else { return false }
+        folds?.largePiece = pieceIndex
+        return true
+    }
+
     /// Gets the next stretch from replicas that aggregate it; false if its rows are to be read.
     func fetchFolded(from source: ReplicaSource) -> Bool {
-        // The rows of a small partition come in one round trip, and from another replica if one is slow.
-        guard let folds, !plan.restrictions.namesPartitions || resumeKey != nil else { return false }
+        guard let folds, !plan.restrictions.namesPartitions || resumeKey != nil || folds.largePiece == pieceIndex else {
+            return false
+        }
         if let known = self.folds?.ahead.removeValue(forKey: pieceIndex) {
             take(known, from: source)
             return true

@@ -91,7 +91,7 @@ extension SelectExecution {
     /// Goes on with the next piece in the same step, if its answer has come with a list.
     func adoptListed() throws(CQLError) -> Bool {
         guard pieceIndex < listEnd, resumeKey == nil, cost.work < limits.pageWorkMax, !isShortOfSpace,
-            let answers = ranges?.takeReady(pieceIndex)
+            let answers = ranges?.takeReady(pieceIndex), !discardsProbe(answers)
         else { return false }
         stretchPiecesEnd = pieceIndex + 1
         vainStretchCount = 0

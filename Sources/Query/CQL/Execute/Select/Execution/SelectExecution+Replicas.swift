@@ -15,12 +15,10 @@ extension SelectExecution {
     /// The same while the node lacks memory.
     static let shortStretchBytesMax: Int = 32 << 10
     private static let stretchRowsMax = 5000
-    /// The rows of a named partition that are read before its replicas aggregate the rest.
-    private static let unfoldedRowsMax: Int = 256
     /// The most pieces that are asked for at once, and the bytes of those that come before their turn.
     static let piecesMax = 16
     private static let aheadBytesMax = 256 << 10
-    /// The most rows that are asked for by their keys in one message, and the bytes that the keys may take there.
+    /// The most pieces of a partition that one message names, and the bytes that the keys may take there.
     private static let rowsNamedMax = 256
     private static let namesBytesMax = 256 << 10
 
@@ -57,7 +55,7 @@ extension SelectExecution {
     func fetchUnfolded(from source: ReplicaSource) {
         let piece = pieces[pieceIndex]
         if let partition = piece.partition, pieces.first?.partition == partition, pieces.last?.partition == partition {
-            if !source.level.isSerial, fetchRows(of: partition, from: source) { return }
+            if !source.level.isSerial, fetchParts(of: partition, from: source) { return }
         } else if source.level.isSerial {
             let text = "SERIAL/LOCAL_SERIAL consistency may only be requested for one partition at a time"
             return complete(StatementOutcome(.failure(.invalid(text))))
@@ -81,7 +79,8 @@ extension SelectExecution {
 
     /// Behind the last piece whose first stretch is asked for together with the current one.
     private func aheadEnd(isSerial: Bool) -> Int {
-        if isSerial { return pieces[pieceIndex].isRow ? rowsNamedEnd : min(pieceIndex + Self.piecesMax, pieces.count) }
+        if isSerial, pieces[pieceIndex].isRow { return namedEnd(atMost: min(rowsWanted, Self.rowsNamedMax)) }
+        if isSerial { return min(pieceIndex + Self.piecesMax, pieces.count) }
         if folds != nil, !plan.restrictions.namesPartitions { return 0 }
         return pieces.count > 1 && stretchReservation != nil ? min(pieceIndex + piecesWanted(atMost: Self.piecesMax), pieces.count) : 0
     }
@@ -96,32 +95,32 @@ extension SelectExecution {
         stretchReservation = try? memory.reserve(size, for: .documents)
     }
 
-    /// Gets several rows together if all pieces are rows of one partition, as of `p = 1 AND c IN (1, 2, 3)`; false if they
-    /// aren't.
-    private func fetchRows(of partition: ArraySlice<UInt8>, from source: ReplicaSource) -> Bool {
-        let first = pieces[pieceIndex]
-        guard !plan.isReversed, rowConditions.isEmpty, pieceIndex + 1 < pieces.count else { return false }
-        let end = rowsNamedEnd
-        let rows = pieces[pieceIndex..<end]
-        guard rows.allSatisfy(\.isRow) else { return false }
-        var request = request(for: first, source)
-        var parts = rows.map(\.bounds)
+    /// Gets several pieces of the only partition in one answer, so that it has all or nothing of a batch; false if it cannot.
+    private func fetchParts(of partition: ArraySlice<UInt8>, from source: ReplicaSource) -> Bool {
+        guard rowConditions.isEmpty, pieceIndex + 1 < pieces.count, !plan.isReversed || node.proxy.isEnabled(.reversedParts)
+        else { return false }
+        let end = namedEnd(atMost: Self.rowsNamedMax)
+        var request = request(for: pieces[pieceIndex], source)
+        var parts = pieces[pieceIndex..<end].map(\.bounds)
         parts[0] = request.bounds
+        let (low, high) = plan.isReversed ? (parts[parts.count - 1], parts[0]) : (parts[0], parts[parts.count - 1])
+        request.bounds = KeyBounds(lower: low.lower, upper: high.upper)
         if request.wantsStatic {
             let partition = Array(partition)
             parts.insert(KeyBounds(lower: partition + [Key.staticRow], upper: partition + [Key.clustered]), at: 0)
+            request.bounds = KeyBounds(lower: parts[0].lower, upper: high.upper)
             request.wantsStatic = false
         }
-        request.bounds = KeyBounds(lower: parts[0].lower, upper: pieces[end - 1].bounds.upper)
         request.parts = parts
+        request.omitsTombstones = false
         stretchPiecesEnd = end
         ranges(of: source).read(request) { [self] in take($0) }
         return true
     }
 
     /// Behind the last piece that the next message may name, from the current one on.
-    private var rowsNamedEnd: Int {
-        let next = pieces[pieceIndex...].prefix(min(rowsWanted, Self.rowsNamedMax))
+    private func namedEnd(atMost countMax: Int) -> Int {
+        let next = pieces[pieceIndex...].prefix(countMax)
         var byteCount = 0
         let end = next.firstIndex { piece in
             byteCount += 2 * (piece.partition?.count ?? 0) + piece.suffixes.lower.count + piece.suffixes.upper.count
@@ -185,7 +184,7 @@ extension SelectExecution {
     /// The rows that a stretch should have: what the page still lacks if every row is given out, and one to
     /// show that there are more.
     private var rowsWanted: Int {
-        if folds != nil, plan.restrictions.namesPartitions, resumeKey == nil { return Self.unfoldedRowsMax }
+        if probesPiece { return Self.unfoldedRowsMax }
         let isFiltered = !filters.isEmpty || scanEndings != nil
         guard !isFiltered || !rowConditions.isEmpty, !plan.isAggregate, !plan.isGrouped else {
             return Self.stretchRowsMax
@@ -217,6 +216,7 @@ extension SelectExecution {
         case .failure(let error):
             complete(StatementOutcome(.failure(CQLError(error, remote?.level ?? .one, node.proxy))))
         case .success(let merged):
+            if let remote, discardsProbe(merged) { return fetch(from: remote) }
             do throws(CQLError) {
                 try adopt(merged)
             } catch {
