@@ -20,13 +20,19 @@ Value = TypeVar("Value")
 def wait_for(condition: Callable[[], Value], what: str | Callable[[], str] = "a condition", seconds: float = 60) -> Value:
     """Returns the first true result of `condition`. A timeout's message names `what`, or the text that it returns then."""
     start = time.monotonic()
-    while not (result := condition()):
+    while True:
+        try:
+            if result := condition():
+                return result
+        except FileNotFoundError:
+            # A node may remove a file or a folder while the condition lists it.
+            if time.monotonic() - start >= seconds:
+                raise
         waited = time.monotonic() - start
         if waited >= seconds:
             raise AssertionError(f"timed out after {seconds} s waiting for {what() if callable(what) else what}")
         # Many conditions start a process, so a long wait asks less often.
         time.sleep(min(0.02 + waited / 10, 1))
-    return result
 
 
 def wait_for_value(read: Callable[[], object], expected: object) -> None:
