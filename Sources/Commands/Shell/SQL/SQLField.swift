@@ -107,7 +107,7 @@ struct SQLField {
     }
 
     /// The literal as the documents of a table have it in a column of this type.
-    private func convert(_ literal: SQLSelect.Literal) throws -> Value {
+    func convert(_ literal: SQLSelect.Literal) throws -> Value {
         let converted: Value? =
             switch literal {
             case .boolean(let flag) where type == .boolean: .bool(flag)

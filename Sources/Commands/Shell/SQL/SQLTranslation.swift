@@ -20,7 +20,7 @@ final class SQLTranslation {
     let select: SQLSelect
     /// Whether the filter and the sort need no computed value, so that the scan itself can sort.
     private(set) var sortsStoredFields: Bool = false
-    /// The part of a collection's filter that lists values of `_id`.
+    /// If a collection's filter lists values of `_id`: the documents that it may mean, whatever the types of their ids.
     private(set) var idFilter: Value?
     private var grouping: SQLGrouping?
     /// All but the final projection.
@@ -38,8 +38,9 @@ final class SQLTranslation {
         self.select = select
         self.source = source
         let filter = try matchStages(select.filter) { $0 }
-        if source.isCollection, let ids = select.filter?.conjuncts.first(where: { select.fixedColumn(of: $0) == "_id" }) {
-            idFilter = try match(ids, is: true) { $0 }
+        let ids: SQLSelect.Condition? = select.filter?.conjuncts.first { select.fixedColumn(of: $0) == "_id" }
+        if source.isCollection, case .test(let term, .oneOf(let literals))? = ids {
+            idFilter = SQLSelect.Literal.idFilter(for: literals, as: try literals.map(field(term).convert))
         }
         grouping = try groupKeys().map { try SQLGrouping(keys: $0.map { try field($0) }) }
         let having = try matchStages(select.having, resolve: preferringColumn)

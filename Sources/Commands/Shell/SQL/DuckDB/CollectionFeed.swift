@@ -114,7 +114,7 @@ final class CollectionFeed: RowFeed {
             if field.name != "_id" {
                 if knowsFields(of: uses) { filter = await reader.lookup(of: literals, in: field) }
             } else if case let ids = literals.compactMap({ Self.value(of: $0, for: field) }), ids.count == literals.count {
-                filter = ["_id": ["$in": .array(ids)]]
+                filter = SQLSelect.Literal.idFilter(for: literals, as: ids)
             }
         }
         guard filter != nil else { return }
