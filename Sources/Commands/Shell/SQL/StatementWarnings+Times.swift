@@ -34,7 +34,7 @@ extension StatementWarnings {
     ]
     /// These give one of their arguments.
     private static let keepingFunctions: Set<String> = [
-        "min", "max", "coalesce", "least", "greatest", "first", "last", "in", "not",
+        "min", "max", "coalesce", "least", "greatest", "first", "last", "in", "not", "any", "all",
     ]
 
     func timeAsText(in words: [StatementWord], _ tables: [TableName]) async -> String? {
@@ -119,7 +119,7 @@ extension StatementWarnings {
     private static func comparisons(in words: [StatementWord]) -> [[StatementWord]] {
         var parts: [[StatementWord]] = [[]]
         var (isBetween, depth): (Bool, Int) = (false, 0)
-        for word in words {
+        for word in unwrappingSubqueries(words) {
             let ends: Bool = (word.matches("AND") && !isBetween) || (word.matches(",") && depth <= 0)
             if word.matches("BETWEEN") || word.matches("AND") { isBetween = word.matches("BETWEEN") }
             depth += word.matches("(") ? 1 : word.matches(")") ? -1 : 0
@@ -131,6 +131,27 @@ extension StatementWarnings {
             }
         }
         return parts.filter { $0.contains(where: isOperator) }
+    }
+
+    /// Puts what a subquery selects, or the VALUES that it selects from, beside the operand that it is compared with.
+    private static func unwrappingSubqueries(_ words: [StatementWord]) -> [StatementWord] {
+        var (result, rest): ([StatementWord], ArraySlice<StatementWord>) = ([], words[...])
+        while let word = rest.popFirst() {
+            let before: StatementWord? = result.dropLast().last { !$0.matches("ANY") && !$0.matches("ALL") }
+            let beginsOperand: Bool = result.last?.matches("(") == true && before.map(isOperator) == true
+            guard beginsOperand, word.matches("SELECT") || word.matches("VALUES") else {
+                result.append(word)
+                continue
+            }
+            let source: ArraySlice<StatementWord> = rest.drop { !$0.matches("FROM") && !$0.matches("(") }
+            if word.matches("SELECT"), source.starts(with: ["FROM", "(", "VALUES"], by: { $0.matches($1) }) {
+                result += source.dropFirst(3).prefix { $0.kind == .string || ["(", ")", ","].contains(where: $0.matches) }
+                rest = source
+            } else if rest.first?.matches("DISTINCT") == true {
+                rest.removeFirst()
+            }
+        }
+        return result
     }
 
     private static func isOperator(_ word: StatementWord) -> Bool {

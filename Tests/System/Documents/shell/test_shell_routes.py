@@ -103,6 +103,14 @@ def test_a_difference_gets_a_warning_and_its_neighbour_none(folder, statement, w
         ("count_if(created > '2024-05-14 09:00:00') FROM events", True),
         ("count(*) FROM (SELECT created AS z FROM events) WHERE z > '2024-05-14 09:00:00'", True),
         ("max(created) AS newest FROM events HAVING newest > '2024-05-14 09:00:00'", True),
+        ("count(*) FROM events WHERE created IN (SELECT seen FROM users)", True),
+        ("count(*) FROM events WHERE created NOT IN (SELECT DISTINCT u.seen FROM users u WHERE age > 7)", True),
+        ("count(*) FROM events WHERE created > (SELECT max(seen) FROM users)", True),
+        ("count(*) FROM events WHERE created = ANY (SELECT seen FROM users)", True),
+        ("count(*) FROM events WHERE created IN (VALUES ('2024-05-14T08:30:00Z'), ('2024-05-14 08:30:00'))", True),
+        ("count(*) FROM events WHERE created IN (SELECT x FROM (VALUES ('2024-05-14 08:30:00')) v(x))", True),
+        ("count(*) FROM events WHERE created IN (SELECT x FROM (VALUES ('2024-05-14T08:30:00Z')) v(x))", False),
+        ("count(*) FROM events WHERE created = (SELECT max(created) FROM events)", False),
         ("count(*) FROM events WHERE '2024-05-13' <= created AND created < '2024-05-14'", False),
         ("count(*) FROM events a JOIN events b ON a.created = b.created", False),
         ("count(*) FROM events WHERE substr(created, 1, 16) < '2024-05-14T09:00'", False),
@@ -179,6 +187,16 @@ def test_an_index_hides_neither_a_late_field_nor_another_type(folder):
     folder.query(f"db.m.insertMany({json.dumps(documents)}); db.m.createIndexes([{{s: 1}}, {{k: 1}}])")
     assert ask(folder, "SELECT (SELECT late FROM m WHERE m.s = 's7')")[0] == [[None]]
     assert "mixes types" in ask(folder, "SELECT count(*) FROM m WHERE k = 7")[1]
+
+
+@pytest.mark.parametrize("selector", ["count(*)", "count(*) + 0"])
+def test_a_key_hides_no_id_of_another_type(folder, tmp_path, selector):
+    tools = Tools(tmp_path, "test")
+    documents = [{"_id": n} for n in range(250)] + [{"_id": "7"}]
+    tools.query(f"db.m.insertMany({json.dumps(documents)})")
+    notes = ask(tools, f"SELECT {selector} FROM m WHERE _id = 7")[1]
+    assert "mixes types" in notes and "whole" not in notes
+    assert ask(tools, f"SELECT {selector} FROM m WHERE _id = 8") == ([[1]], "")
 
 
 def test_only_the_fields_that_need_it_are_read_as_times(folder):
