@@ -15,7 +15,7 @@ TABLES = {"plain": "", "shared": "s int static, "}
 
 @pytest.fixture(scope="module")
 def session(tmp_path_factory):
-    nodes = Nodes(tmp_path_factory.mktemp("cluster"))
+    nodes = Nodes(tmp_path_factory.mktemp("cluster"), "127.0.174")
     try:
         nodes.run("up", 3, "--shards", "2")
         connected = nodes.connect()
