@@ -9,7 +9,9 @@ package protocol WordSink: AnyObject {
     var isIndex: Bool { get }
 
     /// Begins one text of a field.
-    func begin(field: ByteView)
+    ///
+    /// - Parameter hasPositions: whether an index keeps the positions of the field's words.
+    func begin(field: ByteView, hasPositions: Bool)
 
     /// Takes a word of that text. Words count for the length of their field.
     func add(word term: ByteView, position: Int)
@@ -92,10 +94,12 @@ extension Cell {
 /// The words of a `fulltext_index`, which is on a column of text.
 package final class ColumnWords: WordExtractor {
     package static let analyzerOption: String = "analyzer"
+    package static let positionsOption: String = "positions"
     package static let field: [UInt8] = WordTerm.field([], .text)
 
     package let analyzer: Analyzer
     package let usesStemmer: Bool
+    private let hasPositions: Bool
     private var term: ByteWriter = ByteWriter()
 
     package init(_ index: IndexSchema) {
@@ -104,20 +108,26 @@ package final class ColumnWords: WordExtractor {
         let edition: Analyzer.Edition = index.options[IndexSchema.analysisOption] == nil ? .first : .second
         analyzer = Analyzer(kind, edition: edition, dropsEnglishStopWords: kind == .standard)
         usesStemmer = kind.usesStemmer
+        hasPositions = edition.hasPositions && index.options[Self.positionsOption]?.lowercased() == "true"
     }
 
     package func extract(cell: ByteView, into sink: any WordSink) {
         term.removeAll()
         term.append(Self.field)
-        analyzer.add(cell, after: &term, to: sink)
+        analyzer.add(cell, after: &term, hasPositions: hasPositions, to: sink)
     }
+}
+
+extension Analyzer.Edition {
+    /// Whether an index may store positions, and a query send them. Nodes that know only the first edition can read neither.
+    package var hasPositions: Bool { self != .first }
 }
 
 extension Analyzer {
     /// Gives a sink the words of a text. `term` holds their field.
-    package func add(_ text: ByteView, after term: inout ByteWriter, to sink: any WordSink) {
+    package func add(_ text: ByteView, after term: inout ByteWriter, hasPositions: Bool, to sink: any WordSink) {
         let fieldSize: Int = term.count
-        sink.begin(field: term.view)
+        sink.begin(field: term.view, hasPositions: hasPositions)
         forEachWord(in: text, isStored: true) { word, position, _ in
             term.truncate(to: fieldSize)
             WordTerm.appendValue(word, to: &term)

@@ -61,6 +61,12 @@ package enum WordTerm {
         return writer.array
     }
 
+    /// The field that a term begins with.
+    static func field(of term: ByteView) -> ByteView {
+        let pathSize: Int? = (0..<max(term.count - 2, 0)).first { term[$0] == escape && term[$0 + 1] == escape }
+        return term.prefix(pathSize.map { $0 + 3 } ?? term.count)
+    }
+
     /// All terms of a field.
     package static func range(of field: [UInt8]) -> WordRange {
         WordRange(lower: field + [valueStart], upper: field + [valueStart + 1])

@@ -125,7 +125,7 @@ extension InternodeFuzz {
     private static var wordQuery: WordQuery {
         var query = WordQuery()
         query.add(.term([1, 0, 97]), scoredIn: [1])
-        query.add(phrase: [([1, 0, 98], 0), ([1, 0, 99], 1)], slop: 1, in: [1])
+        query.add(phrase: [([1, 0, 98], 0), ([1, 0, 99], 1)], slop: 1, in: [1], of: .second)
         query.combine(2, matching: 1)
         return query
     }

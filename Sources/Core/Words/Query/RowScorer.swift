@@ -5,8 +5,6 @@ internal import Environment
 
 /// Scores rows by analyzing them again: those that have changed since their postings were read, and those that postings cannot judge.
 package final class RowScorer: WordSink {
-    /// The words of one text are so far from those of the next in an array, as in MongoDB.
-    private static let textGap: Int = 100
     /// So many positions of a term are outside the memory budget.
     private static let freePositionCount: Int = 256
 
@@ -18,7 +16,7 @@ package final class RowScorer: WordSink {
     private var rangeLeaves: [(leaf: Int, ranges: [WordRange])] = []
     /// For a leaf of a phrase, the first such leaf with its term. They share its positions.
     private var positionOwners: [Int?]
-    /// The index in `fields` of the scored fields by their hashes, and of each leaf's field.
+    /// The index in `fields` of the fields that score or have phrases, by their hashes, and of each leaf's field.
     private var fieldsByHash: [UInt64: Int] = [:]
     private var fieldOfLeaf: [Int] = []
     // These are of the present row.
@@ -31,7 +29,7 @@ package final class RowScorer: WordSink {
 
     package init(_ query: WordQuery) {
         self.query = query
-        scorer = WordScorer(query, knowsPhrases: true)
+        scorer = WordScorer(query, knowsRow: true)
         positionOwners = query.leaves.map { _ in nil }
         frequencies = query.leaves.map { _ in 0 }
         positions = query.leaves.map { _ in [] }
@@ -45,7 +43,11 @@ package final class RowScorer: WordSink {
         for (index, leaf) in query.leaves.enumerated() {
             if case .term(let term) = leaf.test { leavesByTerm[term.withView { Checksum.xxh3($0) }, default: []].append(index) }
             if case .ranges(let ranges) = leaf.test { rangeLeaves.append((index, ranges)) }
-            let hash: UInt64 = leaf.field.withView { Checksum.xxh3($0) }
+            var hash: UInt64 = leaf.field.withView { Checksum.xxh3($0) }
+            // A phrase without a score names no field, but its positions count within that of its words.
+            if positionOwners[index] != nil, case .term(let term) = leaf.test {
+                hash = term.withView { Checksum.xxh3(WordTerm.field(of: $0)) }
+            }
             fieldOfLeaf.append(fieldsByHash[hash] ?? fieldsByHash.count)
             fieldsByHash[hash] = fieldOfLeaf[index]
         }
@@ -66,18 +68,19 @@ package final class RowScorer: WordSink {
             let leaf: WordQuery.Leaf = query.leaves[clause.first]
             let frequency: Float = clause.kind == .phrase ? frequency(ofPhrase: clause) : Float(frequencies[clause.first])
             let code: UInt8 = BM25.code(ofLength: fields[fieldOfLeaf[clause.first]].length)
-            scorer.leaves[clause.first] =
+            let match: WordScorer.Match =
                 frequency > 0 ? WordScorer.Match(.yes, leaf.scoring.value(frequency: frequency, lengthCode: code)) : .none
+            if clause.kind == .phrase { scorer.phrases[clause.first] = match } else { scorer.leaves[clause.first] = match }
         }
         let match: WordScorer.Match = scorer.evaluate()
         return match.certainty == .yes ? match.score : nil
     }
 
-    package func begin(field: ByteView) {
+    package func begin(field: ByteView, hasPositions: Bool) {
         let index: Int? = fieldsByHash[Checksum.xxh3(field)]
-        // A query without scores has no fields, but its phrases still need positions.
+        // Words that do not score name no field, but must be counted too.
         let own: Int? = index ?? fieldsByHash[Checksum.xxh3(.empty)]
-        text = own.map { ($0, fields[$0].lastPosition + Self.textGap + 1) }
+        text = own.map { ($0, fields[$0].lastPosition + Phrase.textDistance) }
     }
 
     package func add(word term: ByteView, position: Int) {
@@ -123,28 +126,13 @@ package final class RowScorer: WordSink {
         }
     }
 
-    /// Each occurrence counts 1 / (1 + d), where d is how far its words must move to stand as in the phrase.
     private func frequency(ofPhrase clause: WordQuery.Clause) -> Float {
-        let words: Range<Int> = clause.first..<clause.first + clause.count
-        func list(_ word: Int) -> Int { positionOwners[word] ?? word }
-        guard let rarest = words.map({ positions[list($0)].count }).min(), rarest > 0 else { return 0 }
-        var taken: [Int] = Array(repeating: 0, count: clause.count)
-        func position(_ word: Int) -> Int { Int(positions[list(word)][taken[word - clause.first]]) }
-        func start(_ word: Int) -> Int { position(word) - query.leaves[word].position }
-        var total: Float = 0
-        while Work.charge(8 * clause.count) {
-            var moved: Int = words.min { start($0) < start($1) } ?? clause.first
-            let distance: Int = (words.map(start).max() ?? 0) - start(moved)
-            // A word that the phrase repeats needs two occurrences.
-            var used: Set<Int> = []
-            if let repeated = words.first(where: { !used.insert(position($0)).inserted }) {
-                moved = repeated
-            } else if distance <= clause.bound {
-                total += 1 / Float(1 + distance)
-            }
-            taken[moved - clause.first] += 1
-            guard taken[moved - clause.first] < positions[list(moved)].count else { break }
+        let leaves: Range<Int> = clause.first..<clause.first + clause.count
+        guard leaves.allSatisfy({ !positions[positionOwners[$0] ?? $0].isEmpty }) else { return 0 }
+        let lists: [[Int32]] = leaves.map { positions[positionOwners[$0] ?? $0] }
+        var words: [Phrase.Word] = zip(lists, leaves).map { Phrase.Word(places: $0.indices, offset: query.leaves[$1].position) }
+        return words.withUnsafeMutableBufferPointer { words in
+            Phrase.frequency(of: words, slop: clause.bound, position: { Int(lists[$0][$1]) }, mayGoOn: { Work.charge(8 * $0) })
         }
-        return min(total, Float(rarest))
     }
 }

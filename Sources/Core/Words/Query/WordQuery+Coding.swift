@@ -6,7 +6,8 @@ package import Bytes
 ///
 ///     query  = count (varint) leaf* count (varint) clause*
 ///     leaf   = (00 | 01 average-length (4) | 02 for a stored weight) (00 term | 01 count (varint) (lower upper)*)
-///     clause = kind (1) role (1) constant (1) first count bound (varints) weight (4)
+///     clause = kind (1) role (1) flags (1) first count bound (varints) weight (4) position (varint)*
+///     flags  = 01 for a constant score + 02 for a phrase that has a position for each of its leaves
 extension WordQuery {
     package func append(to writer: inout ByteWriter) {
         writer.appendVarint(leaves.count)
@@ -25,9 +26,13 @@ extension WordQuery {
         }
         writer.appendVarint(clauses.count)
         for clause in clauses {
-            writer.append([clause.kind.rawValue, clause.role.rawValue, clause.isConstant ? 1 : 0])
+            writer.append([
+                clause.kind.rawValue, clause.role.rawValue, (clause.isConstant ? 1 : 0) | (clause.usesPositions ? 2 : 0),
+            ])
             for number in [clause.first, clause.count, clause.bound] { writer.appendVarint(number) }
             writer.appendBigEndian(clause.weight.bitPattern)
+            guard clause.usesPositions else { continue }
+            for leaf in leaves[clause.first..<clause.first + clause.count] { writer.appendVarint(leaf.position) }
         }
     }
 
@@ -49,11 +54,15 @@ extension WordQuery {
                 throw malformed
             }
             var clause: Clause = Clause(kind: kind, role: role)
-            clause.isConstant = try reader.readByte() != 0
+            let flags: UInt8 = try reader.readByte()
+            (clause.isConstant, clause.usesPositions) = (flags & 1 != 0, flags & 2 != 0)
             clause.first = try reader.readCount(max: leaves.count)
             clause.count = try reader.readCount(max: kind == .compound ? openCount : leaves.count - clause.first)
             (clause.bound, clause.weight) = (try reader.readCount(max: Int(Int32.max)), try reader.readScore())
-            guard kind == .compound || clause.count > 0 else { throw malformed }
+            guard kind == .compound || clause.count > 0, kind == .phrase || !clause.usesPositions else { throw malformed }
+            for index in clause.first..<clause.first + (clause.usesPositions ? clause.count : 0) {
+                leaves[index].position = try reader.readCount(max: Int(Int32.max))
+            }
             openCount += kind == .compound ? 1 - clause.count : 1
             clauses.append(clause)
         }

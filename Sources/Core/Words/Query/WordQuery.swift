@@ -71,6 +71,8 @@ package struct WordQuery: Hashable, Sendable {
         package var weight: Float = 1
         /// Whether the weight is the score.
         package var isConstant: Bool = false
+        /// Whether it is a phrase that the positions in the index may decide.
+        package var usesPositions: Bool = false
     }
 
     package internal(set) var leaves: [Leaf] = []
@@ -95,9 +97,17 @@ package struct WordQuery: Hashable, Sendable {
         clauses[clauses.count - 1].kind = .doubt
     }
 
-    package mutating func add(phrase words: [(term: [UInt8], position: Int)], slop: Int, in field: [UInt8]) {
+    /// - Parameter edition: that of the index.
+    package mutating func add(
+        phrase words: [(term: [UInt8], position: Int)],
+        slop: Int,
+        in field: [UInt8],
+        of edition: Analyzer.Edition
+    ) {
         guard words.count > 1 else { return words.isEmpty ? combine(0, matching: 1) : add(.term(words[0].term), scoredIn: field) }
-        clauses.append(Clause(kind: .phrase, first: leaves.count, count: words.count, bound: slop))
+        clauses.append(
+            Clause(kind: .phrase, first: leaves.count, count: words.count, bound: slop, usesPositions: edition.hasPositions)
+        )
         leaves += words.map { Leaf(test: .term($0.term), field: field, position: $0.position) }
     }
 
@@ -116,6 +126,9 @@ package struct WordQuery: Hashable, Sendable {
     package mutating func set(score: Float) {
         (clauses[clauses.count - 1].weight, clauses[clauses.count - 1].isConstant) = (score, true)
     }
+
+    /// The numbers of the leaves in the clauses that `usesPositions`.
+    package var leavesWithPositions: [Int] { clauses.flatMap { $0.first..<$0.first + ($0.usesPositions ? $0.count : 0) } }
 
     /// The same matches, all with one score, so that they come in the order of their keys.
     package var unscored: WordQuery {

@@ -16,17 +16,22 @@ package final class WordScorer {
         package init(_ certainty: Certainty, _ score: Float) { (self.certainty, self.score) = (certainty, score) }
 
         @_alwaysEmitIntoClient package static var none: Match { Match(.no, 0) }
+        @_alwaysEmitIntoClient package static var unknown: Match { Match(.maybe, 1) }
     }
 
     /// What is known of each leaf, with the value that its `Scoring` gives. Set them before `evaluate`.
     package let leaves: UnsafeMutableBufferPointer<Match>
-    /// Whether the first leaf of a phrase stands for the phrase itself. Otherwise each leaf stands for its word, wherever that is.
-    private let knowsPhrases: Bool
+    /// The same for each phrase, by its first leaf. One that is `unknown` gets a bound from its words.
+    package let phrases: UnsafeMutableBufferPointer<Match>
+    /// Whether the leaves are from the row itself, which leaves no doubt.
+    private let knowsRow: Bool
     private let clauses: UnsafeMutableBufferPointer<WordQuery.Clause>
     private let stack: UnsafeMutableBufferPointer<(match: Match, role: WordQuery.Role)>
 
-    package init(_ query: WordQuery, knowsPhrases: Bool = false) {
-        self.knowsPhrases = knowsPhrases
+    package init(_ query: WordQuery, knowsRow: Bool = false) {
+        self.knowsRow = knowsRow
+        phrases = .allocate(capacity: query.leaves.count)
+        phrases.initialize(repeating: .unknown)
         leaves = .allocate(capacity: query.leaves.count)
         leaves.initialize(repeating: .none)
         clauses = .allocate(capacity: query.clauses.count)
@@ -37,6 +42,7 @@ package final class WordScorer {
 
     deinit {
         leaves.deallocate()
+        phrases.deallocate()
         clauses.deallocate()
         stack.deallocate()
     }
@@ -47,8 +53,8 @@ package final class WordScorer {
             var match: Match
             switch clause.kind {
             case .leaf: match = leaves[clause.first]
-            case .doubt: match = knowsPhrases || leaves[clause.first].certainty == .no ? .none : Match(.maybe, 0)
-            case .phrase: match = knowsPhrases ? leaves[clause.first] : bound(ofPhrase: clause)
+            case .doubt: match = knowsRow || leaves[clause.first].certainty == .no ? .none : Match(.maybe, 0)
+            case .phrase: match = phrases[clause.first].certainty == .maybe ? bound(ofPhrase: clause) : phrases[clause.first]
             case .compound:
                 depth -= clause.count
                 match = combine(depth..<depth + clause.count, matching: clause.bound)

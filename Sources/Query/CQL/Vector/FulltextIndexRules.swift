@@ -6,8 +6,8 @@ internal import Words
 
 /// The rules of `CREATE INDEX … USING 'fulltext_index'`. Stored indexes are not checked again.
 enum FulltextIndexRules {
-    /// A boolean that is only stored.
-    static let positionsOption: String = "positions"
+    /// A boolean: whether the index stores the positions of its words.
+    static let positionsOption: String = ColumnWords.positionsOption
     /// `keyword` makes one word of the whole text, which is what an ordinary index is for.
     private static let analyzers: [String] = Analyzer.Kind.allCases.filter { $0 != .keyword }.map(\.rawValue)
 

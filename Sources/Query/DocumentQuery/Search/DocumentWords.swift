@@ -94,12 +94,17 @@ package final class DocumentWords {
             text.count <= words.lengthMax || text.buffer.count(where: { $0 & 0xC0 != 0x80 }) <= words.lengthMax
         {
             begin(path, .text)
-            analyzer(words.analyzer).add(text, after: &term, to: sink)
+            analyzer(words.analyzer).add(
+                text,
+                after: &term,
+                hasPositions: words.hasPositions && mappings.edition.hasPositions,
+                to: sink
+            )
         }
         guard let prefixes = mapping.prefixes else { return }
         begin(path, .prefixes)
         let fieldSize: Int = term.count
-        sink.begin(field: term.view)
+        sink.begin(field: term.view, hasPositions: mappings.edition.hasPositions)
         analyzer(prefixes.analyzer, foldsDiacritics: prefixes.foldsDiacritics).forEachWord(in: text) { word, position, _ in
             prefixes.forEachGram(of: word, edition: mappings.edition) { gram in
                 term.truncate(to: fieldSize)

@@ -34,7 +34,8 @@ extension SearchCompiler {
 
     mutating func addPhrase(_ options: SearchOptions) throws(DocumentError) {
         let slop: Int = try options.integer("slop") ?? 0
-        try addEachText(options) { compiler, words, field in compiler.query.add(phrase: words, slop: slop, in: field) }
+        let edition: Analyzer.Edition = words.mappings.edition
+        try addEachText(options) { compiler, words, field in compiler.query.add(phrase: words, slop: slop, in: field, of: edition) }
     }
 
     mutating func addAutocomplete(_ options: SearchOptions) throws(DocumentError) {
@@ -54,7 +55,7 @@ extension SearchCompiler {
             }
             if isSequential, fuzziness == nil {
                 let isLongEnough: Bool = Self.isGram(typed[...], prefixes)
-                query.add(phrase: isLongEnough ? Self.phrase(typed[...]) : [], slop: 0, in: field)
+                query.add(phrase: isLongEnough ? Self.phrase(typed[...]) : [], slop: 0, in: field, of: words.mappings.edition)
             } else {
                 add(alone, in: field, fuzziness, needsAll: false)
                 if words.mappings.edition != .first { try addNeighbours(typed, prefixes, in: field) }
@@ -71,7 +72,7 @@ extension SearchCompiler {
             guard let end = (start + 1..<typed.count).first(where: { Self.isGram(typed[start...$0], prefixes) }),
                 addedLeafCount + end - start < WordQuery.clausesMax
             else { break }
-            query.add(phrase: Self.phrase(typed[start...end]), slop: 0, in: field)
+            query.add(phrase: Self.phrase(typed[start...end]), slop: 0, in: field, of: words.mappings.edition)
             addedLeafCount += end - start + 1
             count += 1
             try checkSize()

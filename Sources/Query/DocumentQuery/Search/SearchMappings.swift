@@ -13,6 +13,8 @@ package struct SearchMappings: Sendable {
             let searchAnalyzer: Analyzer.Kind
             /// Longer strings are left out.
             var lengthMax: Int = .max
+            /// Without them, the index is smaller, and a phrase reads the documents that have its words.
+            var hasPositions: Bool = true
         }
 
         /// The beginnings of words, for `autocomplete`.
@@ -192,9 +194,11 @@ package struct SearchMappings: Sendable {
                 unsupported: ["multi", "similarity"]
             )
             try require("norms", of: given, toBe: "include")
-            // Phrases and highlights come from the documents, so these two choose nothing. Without frequencies, scores would differ.
-            _ = (try given.choice("indexOptions", among: ["freqs", "positions", "offsets"]), try given.bool("store"))
+            // Highlights come from the documents, so they work without a copy of the text or its offsets in the index.
+            _ = try given.bool("store")
             mapping.text = try text(given, within: outer)
+            // Without frequencies, scores would differ.
+            mapping.text?.hasPositions = try given.choice("indexOptions", among: ["freqs", "positions", "offsets"]) != "freqs"
             mapping.text?.lengthMax = try given.integer("ignoreAbove") ?? .max
         case "autocomplete":
             let given = try options(

@@ -22,7 +22,7 @@ struct SearchNarrowing {
         var values: [[UInt8]] = []
         var words: [[UInt8]] = []
 
-        func begin(field _: ByteView) {}
+        func begin(field _: ByteView, hasPositions _: Bool) {}
 
         func add(word term: ByteView, position _: Int) { if words.count < SearchNarrowing.wordsMax { words.append(term.array) } }
 

@@ -18,12 +18,16 @@ def document(draw, id):
     if draw.random() < 0.9:
         made["body"] = " ".join(words(draw, draw.choice([1, 3, 8, 20, 70]))) + " " * (9000 if draw.random() < 0.01 else 0)
     if draw.random() < 0.5:
-        made["title"] = " ".join(words(draw, draw.randint(1, 3)))
+        titles = [" ".join(words(draw, draw.randint(1, 3))) for _ in range(draw.choice([1, 1, 3]))]
+        made["title"] = titles if len(titles) > 1 else titles[0]
+    if draw.random() < 0.002:
+        # The index has no positions for so frequent a word.
+        made["body"] = " ".join([*words(draw, 9), *[WORDS[0]] * 1025])
     return made
 
 
 def operator(draw, depth=0):
-    kind = draw.choice(["text", "text", "text", "phrase", "equals", "in", "range", "exists"] + ["compound"] * (4 - 2 * depth))
+    kind = draw.choice(["text", "phrase"] * 3 + ["equals", "in", "range", "exists"] + ["compound"] * (4 - 2 * depth))
     path = draw.choice(["body", "body", "title", ["body", "title"]])
     low = draw.randrange(100)
     if kind == "compound":
@@ -37,7 +41,11 @@ def operator(draw, depth=0):
                 "path": path,
                 "matchCriteria": draw.choice(["any", "all"]),
             },
-            "phrase": {"query": " ".join(words(draw, 2)), "path": path},
+            "phrase": {
+                "query": " ".join(words(draw, draw.choice([2, 2, 3]))),
+                "path": path,
+                "slop": draw.choice([0, 0, 0, 1, 3, 101]),
+            },
             "equals": draw.choice([{"path": "kind", "value": draw.choice(KINDS)}, {"path": "n", "value": float(low)}]),
             "in": {"path": "n", "value": draw.sample(range(100), 20)},
             "range": {"path": "n", "gte": low, "lt": low + 30},
@@ -54,11 +62,35 @@ def stored_length(length):
     return length if shift == 0 else 24 + ((length - 24) >> shift << shift)
 
 
+def positions(value):
+    """The words of a string or a list of them, by their positions. There are 100 free ones between two strings."""
+    found = {}
+    for text in value if isinstance(value, list) else [value]:
+        found |= enumerate(text.split(), max(found, default=-101) + 101)
+    return found
+
+
+def phrase_frequency(text, words, slop):
+    """With a slop, a window moves over the occurrences, always by the word that lags most or that shares its place with another."""
+    if slop == 0:
+        return sum(all(text.get(start + offset) == word for offset, word in enumerate(words)) for start in text)
+    left = [[place for place, own in text.items() if own == word] for word in words]
+    rarest, total = min(map(len, left)), 0
+    while all(left):
+        places = [each[0] for each in left]
+        starts = [place - offset for offset, place in enumerate(places)]
+        shared = [number for number, place in enumerate(places) if place in places[:number]]
+        if not shared and (distance := max(starts) - min(starts)) <= slop:
+            total += 1 / (1 + distance)
+        del left[shared[0] if shared else starts.index(min(starts))][0]
+    return min(total, rarest)
+
+
 class Corpus:
     def __init__(self, documents):
         self.documents = documents
         self.texts = {
-            path: {id: each[path].split() for id, each in documents.items() if path in each} for path in ("body", "title")
+            path: {id: positions(each[path]) for id, each in documents.items() if path in each} for path in ("body", "title")
         }
 
     def scores(self, operator):
@@ -92,20 +124,22 @@ class Corpus:
 
     @staticmethod
     def bm25(texts, words, frequency):
-        counts = [sum(word in text for text in texts.values()) for word in words]
+        counts = [sum(word in text.values() for text in texts.values()) for word in words]
         weight = sum(math.log(1 + (len(texts) - count + 0.5) / (count + 0.5)) for count in counts)
         average = sum(map(len, texts.values())) / max(len(texts), 1)
         found = {id: count for id, text in texts.items() if (count := frequency(text))}
         return {id: weight * f / (f + 1.2 * (0.25 + 0.75 * stored_length(len(texts[id])) / average)) for id, f in found.items()}
 
     def text(self, texts, options):
-        parts = [self.bm25(texts, [word], lambda text, word=word: text.count(word)) for word in options["query"].split()]
+        parts = [
+            self.bm25(texts, [word], lambda text, word=word: [*text.values()].count(word)) for word in options["query"].split()
+        ]
         needs_all = options.get("matchCriteria") == "all"
         return {id: score for id, score in self.add(parts).items() if not needs_all or all(id in part for part in parts)}
 
     def phrase(self, texts, options):
         words = options["query"].split()
-        return self.bm25(texts, words, lambda text: sum(text[start : start + len(words)] == words for start in range(len(text))))
+        return self.bm25(texts, words, lambda text: phrase_frequency(text, words, options.get("slop", 0)))
 
     def compound(self, options):
         must, should, filters, excluded = (

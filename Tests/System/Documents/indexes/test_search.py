@@ -224,7 +224,7 @@ def test_a_wildcard_is_highlighted(films):
 
 
 def test_a_wildcard_matches_documents_that_are_scored_again(films):
-    """A phrase makes the search score the document itself, and so does an edit between two batches."""
+    """An edit between two batches makes the search score the document itself."""
     wildcard = {"wildcard": {"query": "f*", "path": "title", "allowAnalyzedField": True}}
     assert ids(films, {"compound": {"must": [{"phrase": {"query": "quick brown", "path": "title"}}, wildcard]}}) == [1]
     films.insert_many({"_id": id, "title": "fig"} for id in range(10, 400))

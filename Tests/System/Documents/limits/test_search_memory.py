@@ -107,6 +107,25 @@ def test_a_range_of_many_values_reads_only_its_matches(small, texts):
         small.admin("flush", "app")
 
 
+def test_a_phrase_reads_no_document_if_the_index_has_positions(small, texts):
+    fields = {"text": {"type": "string", "indexOptions": "freqs"}}
+    texts.create_search_index({"name": "freqs", "definition": {"mappings": {"fields": fields}}})
+    texts.insert_many({"_id": n, "text": {7: "of the of the", 8: "of all the"}.get(n, "the end of")} for n in range(300))
+
+    def counts_and_reads(index, slop):
+        search = {"index": index, "phrase": {"query": "of the", "path": "text", "slop": slop}}
+        assert ids(texts, search) == [7, 8][: 1 + slop]
+        before = metric(small, 'tholos_table_reads_total{keyspace="app"')
+        count = texts.aggregate([{"$searchMeta": search | {"count": {"type": "total"}}}]).next()["count"]["total"]
+        return count, metric(small, 'tholos_table_reads_total{keyspace="app"') > before
+
+    for _ in range(2):
+        assert counts_and_reads("default", 0) == (1, False)
+        assert counts_and_reads("default", 1) == (2, False)
+        assert counts_and_reads("freqs", 1) == (2, True)
+        small.admin("flush", "app")
+
+
 def test_too_many_fuzzy_terms_are_refused_once_that_is_known(small, texts):
     words = random_words(400, 2)
     texts.insert_many({"text": " ".join(words[n : n + 20])} for n in range(0, len(words), 20))

@@ -7,7 +7,10 @@ internal import Words
 /// Makes one word index's entries for an SSTable that is being written.
 ///
 /// They pass through the file's `PostingSorter`, each with its value behind its key. Lists are gathered in memory first, and go
-/// there in pieces whenever that is full. `WordChunker` joins the pieces. A row with too many terms goes there in parts.
+/// there in pieces whenever that is full. `WordChunker` joins the pieces. A row with too many terms goes there in parts, which have
+/// no positions.
+///
+///     piece = size of the postings (varint) postings `WordPositions`
 final class WordCollector {
     /// A row may take the lists so far beyond their memory, so that few rows need parts.
     private static let rowSlack: Int = 1 << 20
@@ -84,7 +87,10 @@ final class WordCollector {
         for number in 0..<table.termCount {
             if case let list = table.list(number), !list.isEmpty {
                 beginPiece(2 * passCount, of: number)
-                try pass { $0.append(list) }
+                try pass { [positions = table.positions(number)] entry in
+                    list.withView { entry.appendLengthPrefixed($0) }
+                    entry.append(positions)
+                }
             }
             if let part = table.part(number, ofRow: rowCount) {
                 beginPiece(2 * passCount + 1, of: number)
@@ -116,6 +122,9 @@ final class WordChunker {
     /// The key of the present list, up to the end of its term.
     private var key: ByteWriter = ByteWriter()
     private var postings: ByteWriter = ByteWriter(capacity: 1024)
+    private var positions: ByteWriter = ByteWriter(capacity: 1024)
+    /// The gaps of the chunk's last postings that are unknown. They are written only if known ones follow.
+    private var unknownCount: Int = 0
     private var value: ByteWriter = ByteWriter(capacity: 1024)
     private var (chunk, whole): (ListSummary, ListSummary) = (ListSummary(), ListSummary())
     private var lastOrdinal: Int = -1
@@ -133,23 +142,34 @@ final class WordChunker {
             try finish(to: output)
             key.append(list)
         }
-        var (reader, posting): (ByteReader, WordPosting) = (ByteReader(entry.dropFirst(keySize)), WordPosting())
         if let part = PostingPart(entry.dropFirst(keySize)) {
             if joined?.ordinal != part.ordinal { try endParts(to: output) }
             return joined = joined?.adding(part) ?? part
         }
         try endParts(to: output)
+        var piece: ByteReader = ByteReader(entry.dropFirst(keySize))
+        guard let list = try? piece.readLengthPrefixed() else { invariantFailure("a piece that was just made is malformed") }
+        var (reader, posting): (ByteReader, WordPosting) = (ByteReader(list), WordPosting())
+        var gaps: WordPositions = WordPositions(entry.dropFirst(keySize + piece.offset))
         while !reader.isAtEnd {
             do { try posting.readNext(from: &reader) } catch {
                 invariantFailure("a list that was just made is malformed: \(error)")
             }
-            try add(posting, to: output)
+            try add(posting, gaps: gaps.take(through: posting), to: output)
         }
     }
 
     @inline(__always)
-    private func add(_ posting: WordPosting, to output: Output) throws(StorageError) {
-        if chunk.count.rows == WordEntry.postingsPerChunk { try cut(isFinal: false, to: output) }
+    private func add(_ posting: WordPosting, gaps: ByteView, to output: Output) throws(StorageError) {
+        if chunk.count.rows == WordEntry.postingsPerChunk || positions.count >= WordPositions.chunkSize {
+            try cut(isFinal: false, to: output)
+        }
+        if gaps.isEmpty {
+            unknownCount += WordPositions.count(forFrequency: posting.frequency)
+        } else {
+            for _ in 0..<exchange(&unknownCount, with: 0) { positions.append(0) }
+            positions.append(gaps)
+        }
         posting.encode(after: lastOrdinal) { postings.append($0) }
         lastOrdinal = posting.ordinal
         chunk.add(posting)
@@ -160,7 +180,7 @@ final class WordChunker {
         guard let part = joined.take() else { return }
         if part.kind == .field { lengthCodes[part.ordinal] = BM25.code(ofLength: part.frequency) }
         let code: UInt8 = part.kind == .word ? lengthCodes[part.ordinal] ?? 0 : 0
-        try add(WordPosting(ordinal: part.ordinal, frequency: part.frequency, lengthCode: code), to: output)
+        try add(WordPosting(ordinal: part.ordinal, frequency: part.frequency, lengthCode: code), gaps: .empty, to: output)
     }
 
     /// Ends the present list, if there is one.
@@ -176,11 +196,16 @@ final class WordChunker {
         let size: Int = key.count
         if isFinal { key.append(WordEntry.finalChunk) } else { WordEntry.append(number: lastOrdinal, to: &key) }
         value.removeAll()
+        let followsChunk: Bool = whole.count.rows > chunk.count.rows
+        if positions.count > 0 || followsChunk && whole.count.rows <= WordEntry.postingsPerChunk {
+            ChunkHead(positions: positions.view, followsChunk: followsChunk).append(to: &value)
+        }
         (isFinal ? whole : chunk).append(to: &value)
         value.append(postings.view)
         try output(key.view, value.view)
         key.truncate(to: size)
         postings.removeAll()
-        (chunk, lastOrdinal) = (ListSummary(), -1)
+        positions.removeAll()
+        (chunk, lastOrdinal, unknownCount) = (ListSummary(), -1, 0)
     }
 }

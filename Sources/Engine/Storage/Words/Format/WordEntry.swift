@@ -57,20 +57,24 @@ struct WordPosting {
     var frequency: Int = 1
     /// `BM25.code` of the length of the term's field in that row.
     var lengthCode: UInt8 = 0
+    /// How many gaps of `WordPositions` it has together with the postings that were read before it.
+    var gapCount: Int = 0
 
     @inline(__always)
     func encode(after previous: Int, _ append: (UInt8) -> Void) {
-        func appendVarint(_ number: Int) {
-            var rest: Int = number
-            while rest >= 0x80 {
-                append(UInt8(truncatingIfNeeded: rest) | 0x80)
-                rest >>= 7
-            }
-            append(UInt8(truncatingIfNeeded: rest))
-        }
-        appendVarint((ordinal - previous) << 1 | (frequency == 1 ? 1 : 0))
-        if frequency != 1 { appendVarint(frequency) }
+        Self.encode(varint: (ordinal - previous) << 1 | (frequency == 1 ? 1 : 0), append)
+        if frequency != 1 { Self.encode(varint: frequency, append) }
         append(lengthCode)
+    }
+
+    @inline(__always)
+    static func encode(varint number: Int, _ append: (UInt8) -> Void) {
+        var rest: Int = number
+        while rest >= 0x80 {
+            append(UInt8(truncatingIfNeeded: rest) | 0x80)
+            rest >>= 7
+        }
+        append(UInt8(truncatingIfNeeded: rest))
     }
 
     /// Becomes the next posting of its list.
@@ -80,10 +84,11 @@ struct WordPosting {
         frequency = head & 1 == 1 ? 1 : try reader.readCount(max: 1 << 32)
         lengthCode = try reader.readByte()
         ordinal += head >> 1
+        gapCount &+= WordPositions.count(forFrequency: frequency)
     }
 }
 
-/// What some postings come to. It begins each chunk; the final chunk's is of the whole list.
+/// What some postings come to. It stands before the postings of each chunk; the final chunk's is of the whole list.
 ///
 ///     summary = rows occurrences greatest-frequency (varints) least-length-code (1)
 struct ListSummary: Equatable {
@@ -93,7 +98,9 @@ struct ListSummary: Equatable {
 
     init() {}
 
+    /// Passes over a `ChunkHead`.
     init(from reader: inout ByteReader) throws(MalformedBytes) {
+        _ = try ChunkHead(from: &reader)
         count = TermCount(rows: try reader.readCount(max: 1 << 32), occurrences: try reader.readCount(max: 1 << 48))
         frequencyMax = try reader.readCount(max: 1 << 32)
         lengthCodeMin = try reader.readByte()

@@ -15,11 +15,19 @@ final class WordTable: WordSink {
         var frequency: Int32 = 0
         /// For a word, the number of its field's term; -2 for a field, and -1 for a value.
         var field: Int32 = -1
+        /// Where the present row had it last. For a field, that is of its last word.
+        var lastPosition: Int32 = -1
+        /// The size of `positions` before the present row.
+        var rowStart: Int32 = 0
+        /// A field's first text decides it for all its words.
+        var hasPositions: Bool = false
         var list: [UInt8] = []
+        var positions: [UInt8] = []
     }
 
     /// What a term takes beside its name and its postings, with its slots and the header of its list.
     private static let termOverhead: Int = MemoryLayout<Term>.stride + 72
+    private static let positionsOverhead: Int = 48
     private static let expiryField: [UInt8] = WordTerm.field([], .expiry)
 
     let isIndex: Bool = true
@@ -30,7 +38,10 @@ final class WordTable: WordSink {
     /// The terms of the present row, and the field of its present text.
     private var touched: [Int32] = []
     private var field: Int = -1
+    /// The position at which the present text begins; nil if its field has no positions.
+    private var textStart: Int?
     private var postingCount: Int = 0
+    private var positionsSize: Int = 0
     private var sizeMax: Int = .max
     private var overflow: (WordTable) -> Void = { _ in }
     private var isFull: Bool = false
@@ -41,7 +52,7 @@ final class WordTable: WordSink {
 
     var termCount: Int { terms.count }
     /// Lists take about twice their bytes, since they grow by doubling.
-    var byteCount: Int { names.count + terms.count * Self.termOverhead + 6 * postingCount }
+    var byteCount: Int { names.count + terms.count * Self.termOverhead + 6 * postingCount + positionsSize }
 
     /// Whenever it passes `size` bytes within a row, it calls `overflow` and then forgets all terms.
     func limit(to size: Int, overflow: @escaping (WordTable) -> Void = { _ in }) { (sizeMax, self.overflow) = (size, overflow) }
@@ -50,7 +61,7 @@ final class WordTable: WordSink {
     func removeAll() {
         names = ByteWriter(capacity: 256)
         (terms, slots, touched) = ([], Array(repeating: -1, count: 64), [])
-        (field, postingCount, isFull, hasOverflowed) = (-1, 0, false, false)
+        (field, textStart, postingCount, positionsSize, isFull, hasOverflowed) = (-1, nil, 0, 0, false, false)
     }
 
     /// What it has collected of a term for the present row; nil if nothing.
@@ -67,10 +78,12 @@ final class WordTable: WordSink {
 
     func list(_ number: Int) -> [UInt8] { terms[number].list }
 
-    func list(of term: ByteView) -> [UInt8] {
-        let number: Int32 = slots[slot(of: term, hash: UInt32(truncatingIfNeeded: Checksum.xxh3(term)))]
-        return number < 0 ? [] : terms[Int(number)].list
-    }
+    /// The `WordPositions` of a list. Those of the present row follow them.
+    func positions(_ number: Int) -> [UInt8] { terms[number].positions }
+
+    func list(of term: ByteView) -> [UInt8] { find(term).map(list) ?? [] }
+
+    func positions(of term: ByteView) -> [UInt8] { find(term).map(positions) ?? [] }
 
     /// Collects the terms of a cell for `endRow`.
     func add(_ cell: Cell, _ reader: WordReader) {
@@ -79,13 +92,22 @@ final class WordTable: WordSink {
         WordTerm.withOrdered(cell.localTime) { WordTerm.term($0, in: Self.expiryField) }.withView { add(value: $0) }
     }
 
-    /// Takes over the terms that another table has collected.
+    /// Takes over the terms that another table has collected for its only row.
     func add(rowOf other: WordTable) {
         for number in other.touched.lazy.map(Int.init) {
             let own: Int = self.number(of: other.name(number))
             let field: Int32 = other.terms[number].field
-            if field >= 0 { terms[own].field = Int32(self.number(of: other.name(Int(field)))) }
-            count(own, other.terms[number].frequency)
+            let frequency: Int32 = other.terms[number].frequency
+            count(own, frequency)
+            guard field >= 0 else { continue }
+            let ownField: Int = self.number(ofField: other.name(Int(field)), hasPositions: other.terms[Int(field)].hasPositions)
+            terms[own].field = Int32(ownField)
+            guard terms[ownField].hasPositions else { continue }
+            let gaps: [UInt8] = other.terms[number].positions
+            let oldCount: Int = terms[own].positions.count
+            terms[own].positions +=
+                gaps.isEmpty ? Array(repeating: 0, count: WordPositions.count(forFrequency: Int(frequency))) : gaps
+            charge(positionsOf: own, beyond: oldCount)
         }
     }
 
@@ -105,10 +127,11 @@ final class WordTable: WordSink {
         touched.removeAll(keepingCapacity: true)
     }
 
-    func begin(field name: ByteView) {
+    func begin(field name: ByteView, hasPositions: Bool) {
         if isFull { makeRoom() }
-        field = number(of: name)
-        terms[field].field = -2
+        field = number(ofField: name, hasPositions: hasPositions)
+        let start: Int = terms[field].frequency == 0 ? 0 : Int(terms[field].lastPosition) + Phrase.textDistance
+        textStart = terms[field].hasPositions ? start : nil
     }
 
     func add(word term: ByteView, position: Int) {
@@ -117,6 +140,7 @@ final class WordTable: WordSink {
         terms[number].field = Int32(field)
         count(number, 1)
         count(field, 1)
+        if let textStart { place(number, at: Int32(clamping: textStart + position)) }
     }
 
     func add(value term: ByteView, frequency: Int) {
@@ -127,10 +151,45 @@ final class WordTable: WordSink {
     @inline(never)
     private func makeRoom() {
         overflow(self)
-        let present: [UInt8]? = field < 0 ? nil : name(field).array
+        let (present, hasPositions): ([UInt8]?, Bool) = (field < 0 ? nil : name(field).array, textStart != nil)
         removeAll()
         hasOverflowed = true
-        present?.withView { begin(field: $0) }
+        present?.withView { begin(field: $0, hasPositions: hasPositions) }
+    }
+
+    /// Notes the position of a word that was just counted.
+    @inline(__always)
+    private func place(_ number: Int, at position: Int32) {
+        let oldCount: Int = terms[number].positions.count
+        terms.withUnsafeMutableBufferPointer { [field] terms in
+            terms[field].lastPosition = position
+            if terms[number].frequency == 1 { (terms[number].lastPosition, terms[number].rowStart) = (-1, Int32(oldCount)) }
+            guard terms[number].frequency <= WordPositions.frequencyMax else {
+                return terms[number].positions.removeLast(oldCount - Int(terms[number].rowStart))
+            }
+            let gap: Int = max(Int(position) - Int(terms[number].lastPosition), 0)
+            WordPosting.encode(varint: gap) { terms[number].positions.append($0) }
+            terms[number].lastPosition = position
+        }
+        charge(positionsOf: number, beyond: oldCount)
+    }
+
+    @inline(__always)
+    private func charge(positionsOf number: Int, beyond oldCount: Int) {
+        guard case let grown = terms[number].positions.count - oldCount, grown > 0 else { return }
+        positionsSize += 2 * grown + (oldCount == 0 ? Self.positionsOverhead : 0)
+        isFull = byteCount > sizeMax
+    }
+
+    private func find(_ term: ByteView) -> Int? {
+        let number: Int32 = slots[slot(of: term, hash: UInt32(truncatingIfNeeded: Checksum.xxh3(term)))]
+        return number < 0 ? nil : Int(number)
+    }
+
+    private func number(ofField name: ByteView, hasPositions: Bool) -> Int {
+        let number: Int = number(of: name)
+        if terms[number].field != -2 { (terms[number].field, terms[number].hasPositions) = (-2, hasPositions) }
+        return number
     }
 
     @inline(__always)

@@ -54,6 +54,7 @@ struct WordVerifier {
 
     private mutating func acceptsChunk(_ key: ByteView, _ reader: inout ByteReader) throws(MalformedBytes) -> Bool {
         guard let name = WordEntry.term(in: key), term.isEmpty || term.withView({ name.equals($0) }) else { return false }
+        let head: ChunkHead = try ChunkHead(from: &reader)
         let stated: ListSummary = try ListSummary(from: &reader)
         var (posting, chunk): (WordPosting, ListSummary) = (WordPosting(), ListSummary())
         while !reader.isAtEnd {
@@ -63,6 +64,9 @@ struct WordVerifier {
             chunk.add(posting)
             whole.add(posting)
         }
+        var positions: WordPositions = WordPositions(head.positions)
+        let isLater: Bool = head.followsChunk || whole.count.rows > WordEntry.postingsPerChunk
+        guard positions.ends(with: posting), isLater == !term.isEmpty else { return false }
         let suffix: ByteView = key.dropFirst(WordEntry.prefixSize + name.count + 1)
         guard suffix.count == 1 else {
             term.refill(name)

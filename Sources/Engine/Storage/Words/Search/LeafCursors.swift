@@ -14,7 +14,10 @@ final class LeafCursors {
 
     /// Nil for a leaf that any row may have.
     private(set) var cursors: [WordCursor?] = []
-    private let leaves: [WordQuery.Leaf]
+    /// Set once all are open, if the query has phrases.
+    private(set) var phrases: PhraseCheck?
+    private let query: WordQuery
+    private let placedLeaves: Set<Int>
     private let state: SegmentState
     private let index: UInt32
     private let blocks: ShardBlocks
@@ -25,7 +28,8 @@ final class LeafCursors {
 
     /// - Parameter limit: how many hits are wanted.
     init(_ query: WordQuery, limit: Int, in state: SegmentState, of index: UInt32, _ blocks: ShardBlocks) {
-        (leaves, self.state, self.index, self.blocks) = (query.leaves, state, index, blocks)
+        (self.query, self.state, self.index, self.blocks) = (query, state, index, blocks)
+        placedLeaves = Set(query.leavesWithPositions)
         // If n rows are in a range, the hits take limit · rowCount / n reads of rows. Here that costs as much as n postings.
         let balance: Double = (Self.postingsPerRow * Double(limit) * Double(state.rowCount)).squareRoot()
         commonCount = query.clauses.contains { $0.role == .mustNot } ? .max : max(Int(balance), 1 << 15)
@@ -39,14 +43,22 @@ final class LeafCursors {
             guard case .term(let term) = leaf.test else { continue }
             size += 4 * term.count + (recent.rowCount == 0 ? 0 : term.withView { recent.table.list(of: $0).count })
         }
+        if case let placed = query.leavesWithPositions, !placed.isEmpty {
+            size += PhraseCheck.size
+            for case .term(let term) in placed.lazy.map({ query.leaves[$0].test }) {
+                size += term.withView { recent.table.positions(of: $0).count }
+            }
+        }
         let bitmapSize: Int = RowBitmap.size(rowCount: rowCountMax)
         return size + min(rangeCount * bitmapSize, rangesSizeMax + bitmapSize)
     }
 
     /// Returns whether all are open.
     func open(_ budget: inout Int) throws(StorageError) -> Bool {
-        while cursors.count < leaves.count {
-            switch leaves[cursors.count].test {
+        while cursors.count < query.leaves.count {
+            switch query.leaves[cursors.count].test {
+            case .term(let term) where placedLeaves.contains(cursors.count):
+                cursors.append(try term.withView { (view) throws(StorageError) in try state.segment.cursor(withPositionsOf: view) })
             case .term(let term):
                 cursors.append(try term.withView { (view) throws(StorageError) in try state.segment.cursor(of: view) })
             case .ranges(let ranges): guard try gather(ranges, &budget) else { return false }
@@ -55,6 +67,7 @@ final class LeafCursors {
             budget -= 150
             guard budget > 0 else { return false }
         }
+        if phrases == nil, !placedLeaves.isEmpty { phrases = PhraseCheck(query, cursors: cursors) }
         return true
     }
 

@@ -113,8 +113,10 @@ final class SegmentRanking: SegmentTask {
     }
 
     @inline(__always)
-    private func competitiveMatch() -> Match? {
-        let match: Match = scorer.evaluate()
+    private func competitiveMatch() -> Match? { competitive(scorer.evaluate()) }
+
+    @inline(__always)
+    private func competitive(_ match: Match) -> Match? {
         if case .no = match.certainty { return nil }
         return match.score >= least ? match : nil
     }
@@ -142,7 +144,7 @@ final class SegmentRanking: SegmentTask {
 
     /// Returns whether it has passed all rows.
     private func scan(_ budget: inout Int) throws(StorageError) -> Bool {
-        let mask: RowMask = state.mask
+        let (mask, phrases): (RowMask, PhraseCheck?) = (state.mask, lists.phrases)
         let cost: Int = 2 + query.clauses.count / 2
         while let run = state.run(reaching: next) {
             next = max(next, run.lowerBound)
@@ -154,7 +156,8 @@ final class SegmentRanking: SegmentTask {
                 }
                 next = visitsAll ? ordinal : try passWeakRows(&budget)
                 if next == ordinal {
-                    let match: Match? = mask.contains(ordinal) ? nil : try evaluate(ordinal)
+                    var match: Match? = mask.contains(ordinal) ? nil : try evaluate(ordinal)
+                    if case .maybe? = match?.certainty, let phrases { match = competitive(phrases.evaluate(scorer, &budget)) }
                     next = ordinal + 1
                     if let match { keep(ordinal, match) }
                 }

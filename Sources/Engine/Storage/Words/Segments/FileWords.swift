@@ -66,6 +66,8 @@ final class FileWords: WordSegment {
 
     func cursor(of term: ByteView) throws(StorageError) -> WordCursor { try WordCursor(of: term, in: index, newSection()) }
 
+    func cursor(withPositionsOf term: ByteView) throws(StorageError) -> WordCursor { try cursor(of: term) }
+
     func terms(in ranges: [WordRange]) -> any TermCursor { FileTerms(ranges, in: index, newSection()) }
 
     func row(_ ordinal: Int) throws(StorageError) -> (key: ByteView, version: UInt64) { try rows.row(ordinal) }

@@ -34,6 +34,10 @@ final class RecentWords: WordSegment {
 
     func cursor(of term: ByteView) -> WordCursor { WordCursor(table.list(of: term)) }
 
+    func cursor(withPositionsOf term: ByteView) -> WordCursor {
+        WordCursor(table.list(of: term), positions: table.positions(of: term))
+    }
+
     func terms(in ranges: [WordRange]) -> any TermCursor { RecentTerms(table, ranges) }
 
     func row(_ ordinal: Int) -> (key: ByteView, version: UInt64) {

@@ -14,18 +14,21 @@ final class WordCursor {
     private(set) var chunk: ListSummary = ListSummary()
     private(set) var chunkLast: Int = -1
     private var reader: ByteReader = ByteReader(.empty)
+    private var positions: WordPositions = WordPositions(.empty)
     private let section: PostingSectionCursor?
-    /// The key of the list up to the end of its term, or the postings of a chunk in memory.
+    /// The key of the list up to the end of its term, or the postings and positions of a chunk in memory.
     private var bytes: ByteWriter
     private var listKeySize: Int = 0
     private var bitmap: RowBitmap?
 
     /// A list in memory.
-    init(_ postings: [UInt8]) {
+    init(_ postings: [UInt8], positions gaps: [UInt8] = []) {
         section = nil
-        bytes = ByteWriter(capacity: postings.count + 1)
+        bytes = ByteWriter(capacity: postings.count + gaps.count + 1)
         bytes.append(postings)
-        reader = ByteReader(bytes.view)
+        bytes.append(gaps)
+        reader = ByteReader(bytes.view.prefix(postings.count))
+        positions = WordPositions(bytes.view.dropFirst(postings.count))
         var (rest, last): (ByteReader, WordPosting) = (reader, WordPosting())
         while !rest.isAtEnd, (try? last.readNext(from: &rest)) != nil { whole.add(last) }
         (chunk, chunkLast) = (whole, Self.end)
@@ -49,10 +52,10 @@ final class WordCursor {
         bytes.append(WordEntry.endOfTerm)
         listKeySize = bytes.count
         bytes.append(WordEntry.finalChunk)
-        try load(section)
+        let followsChunk: Bool = try load(section)
         whole = chunk
         // A longer list begins in another chunk.
-        if whole.count.rows > WordEntry.postingsPerChunk { chunkLast = -1 }
+        if followsChunk || whole.count.rows > WordEntry.postingsPerChunk { chunkLast = -1 }
     }
 
     /// Moves to the first posting from `target` on, unless it stands there or later.
@@ -91,6 +94,12 @@ final class WordCursor {
         return min(next.ordinal, limit)
     }
 
+    /// Writes the positions of its posting, as many as the frequency. Returns false if they are unknown.
+    @inline(__always)
+    func readPositions(into buffer: UnsafeMutablePointer<Int32>) -> Bool {
+        posting.ordinal <= chunkLast && positions.read(of: posting, into: buffer)
+    }
+
     private func seek(_ target: Int) throws(StorageError) {
         guard let section else {
             bytes.removeAll()
@@ -101,18 +110,22 @@ final class WordCursor {
         chunkLast = -1
         bytes.truncate(to: listKeySize)
         WordEntry.append(number: min(target, 1 << 32), to: &bytes)
-        try load(section)
+        _ = try load(section)
     }
 
-    private func load(_ section: PostingSectionCursor) throws(StorageError) {
+    /// Returns whether the chunk's head says that it is not the list's first.
+    private func load(_ section: PostingSectionCursor) throws(StorageError) -> Bool {
         try section.seek(atOrAfter: bytes.view)
         guard section.isValid, section.key.hasPrefix(bytes.view.prefix(listKeySize)) else {
-            return (reader, chunk, chunkLast) = (ByteReader(.empty), ListSummary(), Self.end)
+            (reader, positions, chunk, chunkLast) = (ByteReader(.empty), WordPositions(.empty), ListSummary(), Self.end)
+            return false
         }
         reader = ByteReader(section.value)
-        do { chunk = try ListSummary(from: &reader) } catch { throw malformed() }
+        guard let head = try? ChunkHead(from: &reader), let summary = try? ListSummary(from: &reader) else { throw malformed() }
+        (positions, chunk) = (WordPositions(head.positions), summary)
         let suffix: ByteView = section.key.dropFirst(listKeySize)
         chunkLast = suffix.count == WordEntry.numberSize ? WordEntry.number(suffix) : Self.end
+        return head.followsChunk
     }
 
     @inline(never)

@@ -18,6 +18,9 @@ protocol WordSegment: AnyObject {
 
     func cursor(of term: ByteView) throws(StorageError) -> WordCursor
 
+    /// One that has the term's positions, as far as the segment has them.
+    func cursor(withPositionsOf term: ByteView) throws(StorageError) -> WordCursor
+
     /// - Parameter ranges: in order and apart.
     func terms(in ranges: [WordRange]) -> any TermCursor
 
