@@ -46,6 +46,8 @@ final class ReadStatistics: @unchecked Sendable {  // Owner: the shard's executo
     private let speculations = Atomic<UInt64>(0)
     @ShardOwned private var burst: (id: NodeID, readsLeft: Int, end: UInt64)?
     @ShardOwned var scores = ReplicaScores()
+    /// The nodes that a `SilenceWatch` has just probed. All queries of the shard share a probe.
+    @ShardOwned var probed: Set<NodeID> = []
 
     init(clock: any Clock, options: CoordinatorOptions, seed: UInt64) {
         self.clock = clock

@@ -59,6 +59,23 @@ struct ReplicaCover: Sendable {
         }
     }
 
+    /// The part of the cover that some of its nodes have.
+    func limited(to isKept: (NodeID) -> Bool) -> ReplicaCover {
+        var part: ReplicaCover = self
+        let places: [Int] = nodes.indices.filter { isKept(nodes[$0].id) }
+        (part.nodes, part.secondaryTokens) = (places.map { nodes[$0] }, places.map { secondaryTokens[$0] })
+        return part
+    }
+
+    /// The nodes that are asked for a token, with the first choice in front.
+    func replicas(of token: Token) -> [NodeID] {
+        var ids: [NodeID] = []
+        for (node, secondary) in zip(nodes, secondaryTokens) where node.tokens.holds(token) {
+            ids.insert(node.id, at: secondary.holds(token) ? ids.count : 0)
+        }
+        return ids
+    }
+
     /// Whether each token is read from the same nodes.
     func hasSameReplicas(as other: ReplicaCover) -> Bool {
         nodes.count == other.nodes.count && nodes.allSatisfy { own in other.nodes.contains { $0 == own } }

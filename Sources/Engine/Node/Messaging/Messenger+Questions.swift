@@ -118,11 +118,6 @@ extension ReadRequest: NodeQuestion {
     package static var kinds: (request: MessageKind, reply: MessageKind) { (.read, .readAnswer) }
 }
 
-extension RowCountMessage: NodeQuestion {
-    typealias Reply = RowCountAnswer
-    static var kinds: (request: MessageKind, reply: MessageKind) { (.read, .readAnswer) }
-}
-
 extension RepairMessage: NodeQuestion {
     package typealias Reply = RepairAnswer
     package static var kinds: (request: MessageKind, reply: MessageKind) { (.repair, .repairAnswer) }

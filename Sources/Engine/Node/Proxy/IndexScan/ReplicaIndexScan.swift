@@ -8,7 +8,7 @@ internal import Storage
 
 /// Reads one page of an index from the replicas of all tokens, with one request to each node that is asked.
 ///
-/// If a node fails, is slow or hasn't built the index, the page is read again from other replicas.
+/// If a node fails, hangs or hasn't built the index, the page is read again from other replicas.
 ///
 /// Each replica filters, skips and counts by itself. The newest version of a row is on one of them, so a row that none of them
 /// gives is no match. Where a count or a jump rests on rows on which they differ, the page is read again in a plainer way.
@@ -16,7 +16,6 @@ final class ReplicaIndexScan: FanOutQuery {
     typealias Completion = @Sendable (Result<OrderedScanResult, ProxyError>) -> Void
 
     static let messages: (request: MessageKind, answer: MessageKind) = (.orderedRead, .orderedReadAnswer)
-    static let patience: UInt64 = 1_000_000_000
     /// The fewest rows that are asked for if the coordinator filters them.
     private static let filteredRowsMin = 256
     /// The most rows that are asked for if replicas do not jump between groups.
@@ -119,7 +118,8 @@ final class ReplicaIndexScan: FanOutQuery {
         asked.keys = keys
         if fanOut.hasLeftPinned {
             // The request may travel for as long as its answer is awaited.
-            asked.quietTime = Int((proxy.node.environment.clock.monotonicNanoseconds() - identity.start + Self.patience) / 1000)
+            let age: UInt64 = proxy.node.environment.clock.monotonicNanoseconds() - identity.start
+            asked.quietTime = Int((age + ReplicaFanOut.pinnedPatience) / 1000)
         } else {
             asked.isTaken = fanOut.pinnedCover != nil
         }

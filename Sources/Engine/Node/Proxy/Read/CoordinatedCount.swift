@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
@@ -8,64 +9,76 @@ internal import Storage
 /// Asks as many replicas of each range for their tallies as the consistency level needs, and compares them.
 ///
 /// Replicas with equal digests have the same live keys, so merging their rows would give the same count.
-struct CoordinatedCount: Sendable {
-    /// How long a replica is waited for, in nanoseconds. It keeps what it has counted for the next request.
-    private static let patience: UInt64 = 2_000_000_000
+final class CoordinatedCount: FanOutQuery {
+    static let messages: (request: MessageKind, answer: MessageKind) = (.read, .readAnswer)
 
-    let request: RowCountRequest
-    let table: TableSchema
-    let level: Consistency
-    let proxy: StorageProxy
-    let coordinator: Coordinator
-    let owner: Shard
+    private let request: RowCountRequest
+    private let fanOut: ReplicaFanOut
+    /// Gets nil if too few replicas have answered.
+    private let completion: @Sendable ([TokenRange: [RowTally]]?) -> Void
+
+    private init(
+        _ request: RowCountRequest,
+        _ fanOut: ReplicaFanOut,
+        completion: @escaping @Sendable ([TokenRange: [RowTally]]?) -> Void
+    ) {
+        (self.request, self.fanOut, self.completion) = (request, fanOut, completion)
+    }
 
     /// Call it on the owner's executor, where `done` is called too.
-    ///
-    /// - Parameter excluded: the nodes that have failed to answer.
-    func start(excluded: [NodeID] = [], _ done: @escaping @Sendable (RowCount) -> Void) {
-        let view: ClusterView = coordinator.view
-        func cover(at level: Consistency) -> ReplicaCover? {
-            try? ReplicaCover(
-                table,
-                at: level,
-                view,
-                coordinator,
-                owner,
-                excluded: excluded,
-                slow: [],
-                preference: proxy.preference
-            ) {
-                _ in true
-            }
+    static func run(
+        _ request: RowCountRequest,
+        of table: TableSchema,
+        at level: Consistency,
+        _ proxy: StorageProxy,
+        _ coordinator: Coordinator,
+        owner: Shard,
+        done: @escaping @Sendable (RowCount) -> Void
+    ) {
+        @Sendable func fanOut(at level: Consistency, timeout: UInt64) -> ReplicaFanOut {
+            let limit: UInt64 = proxy.limit(min(timeout, coordinator.options.rangeTimeout))
+            return ReplicaFanOut(table, at: level, preference: proxy.preference, coordinator, owner: owner, timeout: limit)
         }
-        let full: ReplicaCover? = cover(at: level)
-        // If too few replicas are up, the caller's scan reports that.
-        guard coordinator.refusal(owner) == nil, let asked = (full ?? (excluded.isEmpty ? nil : cover(at: .one)))?.nodes,
-            !asked.isEmpty
-        else { return done(RowCount(unknown: [.all])) }
-        let answers: Collected<[NodeID: [RowTally]]> = Collected([:])
-        let gate: Countdown<Never> = Countdown(asked.count) { [isVerified = full != nil] _ in
-            let answers: [NodeID: [RowTally]] = answers.value
-            let failed: [NodeID] = asked.map(\.id).filter { answers[$0] == nil }
-            guard failed.isEmpty else { return start(excluded: excluded + failed, done) }
-            var byRange: [TokenRange: [RowTally]] = [:]
-            for (id, ranges) in asked {
-                for (range, tally) in zip(ranges, answers[id] ?? []) { byRange[range, default: []].append(tally) }
-            }
-            done(Self.combine(byRange, isVerified: isVerified, request.options))
-        }
-        let timeout: UInt64 = proxy.limit(min(Self.patience, coordinator.options.rangeTimeout))
-        for (id, ranges) in asked {
-            var part: RowCountRequest = request
-            part.ranges = ranges
-            part.options = request.options.union(.digest).subtracting(.durable)
-            let message = RowCountMessage(timeout: timeout / 1000, request: part)
-            coordinator.messenger.ask([id], message, in: view, owner: owner, timeout: timeout) { replies in
-                if let tallies = replies[id]?.tallies, tallies.count == ranges.count { answers.change { $0[id] = tallies } }
-                gate.finish()
-            }
-        }
+        // A replica keeps what it has counted for the next request, so a second attempt may succeed.
+        let full: ReplicaFanOut = fanOut(at: level, timeout: 2 * ReplicaFanOut.patience)
+        CoordinatedCount(request, full) { tallies in
+            if let tallies { return done(combine(tallies, isVerified: true, request.options)) }
+            // If too few replicas are up, the caller's scan reports that.
+            guard full.lastCover != nil else { return done(RowCount(unknown: [.all])) }
+            CoordinatedCount(request, fanOut(at: .one, timeout: ReplicaFanOut.patience)) { tallies in
+                done(tallies.map { combine($0, isVerified: false, request.options) } ?? RowCount(unknown: [.all]))
+            }.start()
+        }.start()
     }
+
+    private func start() { fanOut.start(self) }
+
+    /// Ranges are not joined, so that little is scanned if replicas differ.
+    var tokenFilter: ((TokenRange) -> Bool)? { { _ in true } }
+
+    func readHere(_ view: ClusterView) { fanOut.askByMessages(self, view) }
+
+    func request(for place: Int, of cover: ReplicaCover, timeout: UInt64) -> [UInt8] {
+        var part: RowCountRequest = request
+        part.ranges = cover.nodes[place].tokens
+        part.options = request.options.union(.digest).subtracting(.durable)
+        return RowCountMessage(timeout: timeout / 1000, request: part).bytes
+    }
+
+    func decode(_ body: [UInt8]) throws(MalformedBytes) -> ReplicaFanOut.Reply<[RowTally]> {
+        .answer(try RowCountAnswer(decoding: body).tallies)
+    }
+
+    func take(_ answers: [[RowTally]], replicaCount: Int) {
+        var byRange: [TokenRange: [RowTally]] = [:]
+        for (node, tallies) in zip(fanOut.lastCover?.nodes ?? [], answers) {
+            guard tallies.count == node.tokens.count else { return completion(nil) }
+            for (range, tally) in zip(node.tokens, tallies) { byRange[range, default: []].append(tally) }
+        }
+        completion(byRange.isEmpty ? nil : byRange)
+    }
+
+    func fail(_ error: ProxyError) { completion(nil) }
 
     /// - Parameter isVerified: whether each range has as many tallies as the consistency level needs.
     private static func combine(

@@ -37,17 +37,15 @@ package enum FoldedRange: Sendable {
 }
 
 extension StorageProxy {
-    /// Runs a program over a page of each range, with at most two requests to each node. Some range always makes progress.
+    /// Runs a program over a page of each range, with two requests to each node unless one fails. Some range always makes progress.
     ///
-    /// `completion` gets nil if a replica is down or slow or cannot run the program. The rows must then be read, which can turn
-    /// to other replicas.
+    /// `completion` gets nil if too few replicas can run the program in time. The rows must then be read.
     package func fold(_ ranges: [KeyBounds], _ query: FoldQuery, completion: @escaping @Sendable ([FoldedRange]?) -> Void) {
         let owner: Shard = node.homeShard
         owner.run { shard in
             guard let coordinator = coordinator(of: query.table.keyspace, on: shard) else {
                 return foldOwnStore(ranges, query, completion: completion)
             }
-            guard coordinator.refusal(shard) == nil else { return completion(nil) }
             CoordinatedFold(ranges, query, self, coordinator, owner: shard, completion: completion).start()
         }
     }
@@ -93,31 +91,37 @@ extension StorageProxy {
 ///
 /// If the consistency level needs more replicas, those then send a digest of the same keys. Equal digests prove that merging the
 /// replicas' rows would have given the program the same input.
-private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard's executor.
+private final class CoordinatedFold: FanOutQuery, @unchecked Sendable {  // Owner: the shard's executor.
     /// A range, or the part of it that one node is asked for.
     private struct Question {
         let index: Int
         let bounds: KeyBounds
-        /// Whether this node runs the program.
-        var isOwn: Bool = false
+
+        var token: Token { bounds.lower.withView { Key.token(of: $0) } }
     }
 
-    /// How long a replica is waited for, in nanoseconds.
-    private static let patience: UInt64 = 1_000_000_000
+    /// The keys of a page, which `node` has run the program over.
+    private struct Page {
+        let keys: Question
+        let node: NodeID
+        let digest: UInt64
+    }
+
+    static let messages: (request: MessageKind, answer: MessageKind) = (.read, .readAnswer)
 
     private let ranges: [KeyBounds]
+    /// The first tokens of those that are asked for, ascending.
+    private let tokens: [Token]
     private let query: FoldQuery
-    private let proxy: StorageProxy
-    private let coordinator: Coordinator
-    private let view: ClusterView
-    private let owner: Shard
+    private let fanOut: ReplicaFanOut
     private let completion: @Sendable ([FoldedRange]?) -> Void
     @ShardOwned private var results: [FoldedRange]
-    /// For each range that is asked for, the replicas that send digests.
-    @ShardOwned private var secondaries: [ArraySlice<NodeID>] = []
-    @ShardOwned private var digests: [UInt64]
-    /// What the secondary replicas are to be asked.
-    @ShardOwned private var checks: [NodeID: [Question]] = [:]
+    /// By the index of their range. Once it has any, replicas are asked for digests.
+    @ShardOwned private var pages: [Page?] = []
+    /// Those of the present attempt.
+    @ShardOwned private var questions: [NodeID: [Question]] = [:]
+    /// The cover of that attempt with the nodes that it has not asked, and its epoch.
+    @ShardOwned private var whole: (cover: ReplicaCover, epoch: UInt64)?
 
     init(
         _ ranges: [KeyBounds],
@@ -127,45 +131,85 @@ private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard'
         owner: Shard,
         completion: @escaping @Sendable ([FoldedRange]?) -> Void
     ) {
-        self.ranges = ranges
-        self.query = query
-        self.proxy = proxy
-        self.coordinator = coordinator
-        self.owner = owner
-        self.completion = completion
-        view = coordinator.view
+        (self.ranges, self.query, self.completion) = (ranges, query, completion)
+        tokens = ranges.prefix(FoldListRequest.rangesMax).map { $0.lower.withView { Key.token(of: $0) } }.sorted()
         results = Array(repeating: .notReached, count: ranges.count)
-        digests = Array(repeating: 0, count: ranges.count)
+        // If the replicas are slow, the caller goes on with shorter pages.
+        let timeout: UInt64 = proxy.limit(min(ReplicaFanOut.patience, coordinator.options.rangeTimeout))
+        fanOut = ReplicaFanOut(
+            query.table,
+            at: query.level,
+            preference: proxy.preference,
+            coordinator,
+            owner: owner,
+            timeout: timeout
+        )
     }
 
-    func start() {
-        guard let placement = view.placement(of: query.table.keyspace) else { return completion(nil) }
-        let rule: ConsistencyRule = ConsistencyRule(query.level, placement.factors, localDataCenter: view.localDataCenter)
-        var questions: [NodeID: [Question]] = [:]
-        for (index, range) in ranges.prefix(FoldListRequest.rangesMax).enumerated() {
-            let token: Token = range.lower.withView { Key.token(of: $0) }
-            guard let ids = replicas(of: token, placement, rule) else { return completion(nil) }
-            let bounds: KeyBounds = KeyBounds(lower: range.lower, upper: placement.map.cut(range, at: token) ?? range.upper)
-            questions[ids[0], default: []].append(Question(index: index, bounds: bounds, isOwn: ids[0] == view.local))
-            secondaries.append(ids.dropFirst())
-        }
-        ask(questions, program: query.program, take: takePage) { [self] in
-            ask(checks, program: [], take: takeDigest) { [self] in completion(results) }
+    func start() { fanOut.start(self) }
+
+    var tokenFilter: ((TokenRange) -> Bool)? {
+        { [tokens] range in
+            let place: Int = tokens.prefixCount { $0 < range.first }
+            return place < tokens.count && tokens[place] <= range.last
         }
     }
 
-    /// As many replicas as the level needs, the nearest first; nil if too few are up.
-    private func replicas(of token: Token, _ placement: ClusterView.Placement, _ rule: ConsistencyRule) -> [NodeID]? {
-        var usable: [Replica] = coordinator.replicas(of: token, placement, in: view, coordinator.statistics[owner.index])
-            .filter { $0.isAlive && !$0.isPending && rule.counts($0.dataCenter) }
-        proxy.preference?.order(&usable)
-        coordinator.avoidUnfit(&usable, rule)
-        guard rule.requiredByDataCenter.isEmpty, rule.required > 0, usable.count >= rule.required else { return nil }
-        return usable.prefix(rule.required).map(\.id)
+    func begin(on cover: ReplicaCover, _ view: ClusterView) -> ReplicaCover {
+        guard let map = view.placement(of: query.table.keyspace)?.map else { invariantFailure("a cover needs a placement") }
+        (questions, whole) = ([:], (cover, view.epoch))
+        if pages.isEmpty {
+            for (index, range) in ranges.prefix(tokens.count).enumerated() {
+                let token: Token = range.lower.withView { Key.token(of: $0) }
+                guard let first = cover.replicas(of: token).first else { continue }
+                let bounds: KeyBounds = KeyBounds(lower: range.lower, upper: map.cut(range, at: token) ?? range.upper)
+                questions[first, default: []].append(Question(index: index, bounds: bounds))
+            }
+        }
+        for case let page? in pages {
+            let ids: [NodeID] = cover.replicas(of: page.keys.token)
+            // If rows have moved since the page was read, no replica may have all of its keys.
+            if ids.isEmpty || map.cut(page.keys.bounds, at: page.keys.token) != nil {
+                results[page.keys.index] = .needsRows
+                continue
+            }
+            for id in ids where id != page.node { questions[id, default: []].append(page.keys) }
+        }
+        return cover.limited { questions[$0] != nil }
     }
+
+    func readHere(_ view: ClusterView) { fanOut.askByMessages(self, view) }
+
+    func request(for place: Int, of cover: ReplicaCover, timeout: UInt64) -> [UInt8] {
+        var request = FoldListRequest(now: query.now, storageID: query.table.storageID, digestsRows: query.table.collection == nil)
+        request.timeout = timeout / 1000
+        request.bytesMax = query.bytesMax / cover.nodes.count
+        request.program = pages.isEmpty ? query.program : []
+        request.ranges = questions[cover.nodes[place].id, default: []].map(\.bounds)
+        return request.bytes
+    }
+
+    func decode(_ body: [UInt8]) throws(MalformedBytes) -> ReplicaFanOut.Reply<[FoldListAnswer.Part]> {
+        .answer(try FoldListAnswer(decoding: body).parts)
+    }
+
+    func take(_ answers: [[FoldListAnswer.Part]], replicaCount: Int) {
+        let areDigests: Bool = !pages.isEmpty
+        guard areDigests || !answers.isEmpty else { return completion(nil) }
+        if !areDigests { pages = Array(repeating: nil, count: tokens.count) }
+        for ((id, _), parts) in zip(fanOut.lastCover?.nodes ?? [], answers) {
+            guard let asked = questions[id], parts.count == asked.count,
+                zip(parts, asked).allSatisfy({ areDigests ? takeDigest($0, to: $1) : takePage($0, to: $1, from: id) })
+            else { return completion(nil) }
+        }
+        guard !areDigests, replicaCount > 1 else { return completion(results) }
+        fanOut.start(self, on: whole?.epoch == fanOut.coordinator.routes(fanOut.owner).view.epoch ? whole?.cover : nil)
+    }
+
+    func fail(_ error: ProxyError) { completion(nil) }
 
     /// False if the answer makes no sense.
-    @Sendable private func takePage(_ part: FoldListAnswer.Part, to question: Question) -> Bool {
+    private func takePage(_ part: FoldListAnswer.Part, to question: Question, from id: NodeID) -> Bool {
         if case .tooLarge = part { results[question.index] = .needsRows }
         guard case .page(let answer) = part else { return true }
         guard answer.next.isEmpty || answer.next.count >= 8 && question.bounds.lower.lexicographicallyPrecedes(answer.next) else {
@@ -174,48 +218,16 @@ private final class CoordinatedFold: @unchecked Sendable {  // Owner: the shard'
         let upper: [UInt8] = ranges[question.index].upper
         let end: [UInt8] = answer.next.isEmpty ? question.bounds.upper : answer.next
         let remaining: KeyBounds? = end == upper ? nil : KeyBounds(lower: end, upper: upper)
-        results[question.index] = .page(
-            output: answer.output,
-            rowCount: answer.rowCount,
-            remaining: remaining,
-            isOwn: question.isOwn
-        )
-        digests[question.index] = answer.digest
-        let check: Question = Question(index: question.index, bounds: KeyBounds(lower: question.bounds.lower, upper: end))
-        for id in secondaries[question.index] { checks[id, default: []].append(check) }
+        let isOwn: Bool = id == fanOut.coordinator.local
+        results[question.index] = .page(output: answer.output, rowCount: answer.rowCount, remaining: remaining, isOwn: isOwn)
+        let keys: Question = Question(index: question.index, bounds: KeyBounds(lower: question.bounds.lower, upper: end))
+        pages[question.index] = Page(keys: keys, node: id, digest: answer.digest)
         return true
     }
 
-    @Sendable private func takeDigest(_ part: FoldListAnswer.Part, to question: Question) -> Bool {
+    private func takeDigest(_ part: FoldListAnswer.Part, to question: Question) -> Bool {
         guard case .page(let answer) = part else { return false }
-        if answer.digest != digests[question.index] { results[question.index] = .needsRows }
+        if answer.digest != pages[question.index]?.digest { results[question.index] = .needsRows }
         return true
-    }
-
-    /// Sends each node one request. It calls `next` if all answer, and else ends the fold.
-    private func ask(
-        _ questions: [NodeID: [Question]],
-        program: [UInt8],
-        take: @escaping @Sendable (FoldListAnswer.Part, Question) -> Bool,
-        next: @escaping @Sendable () -> Void
-    ) {
-        guard !questions.isEmpty else { return next() }
-        let timeout: UInt64 = proxy.limit(min(Self.patience, coordinator.options.rangeTimeout))
-        var request = FoldListRequest(now: query.now, storageID: query.table.storageID, digestsRows: query.table.collection == nil)
-        request.timeout = timeout / 1000
-        request.bytesMax = query.bytesMax / questions.count
-        request.program = program
-        let countdown: Countdown<NodeID> = Countdown(questions.count) { [self] in $0 == nil ? next() : completion(nil) }
-        for (id, own) in questions.sorted(by: { $0.key < $1.key }) {
-            request.ranges = own.map(\.bounds)
-            let round: Round = Round(of: [id], view, coordinator.messenger, owner: owner) { replies in
-                guard let message = replies[id]?.message, message.kind == .readAnswer,
-                    let parts = try? FoldListAnswer(decoding: message.body).parts,
-                    parts.count == own.count, zip(parts, own).allSatisfy({ take($0, $1) })
-                else { return countdown.finish(id) }
-                countdown.finish()
-            }
-            round.ask(.read, request.bytes, timeout: timeout)
-        }
     }
 }

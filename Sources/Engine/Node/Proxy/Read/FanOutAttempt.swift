@@ -13,9 +13,6 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
         case message(InternodeMessage, NodeAddress)
     }
 
-    /// How long the other nodes' requests wait for this node's part, in nanoseconds.
-    private static var patience: UInt64 { 20_000_000 }
-
     private let query: Query
     private let cover: ReplicaCover
     private let view: ClusterView
@@ -26,6 +23,7 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
     @ShardOwned private var number: UInt64 = 0
     /// That of the requests to other nodes, until they are sent.
     @ShardOwned private var unsentTimeout: UInt64?
+    @ShardOwned private var watch: SilenceWatch = SilenceWatch()
 
     init(_ query: Query, _ cover: ReplicaCover, _ view: ClusterView, _ fanOut: ReplicaFanOut) {
         (self.query, self.cover, self.view, self.fanOut) = (query, cover, view, fanOut)
@@ -38,12 +36,8 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
     /// - Parameter timeout: in nanoseconds.
     func start(timeout: UInt64) {
         let now: UInt64 = coordinator.node.environment.clock.monotonicNanoseconds()
-        let isOwnFirst: Bool = timeout > 2 * Self.patience && query.readsOwnPartFirst(of: cover, view)
-        number = coordinator.messenger.pending[fanOut.owner.index].add(
-            timeout: timeout,
-            slow: isOwnFirst ? Self.patience : nil,
-            at: now
-        ) {
+        let isOwnFirst: Bool = timeout > 2 * SilenceWatch.interval && query.readsOwnPartFirst(of: cover, view)
+        number = coordinator.messenger.pending[fanOut.owner.index].add(timeout: timeout, slow: SilenceWatch.interval, at: now) {
             [self] in handle($0)
         }
         unsentTimeout = timeout
@@ -82,13 +76,29 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
 
     private func handle(_ event: RequestEvent) {
         switch event {
-        case .slow: askOthers()
+        case .slow:
+            askOthers()
+            checkForSilence()
         case .unreachable(let id): record(.unreachable, of: id)
         case .answer(let message, let address): if let id = view.node(at: address) { record(.message(message, address), of: id) }
         case .timeout:
             for case (let node, .awaited) in zip(cover.nodes, responses) { coordinator.peers.noteSilent(node.id) }
             end()
         }
+    }
+
+    /// Starts over if an awaited node hangs and others can take its place. It calls itself until the attempt ends.
+    private func checkForSilence() {
+        guard awaitedCount > 0, fanOut.mayReplace else { return }
+        var awaited: [NodeID] = []
+        for case (let node, .awaited) in zip(cover.nodes, responses) { awaited.append(node.id) }
+        let hung: [NodeID] = watch.check(awaited, coordinator, on: fanOut.owner)
+        // This node's part shares the query's state, so it must not run beside the next attempt.
+        guard !hung.isEmpty, !awaited.contains(view.local), let spare = fanOut.spareCover(replacing: hung, for: query) else {
+            return fanOut.owner.executor.schedule(after: SilenceWatch.interval) { [self] in checkForSilence() }
+        }
+        close()
+        fanOut.start(query, on: spare)
     }
 
     private func record(_ response: Response, of id: NodeID) {
@@ -100,9 +110,13 @@ final class FanOutAttempt<Query: FanOutQuery>: @unchecked Sendable {  // Owner: 
         if awaitedCount == 0 { end() }
     }
 
-    private func end() {
+    private func close() {
         awaitedCount = 0
         coordinator.messenger.pending[fanOut.owner.index].remove(number)
+    }
+
+    private func end() {
+        close()
         fanOut.take(responses, cover, query)
     }
 }

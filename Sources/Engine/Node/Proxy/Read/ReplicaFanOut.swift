@@ -10,8 +10,6 @@ protocol FanOutQuery: AnyObject, Sendable {
     associatedtype Answer: Sendable
 
     static var messages: (request: MessageKind, answer: MessageKind) { get }
-    /// How long nodes are waited for that others could replace, in nanoseconds.
-    static var patience: UInt64 { get }
 
     /// Why no further attempt is to be made.
     var interruption: ProxyError? { get }
@@ -22,7 +20,10 @@ protocol FanOutQuery: AnyObject, Sendable {
     /// Tests whether a range of the ring is read; nil if all are.
     var tokenFilter: ((TokenRange) -> Bool)? { get }
 
-    /// Answers the query when this node alone is asked, or calls `ReplicaFanOut.retry`.
+    /// Begins an attempt, and returns the part of its cover that is asked. By default that is all.
+    func begin(on cover: ReplicaCover, _ view: ClusterView) -> ReplicaCover
+
+    /// Answers the query when this node alone is asked, or calls `ReplicaFanOut.retry` or `ReplicaFanOut.askByMessages`.
     func readHere(_ view: ClusterView)
 
     /// Whether the other nodes are asked only when this one has read its part, unless that is slow (`ReplicaFanOut.hasOwnPart`).
@@ -49,6 +50,8 @@ extension FanOutQuery {
 
     var tokenFilter: ((TokenRange) -> Bool)? { nil }
 
+    func begin(on cover: ReplicaCover, _ view: ClusterView) -> ReplicaCover { cover }
+
     func readsOwnPartFirst(of cover: ReplicaCover, _ view: ClusterView) -> Bool { false }
 
     func readOwnPart(_ place: Int, of cover: ReplicaCover, _ terms: RequestTerms, done: @escaping @Sendable (Answer?) -> Void) {
@@ -56,7 +59,9 @@ extension FanOutQuery {
     }
 }
 
-/// Covers the ring with replicas and sends one request to each. If a node fails or is slow, it starts over with other replicas.
+/// Covers the ring with replicas and sends one request to each. If a node fails or hangs, it starts over with other replicas.
+///
+/// A node that works long is not replaced at once, since the query would then cost a busy cluster twice (`SilenceWatch`).
 final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor.
     enum Reply<Answer> {
         case answer(Answer)
@@ -66,6 +71,12 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
         case final
     }
 
+    /// How long a node that does not hang is waited for, in nanoseconds. Its request may be lost, or wait for the build of an index.
+    static let patience: UInt64 = 2_000_000_000
+    /// The same for a query with `pinnedCover`, which does not leave its replicas any earlier if they hang.
+    static let pinnedPatience: UInt64 = patience / 2
+    /// How often a query turns from nodes that hang to others. Nodes that stall in turn must not keep it from ending.
+    private static let replacementsMax: Int = 3
     /// How long a cover is reused, in nanoseconds. The next one follows the replicas' scores again.
     private static let coverLifetime: UInt64 = 100_000_000
 
@@ -81,11 +92,12 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
     /// Nodes that are asked again only if there is no other.
     @ShardOwned private var slow: [NodeID] = []
     @ShardOwned private var restarts: Int = 0
+    @ShardOwned private var replacementCount: Int = 0
     /// Set while requests are made that follow the read of this node's part.
     @ShardOwned var hasOwnPart: Bool = false
     /// The replicas that have the query's snapshot. Others are asked only if one of these fails or is slow.
     @ShardOwned var pinnedCover: ReplicaCover?
-    /// That of the last attempt.
+    /// The nodes that the last attempt has asked.
     @ShardOwned private(set) var lastCover: ReplicaCover?
     @ShardOwned private var hasReturnedToPinned: Bool = false
 
@@ -114,25 +126,46 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
         if let failure = query.interruption { return query.fail(failure) }
         let routes: Routes = coordinator.routes(owner)
         let view: ClusterView = routes.view
-        let cover: ReplicaCover
+        var cover: ReplicaCover
         do throws(ProxyError) {
             if let known = given ?? (excluded.isEmpty && slow.isEmpty ? pinnedCover : nil), isUsable(known) {
                 cover = known
             } else {
-                cover = try self.cover(routes, isWanted: query.tokenFilter)
+                cover = try self.cover(routes, slow: slow, isWanted: query.tokenFilter)
             }
         } catch {
             return query.fail(lastFailure ?? error)
         }
+        cover = query.begin(on: cover, view)
         lastCover = cover
         if cover.nodes.isEmpty { return query.take([], replicaCount: cover.required) }
         if cover.nodes.count == 1, cover.nodes[0].id == view.local { return query.readHere(view) }
+        askByMessages(query, view)
+    }
+
+    /// Sends the requests of the attempt that has begun.
+    func askByMessages<Query: FanOutQuery>(_ query: Query, _ view: ClusterView) {
+        guard let cover = lastCover else { invariantFailure("an attempt begins with its cover") }
         let needsSlowNode: Bool = cover.nodes.contains { slow.contains($0.id) }
         // The slow node may hang, and it is needed only because a healthy replica is still building the index.
         if needsSlowNode, query.acceptsUnbuiltIndex, case .staleSchema? = lastFailure { return query.fail(.staleSchema) }
         // A node that was slow before is waited for to the end.
-        let timeout: UInt64 = needsSlowNode ? timeLeft : min(timeLeft, Query.patience)
+        let timeout: UInt64 = needsSlowNode ? timeLeft : min(timeLeft, pinnedCover == nil ? Self.patience : Self.pinnedPatience)
         FanOutAttempt(query, cover, view, self).start(timeout: timeout)
+    }
+
+    /// Whether the query may still turn from nodes that hang to others.
+    var mayReplace: Bool { pinnedCover == nil && replacementCount < Self.replacementsMax }
+
+    /// The cover of a next attempt without some nodes that hang; nil if it would need those, or other silent ones.
+    func spareCover(replacing hung: [NodeID], for query: some FanOutQuery) -> ReplicaCover? {
+        let avoided: [NodeID] = hung + coordinator.peers.silentNodes
+        guard let spare = try? cover(coordinator.routes(owner), slow: hung, isWanted: query.tokenFilter),
+            !spare.nodes.contains(where: { avoided.contains($0.id) })
+        else { return nil }
+        slow += hung
+        replacementCount += 1
+        return spare
     }
 
     private func isUsable(_ cover: ReplicaCover) -> Bool {
@@ -151,7 +184,7 @@ final class ReplicaFanOut: @unchecked Sendable {  // Owner: the shard's executor
         query.fail(lastFailure ?? .replicaRead(.outcome(.unavailable(required: required, alive: required - 1))))
     }
 
-    private func cover(_ routes: Routes, isWanted: ((TokenRange) -> Bool)?) throws(ProxyError) -> ReplicaCover {
+    private func cover(_ routes: Routes, slow: [NodeID], isWanted: ((TokenRange) -> Bool)?) throws(ProxyError) -> ReplicaCover {
         let isUsual: Bool =
             isWanted == nil && excluded.isEmpty && slow.isEmpty && preference == nil && coordinator.peers.silentNodes.isEmpty
         let route: ReadRoute? = isUsual ? routes.route(readingFrom: table.keyspace, level) : nil

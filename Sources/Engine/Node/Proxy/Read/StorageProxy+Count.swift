@@ -31,8 +31,9 @@ extension StorageProxy {
                 guard let coordinator = coordinator(of: table.keyspace, on: shard) else {
                     return node.countRows(request) { continuation.resume(returning: $0.map { RowCount(tally: $0[0]) }) }
                 }
-                CoordinatedCount(request: request, table: table, level: level, proxy: self, coordinator: coordinator, owner: shard)
-                    .start { continuation.resume(returning: .success($0)) }
+                CoordinatedCount.run(request, of: table, at: level, self, coordinator, owner: shard) {
+                    continuation.resume(returning: .success($0))
+                }
             }
         }
         return try result.get()
