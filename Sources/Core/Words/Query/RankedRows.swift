@@ -4,10 +4,7 @@ package import Bytes
 internal import Environment
 internal import Model
 
-/// Turns the hits of a search's rounds into rows, best first and each once. It does no I/O (docs/internals/search.md).
-///
-/// A hit is only a promise: its row may have changed, or score less than its bound. Such a row goes back into the queue with its true
-/// score. A row leaves when neither a queued hit nor one of a later round can precede it.
+/// Turns the hits of a word search's rounds into rows, in the order of a `HitQueue`. It does no I/O (docs/internals/search.md).
 ///
 /// A write between two rounds can move a row ahead of the hits so far. So each round begins at the top again, as long as rounds grow.
 /// If they had to go on from a hit instead, a last *sweep* in the order of the keys, which no write changes, finds the rows that are left.
@@ -26,12 +23,6 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
         package let fragment: [UInt8]
     }
 
-    private struct Entry {
-        var hit: WordHit
-        /// Whether the score is from the row. If that has changed once more, it keeps this place.
-        var isRescored: Bool = false
-    }
-
     private static let keysPerRead: Int = 256
 
     /// How many rows were read.
@@ -47,17 +38,10 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
     private let top: WordHit?
     private let reader: WordReader
     private lazy var scorer: RowScorer = RowScorer(query)
-    /// The hits of the last round that are left, and a heap of those that were scored again.
-    private var hits: ArraySlice<WordHit> = []
-    private var rescored: [Entry] = []
-    /// The last hit of the last round; nil before the first.
-    private var horizon: WordHit?
-    private var isExhausted: Bool = false
+    private var queue: HitQueue<WordHit> = HitQueue()
     private var limit: Int = 0
     private var needsSweep: Bool = false
     private var isSweeping: Bool = false
-    /// Hashes of the keys that were judged. An update can make a later round name a key again.
-    private var seen: Set<SIMD2<UInt64>> = []
     private var rows: [[UInt8]: [UInt8]] = [:]
     private var keyBytes: Int = 0
     private var needsRows: Bool
@@ -71,39 +55,38 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
     }
 
     /// About the memory that it keeps between reads.
-    package var byteCount: Int { 32 * seen.count + (hits.count + rescored.count + staleHits.count) * (80 + keyBytes) }
+    package var byteCount: Int { 32 * queue.judgedCount + (queue.count + staleHits.count) * (80 + keyBytes) }
 
     /// What it takes to go on, after `next` has returned nil.
     ///
     /// - Parameter wanted: how many more rows the caller expects to need.
     package func need(wanted: Int) -> Need {
         let wanted: Int = min(max(wanted, 1), WordStep.limitMax)
-        guard let first else {
-            if isExhausted {
+        guard let first = queue.first else {
+            if queue.isExhausted {
                 guard needsSweep else { return .nothing }
-                (needsSweep, isSweeping, isExhausted, horizon) = (false, true, false, nil)
+                (needsSweep, isSweeping) = (false, true)
+                queue.take([], upTo: nil, isLast: false)
             }
             // Rounds grow, since the caller may be dropping most rows.
             let next: Int = min(max(wanted + limit, 4 * limit), WordStep.limitMax)
-            let after: WordHit? = hasFixedOrder || next == limit ? horizon : nil
+            let after: WordHit? = hasFixedOrder || next == limit ? queue.horizon : nil
             return .round(.rank(isSweeping ? query.unscored : query, limit: next, after: isSweeping ? after : after ?? top))
         }
         if !needsRows, first.hit.isExact, !first.isRescored { return .rows([]) }
-        let count: Int = min(max(wanted, readCount), Self.keysPerRead)
-        let later: [WordHit] = hits.prefix(count) + rescored.prefix(count).map(\.hit)
-        let others: [WordHit] = later.filter { $0.key != first.hit.key }.sorted { $0.precedes($1) }
-        return .rows([first.hit.key] + others.prefix(count - 1).map(\.key))
+        return .rows(queue.keys(count: min(max(wanted, readCount), Self.keysPerRead)))
     }
 
     package func take(_ answer: WordAnswer, of step: WordStep) {
         guard case .rank(_, let asked, let after) = step else { return }
-        (limit, hits, isExhausted) = (asked, answer.hits[...], answer.hits.count < asked)
+        var hits: [WordHit] = answer.hits
+        limit = asked
         needsSweep = needsSweep || after != nil && after != top && !hasFixedOrder
         if isSweeping { for index in hits.indices { hits[index].isExact = false } }
         if let start { hits.removeAll { $0.isExact && !start.precedes($0) } }
-        horizon = answer.hits.last ?? horizon
+        queue.take(hits, upTo: answer.hits.last ?? queue.horizon, isLast: answer.hits.count < asked)
         needsRows = needsRows || answer.isOfSeveralReplicas
-        keyBytes = max(keyBytes, horizon?.key.count ?? 0)
+        keyBytes = max(keyBytes, queue.horizon?.key.count ?? 0)
     }
 
     package func take(rows found: [[UInt8]?], of keys: [[UInt8]]) {
@@ -118,9 +101,9 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
     ///
     /// - Parameter now: in seconds since 1970.
     package func next(now: Int64) throws(MalformedBytes) -> Row? {
-        while let entry = first {
+        while let entry = queue.first {
             if !needsRows, entry.hit.isExact, !entry.isRescored {
-                seen.insert(Self.hash(hits.removeFirst().key))
+                queue.remove(entry)
                 return leaving(entry.hit.key, score: entry.hit.score, fragment: [])
             }
             guard let fragment = rows[entry.hit.key] else { return nil }
@@ -133,8 +116,7 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
                 )
             }
             guard Work.charge(0) else { return nil }
-            if entry.isRescored { removeFirstRescored() } else { hits.removeFirst() }
-            seen.insert(Self.hash(entry.hit.key))
+            queue.remove(entry)
             if entry.hit.isExact, verdict.version != entry.hit.version { staleHits.append((entry.hit, verdict.version)) }
             guard let score = verdict.score else { continue }
             let scored: WordHit = WordHit(score: score, key: entry.hit.key, version: verdict.version, isExact: true)
@@ -142,7 +124,7 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
             guard score < entry.hit.score, !entry.isRescored, !isSweeping else {
                 return leaving(entry.hit.key, score: isSweeping ? score : entry.hit.score, fragment: fragment)
             }
-            push(Entry(hit: scored, isRescored: true))
+            queue.push(rescored: scored)
         }
         return nil
     }
@@ -156,37 +138,4 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
 
     /// Whether the hits come in the order of their keys.
     private var hasFixedOrder: Bool { isSweeping || query.clauses.last?.isConstant == true }
-
-    /// The best entry, unless a later round may have a better one.
-    private var first: Entry? {
-        while let hit = hits.first, seen.contains(Self.hash(hit.key)) { hits.removeFirst() }
-        if let hit = hits.first { return rescored.first.flatMap { $0.hit.precedes(hit) ? $0 : nil } ?? Entry(hit: hit) }
-        return rescored.first.flatMap { isExhausted || horizon?.precedes($0.hit) == false ? $0 : nil }
-    }
-
-    private static func hash(_ key: [UInt8]) -> SIMD2<UInt64> {
-        let (high, low): (UInt64, UInt64) = key.withView { Checksum.xxh3Words($0) }
-        return SIMD2(high, low)
-    }
-
-    private func push(_ entry: Entry) {
-        rescored.append(entry)
-        var child: Int = rescored.count - 1
-        while child > 0, case let parent = (child - 1) / 2, rescored[child].hit.precedes(rescored[parent].hit) {
-            rescored.swapAt(child, parent)
-            child = parent
-        }
-    }
-
-    private func removeFirstRescored() {
-        rescored.swapAt(0, rescored.count - 1)
-        rescored.removeLast()
-        var parent: Int = 0
-        while case var child = 2 * parent + 1, child < rescored.count {
-            if child + 1 < rescored.count, rescored[child + 1].hit.precedes(rescored[child].hit) { child += 1 }
-            guard rescored[child].hit.precedes(rescored[parent].hit) else { return }
-            rescored.swapAt(child, parent)
-            parent = child
-        }
-    }
 }

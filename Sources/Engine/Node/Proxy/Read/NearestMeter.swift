@@ -17,21 +17,27 @@ final class NearestMeter: MeteredRequest {
     /// Each attempt has a whole time slice, since a search makes one in a turn.
     func addShardTime(_ nanoseconds: Int) -> Int { 0 }
 
-    /// Runs `body`, which may be stopped and called again, on the compute pool; then `done` on the shard.
+    /// Runs `body`, which may be stopped and called again, on the compute pool.
+    func resultOffShard<Output: Sendable>(
+        of body: @escaping @Sendable () throws(ProxyError) -> Output
+    ) async -> Result<Output, ProxyError> {
+        do {
+            return .success(try await computeOffShard { try body() })
+        } catch let shortage as MemoryShortage where !shortage.isTemporary {
+            return .failure(.caller(shortage))
+        } catch {
+            return .failure(error as? ProxyError ?? .overloaded("\(error)"))
+        }
+    }
+
+    /// The same, and then `done` on the shard.
     func computeOffShard<Output: Sendable>(
         _ body: @escaping @Sendable () throws(ProxyError) -> Output,
         returningTo shard: Shard,
         done: @escaping @Sendable (Result<Output, ProxyError>) -> Void
     ) {
         Task(executorPreference: shard.executor) {
-            let result: Result<Output, ProxyError>
-            do {
-                result = .success(try await self.computeOffShard { try body() })
-            } catch let shortage as MemoryShortage where !shortage.isTemporary {
-                result = .failure(.caller(shortage))
-            } catch {
-                result = .failure(error as? ProxyError ?? .overloaded("\(error)"))
-            }
+            let result: Result<Output, ProxyError> = await self.resultOffShard(of: body)
             shard.executor.yield { done(result) }
         }
     }

@@ -94,7 +94,10 @@ extension StorageProxy {
             guard let coordinator = coordinator(of: search.table.keyspace, on: shard) else {
                 return LocalNearest(search.query, of: search.table.storageID, on: node, search.isCancelled, completion).start()
             }
-            ReplicaNearest(search, self, coordinator, owner: shard, completion: completion).start()
+            let rows: NearestRows = NearestRows(search, self, coordinator, owner: shard)
+            Task(executorPreference: shard.executor) {
+                do throws(ProxyError) { completion(.success(try await rows.find())) } catch { completion(.failure(error)) }
+            }
         }
     }
 

@@ -5,14 +5,15 @@ internal import Cluster
 internal import Environment
 internal import Model
 internal import Storage
+internal import Words
+
+extension VectorMatch: RankedHit {}
 
 /// Asks the replicas of all tokens for their nearest keys, and reads those rows at the consistency level.
 ///
-/// A replica may be behind, so the merged rows are measured and filtered again. If too few are left, the replicas are asked for
-/// more; at last all rows are scanned. A node that fails or is slow is replaced by other replicas.
-final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the shard's executor; `filterRows` may run off it.
-    static let messages: (request: MessageKind, answer: MessageKind) = (.nearest, .nearestAnswer)
-    static let patience: UInt64 = 2_000_000_000
+/// A replica may be behind, so the merged rows are measured and filtered again, in the order of a `HitQueue`. If too few are left,
+/// the replicas are asked for more; at last all rows are scanned.
+final class NearestRows: @unchecked Sendable {  // Owner: its task; `filterRows` may run off the shard.
     private static let keysPerReadMax: Int = 256
     private static let bytesPerRead: Int = 4 << 20
 
@@ -20,31 +21,20 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
     private let query: VectorQuery
     private let proxy: StorageProxy
     private let fanOut: ReplicaFanOut
-    private let completion: NearestResult.Completion
     private let reader: VectorReader?
     private let predicate: VectorQuery.Predicate?
-    /// How many keys each node is asked for.
-    @ShardOwned private var wanted: Int
-    /// Starts small and follows the size of the rows.
-    @ShardOwned private var keysPerRead: Int = 16
-    private var nearest: NearestMatches
     private let memory: MemoryReservation
-    private var result: NearestResult = NearestResult()
-    @ShardOwned private var seen: Set<[UInt8]> = []
-    /// Rows that were read and are near enough, and have yet to be filtered; nearest last.
+    /// Its hits have no rows.
+    private var queue: HitQueue<VectorMatch> = HitQueue()
+    /// Starts small and follows the size of the rows.
+    private var keysPerRead: Int = 16
+    /// Rows that have left the queue and have yet to be filtered; nearest last.
     private var unfiltered: [VectorMatch] = []
+    private var nearest: NearestMatches
+    private var result: NearestResult = NearestResult()
 
-    init(
-        _ search: NearestSearch,
-        _ proxy: StorageProxy,
-        _ coordinator: Coordinator,
-        owner: Shard,
-        completion: @escaping NearestResult.Completion
-    ) {
-        self.proxy = proxy
-        self.search = search
-        self.completion = completion
-        query = search.query
+    init(_ search: NearestSearch, _ proxy: StorageProxy, _ coordinator: Coordinator, owner: Shard) {
+        (self.search, self.proxy, query, predicate) = (search, proxy, search.query, search.makePredicate?())
         let timeout: UInt64 = proxy.limit(max(coordinator.options.rangeTimeout, search.timeout))
         fanOut = ReplicaFanOut(
             search.table,
@@ -57,18 +47,169 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
         reader = search.table.indexes.first { $0.id == search.request.index }.flatMap {
             VectorReader($0, of: search.table, extractors: coordinator.node.options.store.termExtractors)
         }
-        predicate = search.makePredicate?()
-        wanted = search.request.limit
         nearest = NearestMatches(of: query)
         memory = MemoryReservation(proxy.node.memory.forRequest(), .stages)
     }
 
-    func start() { fanOut.start(self) }
+    func find() async throws(ProxyError) -> NearestResult {
+        var wanted: Int = query.limit
+        while case let keptCount = nearest.matches.count, keptCount < query.limit {
+            if let failure = search.interruption(of: fanOut) { throw failure }
+            if queue.first != nil {
+                // Reads grow with the rows that were dropped.
+                let count: Int = min(max(query.limit, result.readCount) - keptCount, keysPerRead)
+                try judge(try await read(queue.keys(count: count)))
+                try await filter()
+            } else if queue.isExhausted {
+                break
+            } else if wanted > max(query.limit, 4096, min(8 * query.limit, NearestRequest.limitMax)) {
+                try await scan()
+                break
+            } else {
+                switch try await ask(for: wanted) {
+                case .rows(let own): return own
+                case .hits(let hits, let horizon): queue.take(hits, upTo: horizon, isLast: horizon == nil)
+                }
+                wanted = 4 * wanted + 16
+            }
+        }
+        result.matches = nearest.matches
+        return result
+    }
 
-    var interruption: ProxyError? {
-        if search.isCancelled?() == true { return .storage(.stopped) }
+    private func ask(for wanted: Int) async throws(ProxyError) -> ReplicaNearest.Outcome {
+        let outcome: Result<ReplicaNearest.Outcome, ProxyError> = await completion { done in
+            fanOut.owner.run { [self] _ in
+                fanOut.start(ReplicaNearest(search, query, wanted: wanted, on: proxy.node, fanOut) { done($0) })
+            }
+        }
+        return try outcome.get()
+    }
+
+    /// The rows of some keys, with their static rows if those are wanted.
+    private func read(_ keys: [[UInt8]]) async throws(ProxyError) -> [[UInt8]: (row: [UInt8], statics: [UInt8]?)] {
+        let places: [[UInt8]] =
+            search.wantsStatics ? keys.map { key in key.withView { Key.partition(of: $0).array } + [Key.staticRow] } : []
+        let rows: [[UInt8]?] = try await proxy.read(keys + places, of: search.table, at: search.level)
+        let size: Int = rows.reduce(1) { $0 + ($1?.count ?? 0) }
+        keysPerRead = min(keys.count * Self.bytesPerRead / size + 1, Self.keysPerReadMax)
+        result.readCount += keys.count
+        let found = keys.indices.map { (keys[$0], (rows[$0] ?? [], places.isEmpty ? nil : rows[keys.count + $0])) }
+        return Dictionary(found) { first, _ in first }
+    }
+
+    /// Lets the rows leave the queue that are as near as their hits have promised.
+    private func judge(_ rows: [[UInt8]: (row: [UInt8], statics: [UInt8]?)]) throws(ProxyError) {
+        while let entry = queue.first, case let hit = entry.hit, let (row, statics) = rows[hit.key] {
+            queue.remove(entry)
+            if !entry.isRescored, !search.table.clustering.isEmpty {
+                let named: VectorMatch = VectorMatch(distance: hit.distance, key: hit.key, fragment: row, statics: statics)
+                result.suspects.append(SuspectHit(named, now: query.now))
+            }
+            guard !row.isEmpty, let match = try measure(hit.key, row, statics) else { continue }
+            if entry.isRescored || match.distance <= hit.distance {
+                unfiltered.append(match)
+            } else {
+                queue.push(rescored: VectorMatch(distance: match.distance, key: hit.key, fragment: [], statics: nil))
+            }
+        }
+    }
+
+    /// The last resort for a filter that replicas cannot test and few rows pass. It finds the rows so far again.
+    private func scan() async throws(ProxyError) {
+        nearest = NearestMatches(of: query)
+        var ranges: ArraySlice<KeyBounds> = query.keyRanges[...]
+        // A page may end with a static row.
+        var statics: (partition: [UInt8], row: [UInt8])?
+        while let range = ranges.popFirst() {
+            if let failure = search.interruption(of: fanOut) { throw failure }
+            let page: ScanPage = try await proxy.scan(ScanRequest(search.table, at: search.level, bounds: range))
+            for (key, row) in page.rows {
+                let partition: [UInt8] = key.withView { Key.partition(of: $0).array }
+                if key[partition.count] == Key.staticRow { statics = (partition, row) }
+                if let match = try measure(key, row, statics?.partition == partition ? statics?.row : nil) {
+                    unfiltered.append(match)
+                }
+            }
+            result.readCount += page.rows.count
+            if let rest = page.remaining { ranges.insert(rest, at: ranges.startIndex) }
+            try await filter()
+        }
+    }
+
+    /// Nil if the row has no vector.
+    private func measure(_ key: [UInt8], _ row: [UInt8], _ statics: [UInt8]?) throws(ProxyError) -> VectorMatch? {
+        guard let reader else { throw .staleSchema }
+        do throws(MalformedBytes) {
+            let distance: Double? = try row.withView { (view) throws(MalformedBytes) in
+                try reader.distance(of: view, from: query.vector, now: query.now)
+            }
+            return distance.map { VectorMatch(distance: $0, key: key, fragment: row, statics: statics) }
+        } catch {
+            throw .replicaRead(.malformed(fanOut.coordinator.local, error))
+        }
+    }
+
+    /// Filters the rows that were measured: for one time slice on the shard, and then off it.
+    private func filter() async throws(ProxyError) {
+        unfiltered.sort { $1.precedes($0) }
+        let meter: NearestMeter = NearestMeter(proxy.node) { [search, fanOut] in search.interruption(of: fanOut) }
+        if !meter.completes(filterRows) { try await meter.resultOffShard { self.filterRows() }.get() }
+        try memory.cover(nearest)
+    }
+
+    /// It may be stopped, and resumes at the same row.
+    private func filterRows() {
+        while let match = unfiltered.last, match.distance <= nearest.bound {
+            // A malformed row passes, so that the client gets the error with the rows.
+            let passes: Bool = predicate.flatMap { try? match.passes($0) } ?? true
+            guard Work.charge(0) else { return }
+            if passes { nearest.add(match) } else { result.filteredCount += 1 }
+            unfiltered.removeLast()
+        }
+        unfiltered.removeAll()
+    }
+}
+
+extension NearestSearch {
+    fileprivate func interruption(of fanOut: ReplicaFanOut) -> ProxyError? {
+        if isCancelled?() == true { return .storage(.stopped) }
         return fanOut.timeLeft > 0 ? nil : .replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false)))
     }
+}
+
+/// Sends one round of a vector search to the replicas of its tokens.
+private final class ReplicaNearest: FanOutQuery {
+    enum Outcome: Sendable {
+        /// Nearest first. Without a horizon, the replicas have no other rows.
+        case hits([VectorMatch], horizon: VectorMatch?)
+        /// This node alone answers for all tokens, so its rows are the result.
+        case rows(NearestResult)
+    }
+
+    static let messages: (request: MessageKind, answer: MessageKind) = (.nearest, .nearestAnswer)
+
+    private let search: NearestSearch
+    private let query: VectorQuery
+    /// How many keys each node is asked for.
+    private let wanted: Int
+    private let node: Node
+    private let fanOut: ReplicaFanOut
+    private let completion: @Sendable (Result<Outcome, ProxyError>) -> Void
+
+    init(
+        _ search: NearestSearch,
+        _ query: VectorQuery,
+        wanted: Int,
+        on node: Node,
+        _ fanOut: ReplicaFanOut,
+        completion: @escaping @Sendable (Result<Outcome, ProxyError>) -> Void
+    ) {
+        (self.search, self.query, self.wanted) = (search, query, wanted)
+        (self.node, self.fanOut, self.completion) = (node, fanOut, completion)
+    }
+
+    var interruption: ProxyError? { search.interruption(of: fanOut) }
 
     var tokenFilter: ((TokenRange) -> Bool)? {
         guard !query.bounds.isEmpty else { return nil }
@@ -88,138 +229,34 @@ final class ReplicaNearest: FanOutQuery, @unchecked Sendable {  // Owner: the sh
         return request.bytes
     }
 
-    /// This node alone answers for all tokens, so its rows are the result.
     func readHere(_ view: ClusterView) {
-        LocalNearest(query, of: search.table.storageID, on: proxy.node, { [self] in interruption != nil }) { [self] outcome in
+        LocalNearest(query, of: search.table.storageID, on: node, { [self] in interruption != nil }) { [self] outcome in
             fanOut.owner.run { [self] _ in
                 if let failure = fanOut.coordinator.replica.staleness(of: RequestTerms(epoch: view.epoch)) {
                     return fanOut.retry(self, after: failure)
                 }
-                guard case .failure(.storage(let error)) = outcome else { return completion(outcome) }
+                guard case .failure(.storage(let error)) = outcome else { return completion(outcome.map(Outcome.rows)) }
                 fanOut.retry(self, after: RequestFailure(error))
             }
         }.start()
     }
 
-    func decode(_ body: [UInt8]) throws(MalformedBytes) -> ReplicaFanOut.Reply<NearestAnswer> {
-        .answer(try NearestAnswer(decoding: body))
+    func decode(_ body: [UInt8]) throws(MalformedBytes) -> ReplicaFanOut.Reply<[VectorMatch]> {
+        .answer(
+            try NearestAnswer(decoding: body).hits.map {
+                VectorMatch(distance: $0.distance, key: $0.key, fragment: [], statics: nil)
+            }
+        )
     }
 
-    func take(_ lists: [NearestAnswer], replicaCount: Int) {
+    func take(_ lists: [[VectorMatch]], replicaCount: Int) {
         // Beyond the last hit of a full list, its node may have rows that it has not named.
-        let horizon: Double = lists.filter { $0.hits.count >= wanted }.compactMap { $0.hits.last?.distance }.min() ?? .infinity
-        read(lists.flatMap(\.hits).sorted { $0.distance < $1.distance }[...], horizon: horizon)
+        let horizon: VectorMatch? = lists.filter { $0.count >= wanted }.compactMap(\.last).min { $0.precedes($1) }
+        var keys: Set<[UInt8]> = []
+        let hits: [VectorMatch] = lists.joined().sorted { $0.precedes($1) }
+            .filter { horizon?.precedes($0) != true && keys.insert($0.key).inserted }
+        completion(.success(.hits(hits, horizon: horizon)))
     }
 
     func fail(_ error: ProxyError) { completion(.failure(error)) }
-
-    // MARK: Rows
-
-    /// Reads the rows of hits, nearest first, as long as they can be in the result.
-    private func read(_ hits: ArraySlice<(distance: Double, key: [UInt8])>, horizon: Double) {
-        if let failure = interruption { return completion(.failure(failure)) }
-        var rest = hits
-        var (keys, distances): ([[UInt8]], [Double]) = ([], [])
-        while keys.count < min(wanted, keysPerRead), let hit = rest.popFirst(), hit.distance < nearest.bound {
-            guard seen.insert(hit.key).inserted else { continue }
-            keys.append(hit.key)
-            distances.append(hit.distance)
-        }
-        guard !keys.isEmpty else {
-            if nearest.bound <= horizon { return finish() }
-            wanted = 4 * wanted + 16
-            return wanted > max(4096, min(8 * query.limit, NearestRequest.limitMax)) ? scan(query.keyRanges[...]) : start()
-        }
-        let places: [[UInt8]] =
-            search.wantsStatics ? keys.map { key in key.withView { Key.partition(of: $0).array } + [Key.staticRow] } : []
-        proxy.read(keys + places, of: search.table, at: search.level) { [self, keys, distances, rest] outcome in
-            fanOut.owner.executor.execute { [self] in
-                do throws(ProxyError) {
-                    let rows: [[UInt8]?] = try outcome.get()
-                    let size = rows.reduce(1) { $0 + ($1?.count ?? 0) }
-                    keysPerRead = min(keys.count * Self.bytesPerRead / size + 1, Self.keysPerReadMax)
-                    for (number, key) in keys.enumerated() {
-                        let (row, statics): ([UInt8], [UInt8]?) = (
-                            rows[number] ?? [], places.isEmpty ? nil : rows[keys.count + number]
-                        )
-                        if !row.isEmpty { try offer(key, row, statics) }
-                        guard !search.table.clustering.isEmpty else { continue }
-                        let named = VectorMatch(distance: distances[number], key: key, fragment: row, statics: statics)
-                        result.suspects.append(SuspectHit(named, now: query.now))
-                    }
-                } catch {
-                    return completion(.failure(error))
-                }
-                filter { self.read(rest, horizon: horizon) }
-            }
-        }
-    }
-
-    /// The last resort for a filter that replicas cannot test and few rows pass.
-    ///
-    /// - Parameter statics: the last static row, which a page may end with.
-    private func scan(_ ranges: ArraySlice<KeyBounds>, statics: (partition: [UInt8], row: [UInt8])? = nil) {
-        if let failure = interruption { return completion(.failure(failure)) }
-        guard let range = ranges.first else { return finish() }
-        proxy.scan(ScanRequest(search.table, at: search.level, bounds: range)) { [self] outcome in
-            fanOut.owner.executor.execute { [self] in
-                do throws(ProxyError) {
-                    let page: ScanPage = try outcome.get()
-                    var statics = statics
-                    for (key, row) in page.rows where !seen.contains(key) {
-                        let partition: [UInt8] = key.withView { Key.partition(of: $0).array }
-                        if key[partition.count] == Key.staticRow { statics = (partition, row) }
-                        try offer(key, row, statics?.partition == partition ? statics?.row : nil)
-                    }
-                    let rest: ArraySlice<KeyBounds> = (page.remaining.map { [$0] } ?? []) + ranges.dropFirst()
-                    filter { [statics] in self.scan(rest, statics: statics) }
-                } catch {
-                    completion(.failure(error))
-                }
-            }
-        }
-    }
-
-    private func offer(_ key: [UInt8], _ row: [UInt8], _ statics: [UInt8]?) throws(ProxyError) {
-        guard let reader else { throw .staleSchema }
-        try memory.cover(nearest)
-        result.readCount += 1
-        do throws(MalformedBytes) {
-            let distance: Double? = try row.withView { (view) throws(MalformedBytes) in
-                try reader.distance(of: view, from: query.vector, now: query.now)
-            }
-            guard let distance, distance <= nearest.bound else { return }
-            let match: VectorMatch = VectorMatch(distance: distance, key: key, fragment: row, statics: statics)
-            if predicate == nil { nearest.add(match) } else { unfiltered.append(match) }
-        } catch {
-            throw .replicaRead(.malformed(fanOut.coordinator.local, error))
-        }
-    }
-
-    /// Filters the rows that were offered: for one time slice on the shard, and then off it.
-    private func filter(then next: @escaping @Sendable () -> Void) {
-        unfiltered.sort { $1.precedes($0) }
-        let meter: NearestMeter = NearestMeter(proxy.node) { [self] in interruption }
-        guard !meter.completes(filterRows) else { return next() }
-        meter.computeOffShard({ self.filterRows() }, returningTo: fanOut.owner) { [self] outcome in
-            if case .failure(let error) = outcome { completion(.failure(error)) } else { next() }
-        }
-    }
-
-    /// It may be stopped, and resumes at the same row.
-    private func filterRows() {
-        while let predicate, let match = unfiltered.last, match.distance <= nearest.bound {
-            // A malformed row passes, so that the client gets the error with the rows.
-            let passes: Bool = (try? match.passes(predicate)) ?? true
-            guard Work.charge(0) else { return }
-            if passes { nearest.add(match) } else { result.filteredCount += 1 }
-            unfiltered.removeLast()
-        }
-        unfiltered.removeAll()
-    }
-
-    private func finish() {
-        result.matches = nearest.matches
-        completion(.success(result))
-    }
 }
