@@ -28,6 +28,22 @@ import Testing
         }
     }
 
+    @Test func estimatesSpareTheTurnsThatWouldBeInVain() {
+        func planner(named: Double, matching: Double) -> SearchPlanner {
+            var planner: SearchPlanner = SearchPlanner(limit: 10)
+            planner.expect(named: named, matching: matching, among: 100_000)
+            return planner
+        }
+        var (tenant, rareWords, half) = (
+            planner(named: 100, matching: 5000), planner(named: 100, matching: 3), planner(named: 50_000, matching: 90_000)
+        )
+        #expect(tenant.turnOfConditions(kept: 0, among: 0) ?? 0 >= 100)
+        #expect(rareWords.turnOfConditions(kept: 0, among: 0) == nil)
+        #expect(rareWords.turnOfConditions(kept: 1, among: 10) == nil)
+        #expect(rareWords.turnOfConditions(kept: 1, among: 50) ?? 0 >= 100)
+        #expect(half.turnOfConditions(kept: 0, among: 0) == nil && half.turnOfConditions(kept: 0, among: 10) == nil)
+    }
+
     @Test func conditionsThatMostRowsMeetGetNoTurn() {
         #expect(rowsRead(limit: 10, named: 1_000_000, gap: 2, namesKeys: false) == 20)
         #expect(SearchPlanner(limit: 10).onlyTurnOfConditions(named: 20_000, among: 40_000, isExact: false) == nil)

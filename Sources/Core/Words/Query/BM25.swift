@@ -31,6 +31,9 @@ package enum BM25 {
         Float(log(1 + (Double(max(total - rowCount, 0)) + 0.5) / (Double(rowCount) + 0.5)))
     }
 
+    /// About the fraction of the rows that have a term of this `weight`.
+    package static func share(ofWeight weight: Float) -> Double { exp(-Double(weight)) }
+
     /// Between 0 and 1.
     @_alwaysEmitIntoClient @inline(__always)
     package static func saturation(frequency: Float, lengthCode: UInt8, averageLength: Float) -> Float {

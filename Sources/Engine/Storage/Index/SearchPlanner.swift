@@ -13,6 +13,10 @@ package struct SearchPlanner: Sendable {
     private let namesKeys: Bool
     /// The rows of the conditions' last turn.
     private var lastTurn: Int = 0
+    /// About how many rows the conditions name; 0 if that is unknown.
+    private var namedCount: Double = 0
+    /// Set if the conditions go first.
+    private var firstTurn: Int?
 
     /// - Parameter namesKeys: whether the conditions name runs of keys. Those are mostly short, so they get the first turn.
     package init(limit: Int, namesKeys: Bool = false) { (self.limit, self.namesKeys) = (limit, namesKeys) }
@@ -20,15 +24,28 @@ package struct SearchPlanner: Sendable {
     /// So many rows cost about what a search without conditions does.
     private var cheapCount: Int { 4 * limit + 24 }
 
+    /// Takes estimates before the first turn, so that no turn is spent on finding out which side is cheaper.
+    ///
+    /// - Parameter matching: how many rows the ranking has in all.
+    package mutating func expect(named: Double, matching: Double, among total: Double) {
+        namedCount = named
+        guard named <= Double(Self.scanRatio) * matching else { return }
+        firstTurn = onlyTurnOfConditions(named: named, among: total, isExact: false)
+    }
+
     /// How many rows the conditions may read now; nil if it is the ranking's turn.
     ///
     /// Each turn is at least twice the last, so a caller may begin again at each.
     ///
     /// - Parameter kept: how many of the ranking's rows have met the conditions.
     package mutating func turnOfConditions(kept: Int, among ranked: Int) -> Int? {
+        if let rows = firstTurn.take() {
+            lastTurn = rows
+            return rows
+        }
         let expected: Int = Self.rankedCount(toFind: max(limit - kept, 0), kept: Double(kept), among: Double(ranked))
         let rows: Int = max(expected, Self.scanRatio * ranked, cheapCount)
-        guard namesKeys || ranked + expected >= cheapCount, rows >= 2 * lastTurn else { return nil }
+        guard namesKeys || ranked + expected >= cheapCount, rows >= 2 * lastTurn, Double(rows) >= namedCount else { return nil }
         lastTurn = rows
         return rows
     }

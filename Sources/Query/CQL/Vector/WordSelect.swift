@@ -16,6 +16,8 @@ final class WordSelect: @unchecked Sendable {  // Owner: its current step.
     private let rows: TopRows
     private let index: IndexSchema
     private let query: WordQuery
+    /// Spares most rows that are read by the conditions their analysis.
+    private let sieve: WordSieve?
     private let level: Consistency
     private let processor: QueryProcessor
     private let bounds: [KeyBounds]
@@ -67,21 +69,23 @@ final class WordSelect: @unchecked Sendable {  // Owner: its current step.
             throw WordOrdering.badLimit(request.limit == .max ? "an unset one" : "LIMIT \(request.limit)")
         }
         rows = TopRows(request: request, column: ordering.column, limits: processor.limits, memory: processor.memory)
-        query = try Self.query(try ordering.bound(bindings), ordering.index)
+        (query, sieve) = try Self.query(try ordering.bound(bindings), ordering.index)
         (index, self.processor, bounds, wantedCount) = (ordering.index, processor, rows.bounds, request.limit)
         planner = hasOwnRows ? SearchPlanner(limit: request.limit, namesKeys: namesSlices) : nil
         memory = MemoryReservation(processor.node.memory.forRequest(), .stages)
     }
 
     /// A row matches if it has any word of the text.
-    private static func query(_ text: [UInt8], _ index: IndexSchema) throws(CQLError) -> WordQuery {
-        var query: WordQuery = WordQuery()
+    private static func query(_ text: [UInt8], _ index: IndexSchema) throws(CQLError) -> (WordQuery, WordSieve?) {
+        let column: ColumnWords = ColumnWords(index)
+        var (query, words): (WordQuery, [[UInt8]]) = (WordQuery(), [])
         var wordCount: Int = 0
         text.withView { view in
-            ColumnWords(index).analyzer.forEachWord(in: view) { word, _, _ in
+            column.analyzer.forEachWord(in: view) { word, _, _ in
                 wordCount += 1
                 guard wordCount <= WordQuery.clausesMax else { return }
                 query.add(.term(WordTerm.term(word, in: ColumnWords.field)), scoredIn: ColumnWords.field)
+                words.append(word.array)
             }
         }
         try charge(0)
@@ -89,7 +93,7 @@ final class WordSelect: @unchecked Sendable {  // Owner: its current step.
             throw .invalid("The text of BM25() has \(wordCount) words; shorten it to at most \(WordQuery.clausesMax)")
         }
         query.combine(query.leaves.count, matching: 1)
-        return query
+        return (query, column.usesStemmer ? nil : WordSieve(words))
     }
 
     private var table: TableSchema { rows.request.plan.table }
@@ -106,19 +110,35 @@ final class WordSelect: @unchecked Sendable {  // Owner: its current step.
         ask { [self, search, origin] proxy throws(ProxyError) in
             prepared = try await search.prepare(query, through: proxy)
             if let prepared, !rows.areWholePartitions {
-                page = RankedPage(rows, at: level, processor, origin, completion) { [rows, index] in
-                    Self.measure(by: prepared, index, rows)
+                page = RankedPage(rows, at: level, processor, origin, completion) { [rows, index, sieve] in
+                    Self.measure(by: prepared, sieve, index, rows)
                 }
             }
+            await estimateConditions(proxy)
             try await rank(search, proxy)
         }
     }
 
-    private static func measure(by query: WordQuery, _ index: IndexSchema, _ rows: TopRows) -> RankedRead.Measure {
+    private func estimateConditions(_ proxy: StorageProxy) async {
+        let request: SelectRequest = rows.request
+        guard planner != nil, let prepared, !request.plan.restrictions.namesPartitions else { return }
+        let conditions: [IndexCondition] = request.conditions + request.rowConditions.map { IndexCondition($0, table) }
+        guard let (named, total) = await proxy.estimate(conditions, in: table) else { return }
+        let share: Double = prepared.clauses.filter { $0.kind == .leaf }.reduce(0) { $0 + BM25.share(ofWeight: $1.weight) }
+        planner?.expect(named: named, matching: min(share, 1) * total, among: total)
+    }
+
+    private static func measure(
+        by query: WordQuery,
+        _ sieve: WordSieve?,
+        _ index: IndexSchema,
+        _ rows: TopRows
+    ) -> RankedRead.Measure {
         let reader: WordReader? = WordReader(index, of: rows.request.plan.table, extractors: nil)
         let scorer: RowScorer = RowScorer(query)
         return { [now = rows.request.now] row in
             guard let reader, let cell = try? reader.cell(in: row, now: now) else { return nil }
+            guard Work.charge(cell.value.count / 8), sieve?.passes(cell.value) != false else { return nil }
             return scorer.score(of: cell.value, reader).map { -Double($0) }
         }
     }
@@ -132,7 +152,7 @@ final class WordSelect: @unchecked Sendable {  // Owner: its current step.
     /// Answers with the best of the rows that the conditions name. If there are more than `rowsMax`, the ranking goes on.
     private func readConditions(rowsMax: Int, orAdvance ranked: RankedRows, _ search: WordSearch) {
         guard let prepared, let (origin, _, _) = run else { return }
-        let noted = RankedRead([], upTo: nil, totalMax: rowsMax, of: rows, measure: Self.measure(by: prepared, index, rows))
+        let noted = RankedRead([], upTo: nil, totalMax: rowsMax, of: rows, measure: Self.measure(by: prepared, sieve, index, rows))
         noted.run(SelectRequest(conditionsOf: rows.request, noting: noted), from: source, processor, origin) { [self] result in
             switch result {
             case .success(let found) where !noted.isCut:
@@ -221,7 +241,7 @@ final class WordSelect: @unchecked Sendable {  // Owner: its current step.
             if let hit = hits[match.key], hit.isExact, hit.version == cell.version, match.distance == -Double(hit.score) {
                 return nil
             }
-            return Self.measure(by: prepared, index, rows)(row)
+            return Self.measure(by: prepared, sieve, index, rows)(row)
         }
         return distance.map { VectorMatch(distance: $0, key: match.key, fragment: match.fragment, statics: match.statics) } ?? match
     }
