@@ -21,6 +21,15 @@ extension IndexSchema {
     /// Whether it is the internal index that makes `_id` follow the collation of its collection.
     package var isCollatedID: Bool { definition != nil && options[Self.collatedIDOption] != nil }
 
+    /// The first byte of the definition of an index that `isSearchFilter`. The path of the field follows it.
+    package static let searchFilterMarker: UInt8 = 0x88
+
+    /// Whether it is the internal index on a field that a vector search index declares as a filter.
+    package var isSearchFilter: Bool { definition?.first == Self.searchFilterMarker }
+
+    /// Whether a collection gets it by itself, so that it is no part of the definition that a restore compares or brings back.
+    package var isImplied: Bool { isCollatedID || isSearchFilter }
+
     /// Whether it is the internal index on the record ids of a collection.
     package var isRecordIndex: Bool { definition == Self.recordIndexDefinition }
 
