@@ -21,12 +21,13 @@ package enum ClusterFeature: String, Sendable {
     case exactIntegers = "representation, indexIntegers and indexDoubles in a search index"
     case libraryMarks = "indexes that record their ICU and their stemmer"
     case analyzedIndexes = "index_analyzer"
+    case searchFilters = "postings of the filter fields of a vector search index"
 
     package var level: FeatureLevel {
         switch self {
         case .nodeKeys, .automaticReplication, .sharedReservations, .collatedIDs, .backupRecording: .safeDefaults
         case .folderMarks, .foldedLetters, .commitHolds, .copyMarks, .keptViews: .safeDefaults
-        case .foldingAnalyzers, .exactIntegers, .libraryMarks, .analyzedIndexes: .safeDefaults
+        case .foldingAnalyzers, .exactIntegers, .libraryMarks, .analyzedIndexes, .searchFilters: .safeDefaults
         }
     }
 
@@ -43,6 +44,7 @@ package enum ClusterFeature: String, Sendable {
             if table.indexes.contains(where: { $0.options[IndexSchema.foldedLettersOption] != nil }) { return .foldedLetters }
             if table.indexes.contains(where: \.isAnalyzed) { return .analyzedIndexes }
             if table.indexes.contains(where: { $0.options[IndexSchema.analysisOption] != nil }) { return .foldingAnalyzers }
+            if table.indexes.contains(where: \.isSearchFilter) { return .searchFilters }
             if table.hasCopyMark { return .copyMarks }
             if table.options.isRecordedForBackups { return .backupRecording }
             return table.indexes.contains(where: \.isCollatedID) ? .collatedIDs : nil
