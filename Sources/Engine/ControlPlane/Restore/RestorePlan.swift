@@ -204,9 +204,9 @@ package struct RestorePlan {
         guard saved.collection == table.collection else {
             throw RestoreError("the collection \(table.qualifiedName) has other options than the saved one; drop it")
         }
-        // A collection gets the index of its collated ids by itself, in the form that suits its documents.
-        let indexes = translation.savedIndexes.filter { !$0.isCollatedID }
-        let hasOtherIndexes: Bool = table.indexes.contains { own in !own.isCollatedID && !indexes.contains { $0.isDefined(as: own) }
+        // A collection gets its implied indexes by itself, in the form that suits its documents.
+        let indexes = translation.savedIndexes.filter { !$0.isImplied }
+        let hasOtherIndexes: Bool = table.indexes.contains { own in !own.isImplied && !indexes.contains { $0.isDefined(as: own) }
         }
         for index in indexes {
             guard let column = translation.columnIDs[index.column] else { continue }

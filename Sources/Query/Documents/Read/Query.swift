@@ -102,7 +102,7 @@ struct Query: Sendable {
 extension Collection.Index {
     var forPlanner: PlannerIndex {
         var index = PlannerIndex(definition: definition, multikeyFields: multikeyFields.load(ordering: .relaxed))
-        index.isAvailable = !isOutdated
+        index.isAvailable = !isOutdated && index.multikeyFields & incompleteFields == 0
         return index
     }
 }

@@ -128,7 +128,8 @@ extension TableSchema {
     /// The indexes of a collection that `listIndexes` shows.
     var listedIndexes: [IndexSchema] {
         indexes.filter {
-            !isVectorIndex($0) && !$0.isSearchIndex && !$0.isRecordIndex && $0.definition != PositionExtractor.definition
+            !isVectorIndex($0) && !$0.isSearchIndex && !$0.isSearchFilter && !$0.isRecordIndex
+                && $0.definition != PositionExtractor.definition
         }
     }
 }

@@ -123,6 +123,16 @@ final class Collection: Sendable {
             && (history == nil ? capped == nil : !CatalogEvents.precede(table, in: schema))
     }
 
+    /// The same collection for a query that may use some internal indexes too.
+    init(_ other: Collection, adding extra: [Index]) {
+        (namespace, table, receipts, history) = (other.namespace, other.table, other.receipts, other.history)
+        (options, collation, missingCollation) = (other.options, other.collation, other.missingCollation)
+        (validator, capped, movingTo, isWritable) = (other.validator, other.capped, other.movingTo, other.isWritable)
+        (indexes, uniqueIndexes, searchIndexes) = (other.indexes + extra, other.uniqueIndexes, other.searchIndexes)
+        (loadTime, epoch, timeSeries) = (other.loadTime, other.epoch, other.timeSeries)
+        (keepsInsertionOrder, hasRecordIDs, recordIDOffset) = (other.keepsInsertionOrder, other.hasRecordIDs, other.recordIDOffset)
+    }
+
     /// Whether ids that differ in their bytes can be equal. The measurements of a time series need no unique `_id`.
     var collatesIDs: Bool { collation != nil && timeSeries == nil }
 

@@ -33,6 +33,7 @@ package enum CollectionTables {
         if definition == IndexSchema.recordIndexDefinition { return RecordExtractor() }
         if let words = SearchExtractor(definition) { return words }
         if let vectors = VectorExtractor(definition) { return vectors }
+        if let filter = SearchFilter(stored: definition) { return SearchFilterExtractor(filter, Extractor(filter.definition)) }
         guard let index = IndexDefinition(stored: definition), !index.isOutdated else { return nil }
         return index.isWordIndex ? TextExtractor(definition: index) : Extractor(index)
     }

@@ -45,6 +45,8 @@ struct SearchIndex: Sendable {
     private(set) var mappings: SearchMappings?
     private(set) var vectorFields: [VectorField] = []
     private(set) var filterPaths: Set<String> = []
+    /// The postings of those paths, as far as its table has them.
+    private(set) var filterIndexes: [Collection.Index] = []
 
     var type: Value { mappings == nil ? "vectorSearch" : "search" }
 
@@ -135,7 +137,9 @@ struct SearchIndex: Sendable {
                 version = Version(number: number, time: time)
             }
             let edition: Analyzer.Edition? = stored["path"] == nil ? Self.edition(of: part.definition) : nil
-            all.append(try SearchIndex(id: id, name: name, definition: definition, version: version, edition: edition))
+            var index: SearchIndex = try SearchIndex(id: id, name: name, definition: definition, version: version, edition: edition)
+            index.filterIndexes = SearchFilter.indexes(of: index.filterPaths, in: table)
+            all.append(index)
         }
         return all
     }

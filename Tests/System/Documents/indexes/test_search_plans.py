@@ -34,19 +34,21 @@ def blocks_read(node, action):
     return min(counts)
 
 
+def owned_by(tenant):
+    return {"tenant": tenant, "copy": tenant, "raw": {"0": tenant}}
+
+
 def fill_collection(client, count):
-    """`tenant` has an ordinary index, and `copy` has the same values without one."""
+    """`tenant` has an ordinary index, and `copy` has the same values without one. So has `raw.0`, which gets no postings at all."""
     draw, collection = random.Random(1), client.search_plans.chunks
     collection.drop()
     collection.create_index("tenant")
     fields = [{"type": "vector", "path": "v", "numDimensions": 2, "similarity": "euclidean"}]
-    fields += [{"type": "filter", "path": path} for path in ("tenant", "copy", "_id")]
+    fields += [{"type": "filter", "path": path} for path in ("tenant", "copy", "raw.0", "_id")]
     collection.create_search_index({"name": "default", "type": "vectorSearch", "definition": {"fields": fields}})
     tenants = [i % 100 for i in range(count)]
     vectors = [[draw.randrange(64) / 64, draw.randrange(64) / 64] if i % 9 else "none" for i in range(count)]
-    collection.insert_many(
-        {"_id": i, "tenant": tenants[i], "copy": tenants[i], "v": vectors[i], "text": "x" * 400} for i in range(count)
-    )
+    collection.insert_many({"_id": i, "v": vectors[i], "text": "x" * 400} | owned_by(tenants[i]) for i in range(count))
     wait_for(lambda: collection.list_search_indexes().next()["status"] == "READY", "the index")
     return collection
 
@@ -60,24 +62,41 @@ def nearest(collection, conditions, limit=10, **options):
 def test_a_tenants_vector_search_reads_only_its_documents(node, client):
     collection = fill_collection(client, COUNT)
     node.admin("flush", "search_plans")
-    unindexed = blocks_read(node, lambda: nearest(collection, {"copy": 7}))
+    unindexed = blocks_read(node, lambda: nearest(collection, {"raw.0": 7}))
     ids = list(range(7, COUNT, 100))
-    for conditions in [{"tenant": 7}, {"_id": {"$in": ids}}]:
-        assert nearest(collection, conditions) == nearest(collection, {"copy": 7})
-        found = blocks_read(node, lambda conditions=conditions: list(collection.find(conditions)))
+    for conditions in [{"tenant": 7}, {"copy": 7}, {"_id": {"$in": ids}}]:
+        assert nearest(collection, conditions) == nearest(collection, {"raw.0": 7})
+        indexed = {"tenant": 7} if "copy" in conditions else conditions
+        found = blocks_read(node, lambda indexed=indexed: list(collection.find(indexed)))
         assert 0 < blocks_read(node, lambda conditions=conditions: nearest(collection, conditions)) <= 2 * found + 8 < unindexed / 2
     # A filter that most documents meet leaves the search to the ranking.
-    assert blocks_read(node, lambda: nearest(collection, {"tenant": {"$gt": 7}})) < unindexed / 2
+    for path in "tenant", "copy":
+        assert blocks_read(node, lambda path=path: nearest(collection, {path: {"$gt": 7}})) < unindexed / 2
+
+
+def test_the_postings_of_a_filter_field_are_hidden_and_refuse_no_document(node, client):
+    collection = fill_collection(client, 300)
+    assert list(collection.index_information()) == ["_id_", "tenant_1"]
+    assert "IXSCAN" not in str(collection.find({"copy": 7}).explain()["queryPlanner"])
+    before = [each["_id"] for each in nearest(collection, {"copy": 7})]
+    collection.insert_one({"_id": "huge", "v": QUERY, "copy": list(range(20_000))})
+    assert [each["_id"] for each in nearest(collection, {"copy": 7})] == ["huge", *before]
+    node.admin("flush", "search_plans")
+    # A change of the indexes makes the node forget what it has learned of them.
+    collection.drop_indexes()
+    assert [each["_id"] for each in nearest(collection, {"copy": 7})] == ["huge", *before]
+    assert collection.database.validate_collection(collection)["valid"]
 
 
 def test_an_index_changes_no_answer_of_a_vector_search(any_node):
     with any_node.connect() as client:
         collection = fill_collection(client, 300)
-        collection.update_many({"_id": {"$in": [1, 102]}}, {"$set": {"tenant": [3, 4], "copy": [3, 4]}})
+        collection.update_many({"_id": {"$in": [1, 102]}}, {"$set": owned_by([3, 4])})
         collection.delete_one({"_id": 203})
         for test in [3, 1000, {"$in": [3, 4, 5]}, {"$gte": 90}, {"$gt": 2}]:
             for limit, options in [(2, {}), (20, {}), (5, {"exact": True})]:
-                expected = nearest(collection, {"copy": test}, limit, **options)
+                expected = nearest(collection, {"raw.0": test}, limit, **options)
+                assert nearest(collection, {"copy": test}, limit, **options) == expected
                 assert nearest(collection, {"tenant": test}, limit, **options) == expected
                 assert bool(expected) == (test != 1000)
         both = nearest(collection, {"tenant": {"$in": [3, 4]}, "copy": 4})
@@ -131,6 +150,9 @@ def test_a_text_search_reads_only_the_rows_of_its_index_or_slice(node, messages)
     node.admin("flush", session.keyspace)
     plain = blocks_read(node, lambda: best(session, "wide", ""))
     assert blocks_read(node, lambda: best(session, "wide", "WHERE copy = 7")) > 6 * plain
+    # A small tenant needs no ranking at all.
+    own = blocks_read(node, lambda: run(session, "SELECT body FROM wide WHERE author = 7"))
+    assert blocks_read(node, lambda: best(session, "wide", "WHERE author = 7")) < own + plain
     for condition in ["author = 7", f"room = 1 AND at >= {COUNT - 20}", "author > 7"]:
         assert len(best(session, "wide", f"WHERE {condition}")) == 10
         assert blocks_read(node, lambda condition=condition: best(session, "wide", f"WHERE {condition}")) <= 3 * plain
@@ -153,6 +175,40 @@ def test_an_index_changes_no_answer_of_a_text_search(any_node, messages):
         ]:
             for limit in [1, 12]:
                 assert best(session, table, f"WHERE {condition}", limit) == list(filter(holds, ranked))[:limit], (table, condition)
+    session.execute(f"DROP KEYSPACE {session.keyspace}")
+
+
+@pytest.mark.parametrize("analyzer", ["standard", "whitespace", "english"])
+def test_a_tenants_rows_are_found_in_any_spelling(node, messages, analyzer):
+    """The Kelvin sign and the dotted I are the only other letters whose lower cases are ASCII."""
+    session, draw = messages(node, 0), random.Random(2)
+    words = [
+        "kiln",
+        "KILN",
+        "\u212ailn",
+        "k\u0130ln",
+        "kilns",
+        "caf\u00e9",
+        "CAF\u00c9",
+        "\u00e9t\u00e9",
+        "o'clock",
+        "x" * 70,
+        "7.5",
+        "oven",
+    ]
+    session.execute("CREATE TABLE texts (id int PRIMARY KEY, author int, copy int, body text)")
+    session.execute(f"CREATE CUSTOM INDEX ON texts (body) USING 'fulltext_index' WITH OPTIONS = {{'analyzer': '{analyzer}'}}")
+    session.execute("CREATE INDEX ON texts (author) USING 'sai'")
+    for number in range(40):
+        session.execute(
+            "INSERT INTO texts (id, author, copy, body) VALUES (%s, 1, 1, %s)", (number, " ".join(draw.sample(words, 2)))
+        )
+    for text in words + [" ".join(draw.choices(words[:7], k=count)) for count in (2, 3, 15, 16)]:
+        by_index, by_ranking = (
+            session.execute(f"SELECT id FROM texts WHERE {column} = 1 ORDER BY BM25(body, %s) LIMIT 40", [text]).all()
+            for column in ("author", "copy")
+        )
+        assert by_index == by_ranking != [], text
     session.execute(f"DROP KEYSPACE {session.keyspace}")
 
 

@@ -74,7 +74,7 @@ struct RestoreCheck {
         if !translation.dropWarnings.isEmpty || !translation.omittedColumns.isEmpty { losesValues = true }
         changes += translation.dropWarnings
         changes += translation.omittedColumns.map { "\(name) dropped its column \($0.name), which is not restored" }
-        for index in saved.indexes where !index.isCollatedID {
+        for index in saved.indexes where !index.isImplied {
             let isKept = table.indexes.contains {
                 $0.column == translation.columnIDs[index.column] && $0.part == index.part
                     && $0.isDefined(as: index)
@@ -101,7 +101,7 @@ struct RestoreCheck {
         let parts = [
             "name": saved.name != table.name,
             "columns": saved.columns.map(\.name) != table.columns.map(\.name),
-            "indexes": saved.indexes.count { !$0.isCollatedID } < table.indexes.count { !$0.isCollatedID },
+            "indexes": saved.indexes.count { !$0.isImplied } < table.indexes.count { !$0.isImplied },
             "options": saved.collection == nil && saved.options.all.map(\.value) != table.options.all.map(\.value),
         ]
         let kept = parts.filter(\.value).keys.sorted().joined(separator: " and ")

@@ -88,7 +88,7 @@ extension AdminContext {
             for (name, value) in table.options.all where name != "extensions" { parts["the option \(name)"] = value }
             return parts
         }
-        for index in CollectionTables.renewingCollations(of: table).indexes where !index.isCollatedID {
+        for index in CollectionTables.renewingCollations(of: table).indexes where !index.isImplied {
             let names = CollectionTables.indexes(of: table.changing(indexes: [index]), with: "key")
             for name in names { parts["the index \(name)"] = DefinedIndex(schema: index) }
         }

@@ -55,8 +55,8 @@ enum FormerDefinitions {
                 && (old === new || encoded(.putTable(old)) != encoded(.putTable(unfenced)))
         }
         return old === new || CollectionTables.options(of: old) != CollectionTables.options(of: new)
-            || old.indexes.filter { !$0.isCollatedID }.map(\.definition)
-                != new.indexes.filter { !$0.isCollatedID }.map(\.definition)
+            || old.indexes.filter { !$0.isImplied }.map(\.definition)
+                != new.indexes.filter { !$0.isImplied }.map(\.definition)
     }
 
     private static func event(_ subject: SchemaEdit, before: SchemaEdit?) -> Value {

@@ -92,7 +92,8 @@ struct Rename: Sendable {
             }
             guard case .putTable(let renamed)? = edits.last else { return edits }
             // Search indexes refuse no document and answer while they are built, so they can come last.
-            return edits.dropLast() + [.putTable(current.searchIndexes.reduce(renamed) { $1.index.added(to: $0) })]
+            let searchable: TableSchema = current.searchIndexes.reduce(renamed) { $1.index.added(to: $0) }
+            return edits.dropLast() + [.putTable(SearchFilter.fitting(searchable, on: invocation.service.node))]
         }
     }
 

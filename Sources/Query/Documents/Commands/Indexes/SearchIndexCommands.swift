@@ -54,7 +54,7 @@ enum SearchIndexCommands {
                 }
                 if known == nil { table = try checked(index.added(to: table)) }
             }
-            return table === old ? [] : [.putTable(table)]
+            return table === old ? [] : [.putTable(SearchFilter.fitting(table, on: invocation.service.node))]
         }
         let all: [SearchIndex] = try SearchIndex.all(of: existing(namespace, in: schema))
         let created: [SearchIndex] = wanted.compactMap { index in all.first { $0.name == index.name } }
@@ -77,7 +77,8 @@ enum SearchIndexCommands {
                 isForWords: old.mappings != nil,
                 on: node
             )
-            return old.definition == definition ? [] : [.putTable(try checked(new.added(to: old.removed(from: table))))]
+            guard old.definition != definition else { return [] }
+            return [.putTable(SearchFilter.fitting(try checked(new.added(to: old.removed(from: table))), on: node))]
         }
         return Document()
     }
@@ -111,7 +112,8 @@ enum SearchIndexCommands {
         let (namespace, arguments): (Namespace, Arguments) = (try invocation.namespace(), invocation.arguments)
         try await invocation.changeSchema { (schema) throws(DocumentError) in
             let table: TableSchema = try existing(namespace, in: schema)
-            return [.putTable(try named(by: arguments, in: table).removed(from: table))]
+            let without: TableSchema = try named(by: arguments, in: table).removed(from: table)
+            return [.putTable(SearchFilter.fitting(without, on: invocation.service.node))]
         }
         return Document()
     }

@@ -11,6 +11,8 @@ internal import Words
 ///
 /// An index of the first edition gets a successor, and answers until all replicas have built that. It is then *retired*: new
 /// searches use the successor, and open cursors have some time to end.
+///
+/// It also adds the postings of each `SearchFilter` that an upgrade or a restore has left out.
 struct SearchRebuild: Sendable {
     /// How long a retired index stays, in seconds. An idle cursor lives as long.
     private static let retirementTime: Int64 = 600
@@ -25,16 +27,22 @@ struct SearchRebuild: Sendable {
     /// One node does it for all.
     static func pending(_ service: DocumentService) -> [SearchRebuild] {
         guard service.node.proxy.isEnabled(.foldingAnalyzers), service.node.proxy.isFirstLiveNode else { return [] }
-        return service.catalog.maintainedCollections.tables(in: service.node.schema).filter { !outdated(in: $0).isEmpty }.map {
-            SearchRebuild(table: $0, service: service)
-        }
+        return service.catalog.maintainedCollections.tables(in: service.node.schema)
+            .filter { !outdated(in: $0).isEmpty || withFilters($0, on: service.node) !== $0 }
+            .map { SearchRebuild(table: $0, service: service) }
     }
 
-    /// None while a command or a transaction is still making the collection.
+    /// False while a command or a transaction is still making the collection.
+    private static func isMade(_ table: TableSchema) -> Bool {
+        !CollectionTables.isTemporary(table) && table.definitionMark == nil && table.load == nil && !table.hasCopyMark
+    }
+
+    private static func withFilters(_ table: TableSchema, on node: Node) -> TableSchema {
+        isMade(table) ? SearchFilter.fitting(table, on: node) : table
+    }
+
     private static func outdated(in table: TableSchema) -> [IndexSchema] {
-        guard !CollectionTables.isTemporary(table), table.definitionMark == nil, table.load == nil, !table.hasCopyMark else {
-            return []
-        }
+        guard isMade(table) else { return [] }
         return table.indexes.filter { $0.isWordIndex && SearchIndex.edition(of: $0.definition) == .first }
     }
 
@@ -77,10 +85,13 @@ struct SearchRebuild: Sendable {
             found.insert(new.id)
         }
         let (built, now): (Set<UInt32>, Int64) = (found, service.clock.microsecondsSinceEpoch() / 1_000_000)
-        guard Self.advancing(table, built: built, now: now) !== table else { return }
+        @Sendable func advanced(_ table: TableSchema) -> TableSchema {
+            Self.withFilters(Self.advancing(table, built: built, now: now), on: service.node)
+        }
+        guard advanced(table) !== table else { return }
         try await service.catalog.change { [id = table.id] schema in
             guard let current = schema.liveTable(id: id) else { return [] }
-            let next: TableSchema = Self.advancing(current, built: built, now: now)
+            let next: TableSchema = advanced(current)
             return next === current ? [] : [.putTable(next)]
         }
         if !serving.isEmpty, built.count == serving.count { log("Rebuilt the search indexes of \(name)") }

@@ -184,7 +184,7 @@ struct PlanOpener {
         }
         var request: OrderedScan =
             access.ranges.count <= OrderedScan.windowSize ? make() : try await query.context.computeOffShard(make)
-        request.singleKeyFields = access.singleValuedFields
+        request.singleKeyFields = access.singleValuedFields | index.incompleteFields
         return request
     }
 }

@@ -12,6 +12,7 @@ internal import Storage
 /// Runs `$vectorSearch` on a collection.
 struct NearestDocuments {
     private let stage: VectorSearchStage
+    /// With the postings of the filter's fields.
     private let collection: Collection
     private let index: IndexSchema
 
@@ -40,7 +41,8 @@ struct NearestDocuments {
             throw DocumentError(.badValue, "queryVector must have finite 32-bit elements, and for the cosine not only zeros")
         }
         self.stage = stage
-        self.collection = collection
+        let extra: [Collection.Index] = stage.filter == nil ? [] : search.filterIndexes.filter { !collection.hasPlainTwin(of: $0) }
+        self.collection = extra.isEmpty ? collection : Collection(collection, adding: extra)
         self.index = index
     }
 
@@ -84,6 +86,16 @@ struct NearestDocuments {
             throw DocumentError(error)
         }
         return MatchStream(matches, holding: [:], of: search, stage, reader, operation)
+    }
+}
+
+extension Collection {
+    /// Whether an ordinary index serves the same queries. With both, each search would pay for a choice between them.
+    fileprivate func hasPlainTwin(of filter: Index) -> Bool {
+        indexes.contains {
+            $0.definition.hasKeyPattern(filter.definition.keyPattern) && !$0.isPending && !$0.definition.isHidden
+                && !$0.definition.isSparse && $0.definition.partialFilter == nil && $0.definition.collation == nil
+        }
     }
 }
 
