@@ -311,6 +311,9 @@ private final class PostingWriter {
         let handle: BlockHandle =
             if !holdsWords, let payload = columns?.payload(of: content) {
                 try output.store(columns: payload, contentSize: content.count)
+            } else if holdsWords, codec == .lz4 {
+                // Gaps and positions seldom repeat, so they shrink only by the entropy coding that LZ4 lacks.
+                try output.store(content, codec: .zstd, level: 1)
             } else {
                 try output.store(content, codec: codec, level: level)
             }
