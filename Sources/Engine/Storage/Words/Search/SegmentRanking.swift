@@ -247,7 +247,8 @@ final class SegmentRanking: SegmentTask {
             guard follows else { return }
         }
         found.append((ordinal, match))
-        guard found.count >= 2 * limit + 8 else { return }
+        // The sooner the threshold rises, the sooner a common word is optional. Raising it costs more with more hits and leaves.
+        guard found.count >= limit + limit / 4 + leaves.count / 2 + 2 else { return }
         keepBest()
         // In a file, later rows lose a tie.
         guard let last = found.last?.match.score, case let bound = state.segment.isOrdered ? last.nextUp : last, bound > least

@@ -32,9 +32,11 @@ final class TermCounting: SegmentTask {
     private func count(_ term: [UInt8], _ budget: inout Int) throws(StorageError) -> TermCount? {
         let file: FileWords? = state.segment as? FileWords
         if cursor == nil {
-            let opened: WordCursor = try term.withView { (view) throws(StorageError) in try state.segment.cursor(of: view) }
             budget -= 150
-            if file != nil, state.mask.isEmpty, state.ordinals == [0..<state.rowCount] { return opened.whole.count }
+            if let file, state.mask.isEmpty, state.ordinals.count == 1, state.ordinals[0].count == state.rowCount {
+                return try term.withView { (view) throws(StorageError) in try file.count(of: view) }
+            }
+            let opened: WordCursor = try term.withView { (view) throws(StorageError) in try state.segment.cursor(of: view) }
             if let file, opened.whole.count.rows >= Self.keptRowsMin, let known = try catchUp(term, opened, in: file) {
                 return known
             }

@@ -68,6 +68,9 @@ final class FileWords: WordSegment {
 
     func cursor(withPositionsOf term: ByteView) throws(StorageError) -> WordCursor { try cursor(of: term) }
 
+    /// The rows of a term, masked ones included. It needs no cursor of its own.
+    func count(of term: ByteView) throws(StorageError) -> TermCount { try WordCursor(of: term, in: index, section).whole.count }
+
     func terms(in ranges: [WordRange]) -> any TermCursor { FileTerms(ranges, in: index, newSection()) }
 
     func row(_ ordinal: Int) throws(StorageError) -> (key: ByteView, version: UInt64) { try rows.row(ordinal) }

@@ -52,6 +52,7 @@ final class WordCursor {
         bytes.append(WordEntry.endOfTerm)
         listKeySize = bytes.count
         bytes.append(WordEntry.finalChunk)
+        try section.seek(atOrAfter: bytes.view)
         let followsChunk: Bool = try load(section)
         whole = chunk
         // A longer list begins in another chunk.
@@ -107,15 +108,18 @@ final class WordCursor {
             return reader = ByteReader(bytes.view)
         }
         // The section lets go of the old chunk, also if the new one must be waited for.
+        let isNear: Bool = chunkLast >= 0 && target - chunkLast <= WordEntry.postingsPerChunk
         chunkLast = -1
         bytes.truncate(to: listKeySize)
         WordEntry.append(number: min(target, 1 << 32), to: &bytes)
+        // A near row is mostly in the next entry, which takes no search of the file's index.
+        if isNear, section.isValid { try section.next() }
+        if !isNear || !section.isValid || section.key.compare(bytes.view) < 0 { try section.seek(atOrAfter: bytes.view) }
         _ = try load(section)
     }
 
-    /// Returns whether the chunk's head says that it is not the list's first.
+    /// Takes the chunk at which the section stands. Returns whether its head says that it is not the list's first.
     private func load(_ section: PostingSectionCursor) throws(StorageError) -> Bool {
-        try section.seek(atOrAfter: bytes.view)
         guard section.isValid, section.key.hasPrefix(bytes.view.prefix(listKeySize)) else {
             (reader, positions, chunk, chunkLast) = (ByteReader(.empty), WordPositions(.empty), ListSummary(), Self.end)
             return false
