@@ -22,9 +22,9 @@ package final class Analyzer {
     )
     private static let plainStopWordSets: [Kind: WordSet] = PlainSpelling.byLanguage.mapValues { WordSet($0.stopWords) }
     /// The articles and pronouns that lose their vowel before an apostrophe.
-    private static let elisions: [Kind: String] = [
-        .french: "l m t qu n s j d c jusqu quoiqu lorsqu puisqu",
-        .italian: "c l all dall dell nell sull coll pell gl agl dagl degl negl sugl un m t s v d",
+    private static let elisions: [Kind: WordSet] = [
+        .french: WordSet("l m t qu n s j d c jusqu quoiqu lorsqu puisqu"),
+        .italian: WordSet("c l all dall dell nell sull coll pell gl agl dagl degl negl sugl un m t s v d"),
     ]
 
     private let kind: Kind
@@ -36,8 +36,8 @@ package final class Analyzer {
     private let stopWords: WordSet
     private let elided: WordSet
     private var word: ByteWriter = ByteWriter(capacity: 64)
-    private var plainWord: ByteWriter = ByteWriter()
-    private var typedWord: ByteWriter = ByteWriter()
+    private var plainWord: ByteWriter = ByteWriter(capacity: 0)
+    private var typedWord: ByteWriter = ByteWriter(capacity: 0)
 
     /// - Parameter dropsEnglishStopWords: for analyzers without a language. CQL's `standard` does so, and MongoDB's does not.
     package init(_ kind: Kind, edition: Edition = .first, dropsEnglishStopWords: Bool = false, foldsDiacritics: Bool = false) {
@@ -45,8 +45,8 @@ package final class Analyzer {
         spelling = edition == .first ? nil : PlainSpelling.byLanguage[kind]
         rule = kind == .simple ? .letters : kind == .whitespace ? .nonSpaces : kind == .keyword ? .whole : .words
         let language: Kind = dropsEnglishStopWords ? .english : kind
-        stopWords = (spelling == nil ? nil : Self.plainStopWordSets[language]) ?? Self.stopWordSets[language] ?? WordSet("")
-        elided = WordSet(Self.elisions[kind] ?? "")
+        stopWords = (spelling == nil ? nil : Self.plainStopWordSets[language]) ?? Self.stopWordSets[language] ?? .empty
+        elided = Self.elisions[kind] ?? .empty
         // Lucene's English analyzer has Porter's first stemmer.
         stemmer = StopWords.lists[kind.rawValue] == nil ? nil : sb_stemmer_new(kind == .english ? "porter" : kind.rawValue, nil)
     }
@@ -162,6 +162,8 @@ extension ByteWriter {
 
 /// A few words, which are looked up by their hashes so that a lookup copies nothing.
 private struct WordSet {
+    static let empty: WordSet = WordSet("")
+
     private let hashes: [UInt64]
     private let sizeMax: Int
 

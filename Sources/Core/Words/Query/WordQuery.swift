@@ -210,9 +210,16 @@ package struct WordQuery: Hashable, Sendable {
     /// The words and fields whose counts `weigh` needs, each once.
     package var countedTerms: [[UInt8]] {
         var seen: Set<[UInt8]> = []
-        return leaves.flatMap { leaf -> [[UInt8]] in
-            if case .term(let term) = leaf.test, !leaf.field.isEmpty { [leaf.field, term] } else { [] }
-        }.filter { seen.insert($0).inserted }
+        var (terms, lastField): ([[UInt8]], [UInt8]) = ([], [])
+        terms.reserveCapacity(leaves.count + 1)
+        seen.reserveCapacity(leaves.count + 1)
+        for leaf in leaves where !leaf.field.isEmpty {
+            guard case .term(let term) = leaf.test else { continue }
+            if leaf.field != lastField, seen.insert(leaf.field).inserted { terms.append(leaf.field) }
+            if seen.insert(term).inserted { terms.append(term) }
+            lastField = leaf.field
+        }
+        return terms
     }
 
     /// Gives the words their weights, and the fields their average lengths.

@@ -6,9 +6,18 @@ internal import Words
 
 /// Translates an operator of `$search` into a query of its index. Each operator adds one clause.
 struct SearchCompiler {
-    static let operators: Set<String> = [
-        "text", "phrase", "autocomplete", "wildcard", "equals", "in", "range", "exists", "compound",
+    private static let optionsByOperator: [String: Set<String>] = [
+        "text": ["score", "query", "path", "fuzzy", "matchCriteria"],
+        "phrase": ["score", "query", "path", "slop"],
+        "autocomplete": ["score", "query", "path", "fuzzy", "tokenOrder"],
+        "wildcard": ["score", "query", "path", "allowAnalyzedField"],
+        "equals": ["score", "path", "value", "doesNotAffect"],
+        "in": ["score", "path", "value", "doesNotAffect"],
+        "range": ["score", "path", "gt", "gte", "lt", "lte", "doesNotAffect"],
+        "exists": ["score", "path"],
+        "compound": ["score", "must", "should", "filter", "mustNot", "minimumShouldMatch", "doesNotAffect"],
     ]
+    static let operators: Set<String> = Set(optionsByOperator.keys)
     static let unsupportedOperators: Set<String> = [
         "queryString", "regex", "near", "moreLikeThis", "embeddedDocument", "span", "term", "search", "knnBeta",
         "vectorSearch", "geoShape", "geoWithin", "hasAncestor", "hasRoot",
@@ -30,31 +39,29 @@ struct SearchCompiler {
             let known: String = Self.operators.sorted().joined(separator: ", ")
             throw SearchOptions.mistake("\(options.name) needs exactly one operator (\(known)), got \(names.count)")
         }
-        func own(_ known: Set<String>, unsupported: Set<String> = []) throws(DocumentError) -> SearchOptions {
-            let given = try SearchOptions(
-                options[kind],
-                named: "\(options.name).\(kind)",
-                known: known.union(["score"]),
-                unsupported: unsupported
-            )
-            guard let names = try given.list("doesNotAffect") else { return given }
+        let given: SearchOptions = try SearchOptions(
+            options[kind],
+            named: "\(options.name).\(kind)",
+            known: Self.optionsByOperator[kind],
+            unsupported: kind == "text" || kind == "phrase" ? ["synonyms"] : []
+        )
+        if let names = try given.list("doesNotAffect") {
             guard names.allSatisfy({ $0.asString != nil }) else { throw given.wrong("doesNotAffect", needs: "names of facets") }
             if hasFacets { throw SearchOptions.refusal("\(given.name).doesNotAffect") }
-            return given
         }
         switch kind {
-        case "text": try addText(own(["query", "path", "fuzzy", "matchCriteria"], unsupported: ["synonyms"]))
-        case "phrase": try addPhrase(own(["query", "path", "slop"], unsupported: ["synonyms"]))
-        case "autocomplete": try addAutocomplete(own(["query", "path", "fuzzy", "tokenOrder"]))
-        case "wildcard": try addWildcard(own(["query", "path", "allowAnalyzedField"]))
-        case "equals": try addEquals(own(["path", "value", "doesNotAffect"]))
-        case "in": try addIn(own(["path", "value", "doesNotAffect"]))
-        case "range": try addRange(own(["path", "gt", "gte", "lt", "lte", "doesNotAffect"]))
-        case "exists": try addExists(own(["path"]))
-        default: try addCompound(own(["must", "should", "filter", "mustNot", "minimumShouldMatch", "doesNotAffect"]))
+        case "text": try addText(given)
+        case "phrase": try addPhrase(given)
+        case "autocomplete": try addAutocomplete(given)
+        case "wildcard": try addWildcard(given)
+        case "equals": try addEquals(given)
+        case "in": try addIn(given)
+        case "range": try addRange(given)
+        case "exists": try addExists(given)
+        default: try addCompound(given)
         }
         try checkSize()
-        try applyScore(SearchOptions(options[kind], named: "\(options.name).\(kind)", known: nil))
+        try applyScore(given)
     }
 
     func checkSize() throws(DocumentError) {

@@ -14,12 +14,17 @@ struct SearchOptions {
     /// - Parameters:
     ///   - known: nil to take any field.
     ///   - unsupported: the fields that MongoDB has and Tholos refuses.
-    init(_ value: Value?, named name: String, known: Set<String>?, unsupported: Set<String> = []) throws(DocumentError) {
+    init(
+        _ value: Value?,
+        named name: String,
+        known: Set<String>?,
+        unsupported: @autoclosure () -> Set<String> = []
+    ) throws(DocumentError) {
         guard let document = value?.asDocument else { throw DocumentError(Self.code, name, needs: "a document", got: value) }
         (self.name, self.document) = (name, document)
         try charge(64 + document.size / 16)
         for field in document where known?.contains(field.name) == false {
-            guard unsupported.contains(field.name) else { throw Self.mistake("\(name) has no option \(field.name.excerpt)") }
+            guard unsupported().contains(field.name) else { throw Self.mistake("\(name) has no option \(field.name.excerpt)") }
             if !field.value.isNullish, field.value != false { throw Self.refusal("\(name).\(field.name)") }
         }
     }
@@ -62,9 +67,14 @@ struct SearchOptions {
         try read(option, needs: "at least one element") { $0.asArray?.isEmpty == true ? nil : $0.asArray ?? [$0] }
     }
 
-    func options(_ option: String, known: Set<String>?, unsupported: Set<String> = []) throws(DocumentError) -> SearchOptions? {
+    /// Most options are absent, and making their sets would take longer than the rest of the parsing.
+    func options(
+        _ option: String,
+        known: @autoclosure () -> Set<String>?,
+        unsupported: @autoclosure () -> Set<String> = []
+    ) throws(DocumentError) -> SearchOptions? {
         guard let value = self[option] else { return nil }
-        return try SearchOptions(value, named: "\(name).\(option)", known: known, unsupported: unsupported)
+        return try SearchOptions(value, named: "\(name).\(option)", known: known(), unsupported: unsupported())
     }
 
     func require<Output>(_ option: String, _ value: Output?) throws(DocumentError) -> Output {

@@ -38,6 +38,7 @@ struct SearchPaths {
     /// The named paths, and those of `known` that a pattern matches, each once.
     func resolved(among known: [[UInt8]]) throws(DocumentError) -> [[UInt8]] {
         try charge(16 * known.count * patterns.count)
+        guard named.count > 1 || !patterns.isEmpty else { return named }
         var seen: Set<[UInt8]> = []
         return (named + known.filter(matchesPattern)).filter { seen.insert($0).inserted }
     }
