@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Synchronization
+public import Synchronization
 
 /// What several threads add to, or what one closure leaves for another.
+@usableFromInline
 package final class Collected<Value: Sendable>: Sendable {
-    private let state: Mutex<Value>
+    @usableFromInline let state: Mutex<Value>
 
-    package init(_ value: Value) { state = Mutex(value) }
+    @inlinable package init(_ value: Value) { state = Mutex(value) }
 
-    package var value: Value { state.withLock { $0 } }
+    @inlinable package var value: Value { state.withLock { $0 } }
 
-    package func change(_ body: (inout Value) -> Void) { state.withLock { body(&$0) } }
+    @inlinable package func change(_ body: (inout Value) -> Void) { state.withLock { body(&$0) } }
 }
