@@ -22,12 +22,14 @@ package enum ClusterFeature: String, Sendable {
     case libraryMarks = "indexes that record their ICU and their stemmer"
     case analyzedIndexes = "index_analyzer"
     case searchFilters = "postings of the filter fields of a vector search index"
+    case seriesSummaries = "reports on time series from the summaries of files"
 
     package var level: FeatureLevel {
         switch self {
         case .nodeKeys, .automaticReplication, .sharedReservations, .collatedIDs, .backupRecording: .safeDefaults
         case .folderMarks, .foldedLetters, .commitHolds, .copyMarks, .keptViews: .safeDefaults
         case .foldingAnalyzers, .exactIntegers, .libraryMarks, .analyzedIndexes, .searchFilters: .safeDefaults
+        case .seriesSummaries: .safeDefaults
         }
     }
 
