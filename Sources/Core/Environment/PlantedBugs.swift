@@ -170,6 +170,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case skipViewFreeze = "skip-view-freeze"
     /// A page asks any replicas for the rest of a partition, and not the views of those that sent its beginning.
     case ignoreKeptViews = "ignore-kept-views"
+    /// A report takes the summary of an SSTable whose rows another source has deleted or replaced.
+    case summarizeDeletedRow = "summarize-deleted-row"
 }
 
 /// A set of planted bugs in two words, so that asking for one costs next to nothing.

@@ -319,9 +319,9 @@ package final class TableFiles: Sendable {
         quarantine.forget(file: number)
     }
 
-    /// The SSTable and the index that a companion or a graph belongs to; nil for the name of another file.
+    /// The SSTable and the index that a companion, a graph or a summary belongs to; nil for the name of another file.
     package static func indexFile(named name: String) -> (sstable: UInt64, index: UInt32)? {
-        Companion.owner(ofFile: name) ?? graph(ofFile: name)
+        Companion.owner(ofFile: name) ?? graph(ofFile: name) ?? FileSummary.owner(ofFile: name)
     }
 }
 

@@ -233,6 +233,8 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     var arrivals: DeletionArrivals?
     /// Set if rows of the table are cached. It must hear of every change.
     var rowVersions: RowVersions?
+    /// Nil until a report asks for the summaries of a time series collection.
+    var summaries: TableSummaries?
 
     private var heededArrivals: DeletionArrivals? { schema.purging.heedsAbsences ? arrivals : nil }
 

@@ -17,6 +17,7 @@ import Testing
         (.ignoreLoadLock, .collectionLoad, 3, 6, [.slowDisk]),
         (.loadWinningClaim, .collectionLoad, 3, 6, [.slowDisk]),
         (.filterCompanionBySSTable, .companion, 1, 10, []),
+        (.summarizeDeletedRow, .series, 1, 4, []),
         (.keepDeletedWords, .search, 1, 6, []),
         (.keepReplacedWords, .search, 1, 6, []),
         (.skipViewFreeze, .page, 3, 6, []),
