@@ -5,6 +5,7 @@ internal import Bytes
 internal import DocumentQuery
 internal import Environment
 internal import Node
+internal import Storage
 
 /// Filters the rows of one token range where they are stored, and copies or groups the matches.
 final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shard that reads a page, and between pages the task.
@@ -54,6 +55,8 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
     private var hasFailed: Bool = false
     /// Makes the documents if the rows are those of a CQL table.
     var projector: RowProjector?
+    /// Set if it folds a whole time series collection.
+    private var summaries: (report: SeriesReport, isCompared: Bool)?
 
     /// - Parameters:
     ///   - filter: which documents match.
@@ -204,6 +207,46 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
         withExtendedLifetime(header) { bytes += header.bytes.buffer }
         for document in output.documents { withExtendedLifetime(document) { bytes += document.bytes.buffer } }
         return bytes
+    }
+}
+
+extension DocumentSink: SummaryProgram {
+    var wantsSummaries: Bool { summaries != nil }
+    var isCompared: Bool { summaries?.isCompared == true }
+
+    /// Makes it the program of a `SummaryFold`, which has no pages: only the memory of its groups limits it.
+    func takeSummaries(for report: SeriesReport, isCompared: Bool) { (summaries, sizeMax) = ((report, isCompared), .max) }
+
+    func use(of outline: [UInt8]) -> SummaryUse? {
+        guard let reading = summaries?.report.reading(of: outline) else { return nil }
+        return SummaryUse(pages: reading.pages) { [self] in (try? take(page: $0, by: reading)) ?? false }
+    }
+
+    /// False if the groups are full, or an entry takes too long. The scan of the rows that follows also meets any error again.
+    private func take(page: ByteView, by reading: SeriesReport.Reading) throws -> Bool {
+        try operation.checkDeadline()
+        var entries: ByteReader = ByteReader(page)
+        while !entries.isAtEnd, !areGroupsFull {
+            let entry: SummaryEntry = try reading.nextEntry(&entries)
+            if isSimple {
+                try add(entry, by: reading)
+            } else if try !operation.finishes({ () throws(DocumentError) in try add(entry, by: reading) }) {
+                return false
+            }
+        }
+        return !areGroupsFull
+    }
+
+    private func add(_ entry: SummaryEntry, by reading: SeriesReport.Reading) throws(DocumentError) {
+        guard try filter.matches(entry.sample) else { return }
+        areGroupsFull = try groups?.add(entry, by: reading) != true
+        output.matchCount += entry.rowCount
+    }
+
+    func joining(_ outputs: [[UInt8]]) -> [UInt8]? {
+        guard let parts = try? outputs.map({ try Output($0, isOwn: true) }) else { return nil }
+        output = Output(documents: parts.flatMap(\.documents), matchCount: parts.reduce(0) { $0 + $1.matchCount })
+        return finish()
     }
 }
 

@@ -8,7 +8,7 @@ internal import Node
 internal import Storage
 
 /// The part of a query that replicas run: a document `{v, now, collation, filter}` with some of `group`, `keys`, `groups`,
-/// `window`, `fields`, `turns` and `cutoff`.
+/// `window`, `fields`, `turns`, `cutoff` and `summaries`.
 ///
 /// It has no variables, so a filter or group that uses one stays on the coordinator, as does one that is bound to an index.
 struct ReplicaProgram {
@@ -88,13 +88,37 @@ struct ReplicaProgram {
         return builder.finish().array
     }
 
+    /// Asks for a `SummaryFold` of a time series collection instead of a page.
+    static func summaries(of program: [UInt8], _ series: SeriesFields, isCompared: Bool) -> [UInt8] {
+        var builder: DocumentBuilder = DocumentBuilder()
+        program.withView { builder.append(contentsOf: Document(borrowing: $0)) }
+        builder.append(
+            "summaries",
+            [
+                "time": .string(series.timeName), "source": series.sourceName.map(Value.string) ?? .null,
+                "compared": .bool(isCompared),
+            ]
+        )
+        return builder.finish().array
+    }
+
     var sink: DocumentSink? {
         let window = fields["window"]?.asDocument.flatMap(IDWindow.init(source:))
         guard let parsed, window != nil || fields["window"] == nil else { return nil }
+        if let summaries = fields["summaries"]?.asDocument { return sink(for: summaries, parsed.filter, parsed.fold) }
         let sink = DocumentSink(parsed.filter, parsed.fold, share: 2, window: window, operation)
         sink.fields = fields["fields"].flatMap(NameList.init(source:))
         sink.extraTurns = min(max(Int(fields["turns"]?.asExactInt64 ?? 1), 1), Self.turnsMax) - 1
         sink.cutoff = fields["cutoff"]?.asDocument.flatMap { SortCutoff(source: $0, context: context) }
+        return sink
+    }
+
+    private func sink(for summaries: Document, _ filter: Filter, _ fold: GroupFold?) -> DocumentSink? {
+        guard let fold, let time = summaries["time"]?.asString else { return nil }
+        let series: SeriesFields = SeriesFields(time: time, source: summaries["source"]?.asString)
+        guard let report = SeriesReport(filter, fold, series) else { return nil }
+        let sink: DocumentSink = DocumentSink(filter, fold, share: operation.node.shards.count, operation)
+        sink.takeSummaries(for: report, isCompared: summaries["compared"] == true)
         return sink
     }
 

@@ -73,6 +73,11 @@ package final class ScanPrograms: Sendable {
 
     private let registrations: Mutex<[Registration]> = Mutex([])
     private let indexRegistration: Mutex<IndexRegistration?> = Mutex(nil)
+    private let summarizerFactory: Mutex<SummarizerFactory?> = Mutex(nil)
+
+    var summarizers: SummarizerFactory? { summarizerFactory.withLock { $0 } }
+
+    package func register(summarizers: SummarizerFactory) { summarizerFactory.withLock { $0 = summarizers } }
 
     package func register(_ loader: @escaping Loader) { registrations.withLock { $0.append(Registration(load: loader)) } }
 

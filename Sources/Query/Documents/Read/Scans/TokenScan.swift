@@ -58,6 +58,8 @@ final class TokenScan: DocumentStream {
     private var hasLargeRows: Bool = false
     /// Set to fold the rows of a CQL table.
     var projection: RowProjector.Plan?
+    /// Set until it has been tried.
+    private var summaries: SummaryScan?
 
     /// With a fold, the stream gives partial groups instead of documents.
     ///
@@ -73,6 +75,7 @@ final class TokenScan: DocumentStream {
         program = node.proxy.scansInPlace ? [] : ReplicaProgram.of(scan, fold, window: window)
         let all: [KeyBounds] = (ranges ?? node.proxy.scanRanges(of: scan.table)).map { KeyBounds($0) }
         waiting = (program.isEmpty ? all : all.flatMap { node.proxy.splitByReplicas($0, in: scan.table.keyspace) })[...]
+        if let fold, ranges == nil, window == nil { summaries = SummaryScan(scan, fold) }
     }
 
     /// Whether a window is applied where the rows are stored.
@@ -81,6 +84,10 @@ final class TokenScan: DocumentStream {
     }
 
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
+        if let groups = try await summaries.take()?.run(program: program) {
+            waiting = []
+            return groups
+        }
         // A replica's page is a full one, so a few documents without a filter are cheaper to read as rows.
         let usesProgram: Bool = !program.isEmpty && (fold != nil || !scan.filter.isEmpty || wanted >= 1024)
         if usesProgram, lanes.isEmpty, unfolded.isEmpty, !waiting.isEmpty { return try await runOnReplicas() }
