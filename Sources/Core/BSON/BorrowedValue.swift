@@ -71,12 +71,18 @@ package struct FieldPath: @unchecked Sendable {  // The names never change, and 
 
     /// The value at the path in a well-formed document.
     package func value(in document: ByteView) -> BorrowedValue { withExtendedLifetime(owner) { borrowed.value(in: document) } }
+
+    /// Its first name.
+    package var topLevelName: [UInt8] { withExtendedLifetime(owner) { borrowed.first.array } }
+
+    /// Whether it has only one name.
+    package var isTopLevel: Bool { borrowed.others.isEmpty }
 }
 
 /// A `FieldPath` whose use counts no references. It is valid as long as that.
 package struct BorrowedPath {
-    private let first: ByteView
-    private let others: ByteView
+    fileprivate let first: ByteView
+    fileprivate let others: ByteView
 
     fileprivate init(names: ByteView) {
         first = names.prefix(names.cStringLength)

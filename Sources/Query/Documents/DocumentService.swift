@@ -57,6 +57,7 @@ package final class DocumentService: DocumentRuntime, @unchecked Sendable {  // 
         )
         super.init(node: node, settings: settings, admissionControl: control, handlers: handlers)
         node.changeRecorder = TableChanges(changeFeeds)
+        node.scanPrograms.register(summarizers: MeasurementSummarizer.factory)
         // A weak reference makes each strong one dearer, so a lone node does without.
         guard !node.options.isOnItsOwn else { return }
         node.arbiterService.register { [weak self] question, answer in

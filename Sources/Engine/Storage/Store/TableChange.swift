@@ -32,6 +32,7 @@ extension TableStore {
         if !openStates.isEmpty { freezeStates(at: key.leadingWord()) }
         if let active { active.undo?.save(key, value, of: active) }
         segmentCounts?.noteWrite(Key.token(of: key))
+        summaries?.moment = nil
         tombstoneRuns.noteWrite(key, value)
         rowVersions?.noteWrite(at: Key.token(of: key))
         writeStamps?.noteWrite(at: Key.token(of: key))
@@ -54,6 +55,7 @@ extension TableStore {
         case .files, .flush: break
         case .addedRows, .lostRows:
             (segmentCounts, writeStamps) = (nil, nil)
+            summaries?.moment = nil
             tombstoneRuns.removeAll()
         }
         // If the rows were not meant to go, or their tokens come back to this node, a repair has to bring them.
@@ -69,6 +71,7 @@ extension TableStore {
         case .files, .addedRows, .lostRows:
             rowVersions?.noteChangeOfAll()
             (lastingFacts, compactionRoom, wideRangeCounts) = (nil, nil, [:])
+            summaries?.noteFiles(of: self)
         }
     }
 

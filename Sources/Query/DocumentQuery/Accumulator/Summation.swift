@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 
 /// A sum of numbers of any type.
 ///
@@ -92,5 +93,44 @@ struct Summation {
         }
         guard let decimals else { return .double(all.doubles + all.compensation) }
         return .decimal(decimals + (Decimal128(precisely: all.doubles) + Decimal128(precisely: all.compensation)))
+    }
+}
+
+/// The sums of a summary, which have no decimals.
+///
+///     packed = count (8) integers (16) doubles (8) compensation (8) flags (1), little-endian
+extension Summation {
+    static var packedSize: Int { 41 }
+
+    init(repeating number: Int32, count: Int) {
+        self.init()
+        (integers, self.count) = (Int128(number) * Int128(count), count)
+    }
+
+    init(packed bytes: ByteView) {
+        self.init()
+        count = Int(bytes.loadLittleEndian(0, as: Int64.self))
+        integers = Int128(bytes.loadLittleEndian(16, as: Int64.self)) << 64 | Int128(bytes.loadLittleEndian(8, as: UInt64.self))
+        doubles = Double(bitPattern: bytes.loadLittleEndian(24, as: UInt64.self))
+        compensation = Double(bitPattern: bytes.loadLittleEndian(32, as: UInt64.self))
+        (hasInt64, hasDouble) = (bytes[40] & 1 != 0, bytes[40] & 2 != 0)
+    }
+
+    func appendPacked(to writer: inout ByteWriter) {
+        assert(decimals == nil)
+        writer.appendLittleEndian(Int64(count))
+        writer.appendLittleEndian(UInt64(truncatingIfNeeded: integers))
+        writer.appendLittleEndian(Int64(integers >> 64))
+        writer.appendLittleEndian(doubles.bitPattern)
+        writer.appendLittleEndian(compensation.bitPattern)
+        writer.append((hasInt64 ? 1 : 0) | (hasDouble ? 2 : 0))
+    }
+
+    mutating func add(_ other: Summation) {
+        assert(other.decimals == nil)
+        (integers, count, hasInt64) = (integers + other.integers, count + other.count, hasInt64 || other.hasInt64)
+        guard other.hasDouble else { return }
+        add(double: other.doubles)
+        (compensation, hasDouble) = (compensation + other.compensation, true)
     }
 }

@@ -28,7 +28,7 @@ package struct GroupFold: Sendable {
     /// Whether its result depends on nothing but the number of documents.
     package private(set) var onlyCounts: Bool = false
 
-    private var stage: GroupStage? { if case .group(let stage) = kind { stage } else { nil } }
+    var stage: GroupStage? { if case .group(let stage) = kind { stage } else { nil } }
 
     /// Nil if an accumulator needs the documents in order.
     init?(_ stage: GroupStage) {
@@ -78,7 +78,7 @@ package struct GroupFold: Sendable {
         return ["$stages": .array(earlierStages.compactMap(\.specification).map(Value.document)), "$group": operand]
     }
 
-    private var hasEarlierStages: Bool { !earlierStages.isEmpty }
+    var hasEarlierStages: Bool { !earlierStages.isEmpty }
 
     /// The fold of a stage's input; nil if it cannot take another stage.
     func preceded(by first: any DocumentStage) throws -> GroupFold? {
@@ -185,6 +185,13 @@ package final class PartialGroups {
             try values.add(document)
             return lease.allows(values.size)
         }
+    }
+
+    /// Adds the measurements of a summary's entry; false if the groups must be drained now.
+    package func add(_ entry: SummaryEntry, by reading: SeriesReport.Reading) throws(DocumentError) -> Bool {
+        guard case .groups(let table) = state else { return try add(Document(borrowing: entry.sample)) }
+        do { try table.add(entry, inputs: reading.inputs) } catch { throw DocumentError(wrapping: error) }
+        return lease.allows(table.size)
     }
 
     @inline(__always)

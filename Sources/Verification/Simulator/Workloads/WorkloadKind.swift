@@ -48,6 +48,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
     case search
     case page
     case nearest
+    case series
 
     /// The workloads that turn on the history of the keyspace, which changes how every document in it is written.
     package static let transactional: [WorkloadKind] = [.bank, .append, .stream, .commitRetry, .rename, .capped, .cqlAppend, .cdc, .session]
@@ -63,7 +64,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .schema, .indexBuild, .catalog, .collectionLoad: [.write, .schemaChange]
         case .truncate: [.read, .write, .schemaChange]
         case .missedChange, .brokenLink, .badDisk, .transfer: [.write]
-        case .counterReset, .twoDatabases, .lease, .tableLoad, .companion, .search, .nearest: [.read, .write]
+        case .counterReset, .twoDatabases, .lease, .tableLoad, .companion, .search, .nearest, .series: [.read, .write]
         case .commitRetry: [.transaction]
         case .writeOrder, .queue, .wholeAnswer, .page: [.read, .write]
         case .append: [.write, .transaction]
@@ -121,6 +122,7 @@ package enum WorkloadKind: String, Sendable, CaseIterable {
         case .search: SearchWorkload(context)
         case .page: PageWorkload(context)
         case .nearest: NearestWorkload(context)
+        case .series: SeriesWorkload(context)
         }
     }
 }

@@ -70,10 +70,9 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
 
     func take(key: ByteView, fragment: ByteView) -> Bool {
         let hash: UInt64 =
-            request.digestsRows ? Checksum.xxh3(key) &+ (CellDigest.ofRow(fragment) ?? 0) : digest(ofDocument: key, fragment)
-        // A sum does not depend on the order of the shards. Without the mixing, two rows could swap their values unnoticed.
-        let mixed = (hash ^ 0x9E37_79B9_7F4A_7C15).multipliedFullWidth(by: hash ^ 0xD6E8_FEB8_6659_FD93)
-        answer.digest &+= mixed.high ^ mixed.low
+            request.digestsRows
+            ? Checksum.xxh3(key) &+ (CellDigest.ofRow(fragment) ?? 0) : FoldDigest.hash(ofDocument: key, fragment, now: request.now)
+        answer.digest &+= FoldDigest.term(of: hash)
         answer.rowCount += 1
         guard let program else { return true }
         return program.take(key: key, fragment: fragment) && hasRoom(program)
@@ -84,18 +83,6 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
         guard weight > 1 else { return program.outputSize - excess < outputMax }
         // A leader leaves a quarter for followers that have more rows than it has.
         return program.outputSize * weight < outputMax / 4 * 3 && program.load * Double(weight) < 0.75
-    }
-
-    /// Each write of a document has its own timestamp. Its bytes and later cells would miss the cache, so they do not count.
-    private func digest(ofDocument key: ByteView, _ fragment: ByteView) -> UInt64 {
-        let token: UInt64 = Key.token(of: key).biased
-        guard var row = try? RowFragment(fragment) else { return token }
-        while let cell = try? row.nextCell() {
-            guard cell.isLive(at: request.now), row.deletion?.covers(cell.timestamp) != true else { continue }
-            let seed: UInt64 = token &+ UInt64(bitPattern: cell.timestamp) &+ UInt64(cell.column) << 56
-            return seed &* 0x9E37_79B9_7F4A_7C15 &+ UInt64(cell.value.count)
-        }
-        return token
     }
 
     /// Reads a page of a visit in a later turn of its shard.

@@ -23,6 +23,33 @@ struct ReplicaFoldList: Sendable {
 
     func start(_ done: @escaping @Sendable (Result<FoldListAnswer, RequestFailure>) -> Void) {
         guard !request.ranges.isEmpty else { return done(.success(FoldListAnswer(parts: []))) }
+        guard request.ranges == [KeyBounds(TokenRange.all)], !request.digestsRows,
+            node.schema.table(storageID: request.storageID)?.isTimeSeries == true, let programs = summaryPrograms
+        else { return probe(done) }
+        SummaryFold(of: request.storageID, programs: programs, now: request.now, on: node).start { answer in
+            if let failure = service.staleness(of: terms) { return done(.failure(failure)) }
+            if let answer, answer.output.count <= request.bytesMax + Self.excessMax {
+                return done(.success(FoldListAnswer(parts: [.page(answer)])))
+            }
+            // Rows give the same digest, but the coordinator reads them in pages of its own choice.
+            if programs.isEmpty { probe(done) } else { done(.success(FoldListAnswer(parts: [.tooLarge]))) }
+        }
+    }
+
+    /// One for each shard, or none for a digest; nil if the request is for a page.
+    private var summaryPrograms: [any SummaryProgram]? {
+        guard !request.program.isEmpty else { return [] }
+        var programs: [any SummaryProgram] = []
+        for _ in node.shards {
+            guard let program = node.scanPrograms.load(request.program) as? any SummaryProgram, program.wantsSummaries else {
+                return nil
+            }
+            programs.append(program)
+        }
+        return programs
+    }
+
+    private func probe(_ done: @escaping @Sendable (Result<FoldListAnswer, RequestFailure>) -> Void) {
         // A probe must not use the commit log, as reads of the system's tables may.
         guard node.shardMap.isInterleaved, let table = node.schema.table(storageID: request.storageID), table.keyspace != "system"
         else {

@@ -24,7 +24,10 @@ package struct Companion: Sendable {
     static func path(of sstable: String, index: UInt32) -> String { "\(sstable.dropLast(4))-\(index)\(suffix)" }
 
     /// The SSTable and the index that a file is the companion of; nil for the name of another file.
-    package static func owner(ofFile name: String) -> (sstable: UInt64, index: UInt32)? {
+    package static func owner(ofFile name: String) -> (sstable: UInt64, index: UInt32)? { owner(ofFile: name, suffix: suffix) }
+
+    /// The same for any file `NUMBER-INDEX` with a suffix.
+    static func owner(ofFile name: String, suffix: String) -> (sstable: UInt64, index: UInt32)? {
         guard name.hasSuffix(suffix), case let parts = name.dropLast(suffix.count).split(separator: "-"), parts.count == 2,
             let sstable = UInt64(parts[0]), let index = UInt32(parts[1])
         else { return nil }

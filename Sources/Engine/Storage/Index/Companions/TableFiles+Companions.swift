@@ -24,6 +24,10 @@ extension TableFiles {
     ///
     /// - Parameter reader: nil if the SSTable cannot be opened.
     package func recoverCompanions(of number: UInt64, _ reader: SSTableReader?, in table: TableSchema) {
+        // It may have a summary, which is opened when a report needs it.
+        for index in table.indexes where index.isTimeIndex {
+            companionFiles.withLock { _ = $0[number, default: CompanionFiles()].stored.insert(index.id) }
+        }
         for index in table.indexes where !table.isVectorIndex(index) && reader?.indexes?.entry(index.id) == nil {
             companionFiles.withLock { _ = $0[number, default: CompanionFiles()].stored.insert(index.id) }
             if let reader { try? openCompanion(of: reader, index: index.id, fitting: index) }
@@ -81,6 +85,13 @@ extension TableFiles {
         for retry in waiters { retry() }
     }
 
+    /// Has a new `FileSummary` go with its SSTable.
+    func noteSummary(of sstable: SSTableReader, index: UInt32, in table: TableSchema) {
+        let number: UInt64 = sstable.fileNumber
+        companionFiles.withLock { _ = $0[number, default: CompanionFiles()].stored.insert(index) }
+        if !isLive(number, in: [.all], of: table) { removeCompanions(of: number, at: sstable.path) }
+    }
+
     /// Removes the companions of an SSTable, but for those of some indexes. A failure leaves a file that the next start removes.
     package func removeCompanions(of number: UInt64, at path: String, keeping kept: (UInt32) -> Bool = { _ in false }) {
         let (indexes, closed): ([UInt32], [Companion]) = companionFiles.withLock { all in
@@ -91,7 +102,10 @@ extension TableFiles {
             all[number] = known.stored.isEmpty && known.waiters == nil ? nil : known
             return gone
         }
-        for index in indexes { try? environment.fileSystem.remove(Companion.path(of: path, index: index)) }
+        for index in indexes {
+            try? environment.fileSystem.remove(Companion.path(of: path, index: index))
+            try? environment.fileSystem.remove(FileSummary.path(of: path, index: index))
+        }
         for companion in closed { quarantine.forget(file: companion.reader.fileNumber) }
     }
 }

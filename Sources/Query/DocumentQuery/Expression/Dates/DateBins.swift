@@ -22,6 +22,17 @@ struct DateBins: Sendable {
         length = size * Int64(unit.milliseconds)
     }
 
+    /// Whether two times, in milliseconds, are in the same bin.
+    func hasOneBin(from first: Int64, through last: Int64) -> Bool {
+        guard case .date(let a) = start(of: .date(first)), case .date(let b) = start(of: .date(last)) else { return false }
+        return a == b
+    }
+
+    /// Whether each bin begins at a multiple of so many milliseconds.
+    func consist(ofWindows window: Int64) -> Bool {
+        window > 0 && length.isMultiple(of: window) && Self.origin.isMultiple(of: window)
+    }
+
     /// The start of a date's bin; `other` for any value that the expression must judge.
     func start(of value: BorrowedValue) -> BorrowedValue {
         guard case .date(let time) = value, time.magnitude < 1 << 60 else { return .other }

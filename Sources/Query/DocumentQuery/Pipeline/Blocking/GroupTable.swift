@@ -114,11 +114,7 @@ final class GroupTable {
         if columns.count > 16 { try charge(columns.count * (4 + document.size / 64)) }
         // The key is not computed again, since it may be random.
         let value: Value? = try stopped?.key ?? encodeKey(of: document)
-        position.removeAll()
-        if !recordKey.isEmpty { position.append(recordKey) }
-        if isPositioned, !OrderedKey.append(idPath.value(in: stored), to: &position) {
-            position.append(OrderedKey.encode(Document(borrowing: stored)["_id"] ?? .null))
-        }
+        encodePosition(of: stored, recordKey: recordKey)
         let group: Int = try find { try value ?? stage.keyValue(in: document) }
         var index: Int = stopped?.column ?? 0
         do {
@@ -136,6 +132,38 @@ final class GroupTable {
             throw error
         }
         stopped = nil
+    }
+
+    @inline(__always)
+    private func encodePosition(of stored: ByteView, recordKey: ByteView) {
+        position.removeAll()
+        if !recordKey.isEmpty { position.append(recordKey) }
+        if isPositioned, !OrderedKey.append(idPath.value(in: stored), to: &position) {
+            position.append(OrderedKey.encode(Document(borrowing: stored)["_id"] ?? .null))
+        }
+    }
+
+    /// Adds all measurements of an entry, with one input for each accumulator. If `Work` stops it, the table is of no more use.
+    func add(_ entry: SummaryEntry, inputs: [SeriesReport.Input<Int>]) throws {
+        let sample: Document = Document(borrowing: entry.sample)
+        let value: Value? = try encodeKey(of: sample)
+        encodePosition(of: entry.sample, recordKey: entry.recordKey)
+        let start: Int = try find { try value ?? stage.keyValue(in: sample) } * columns.count
+        for index in inputs.indices {
+            switch inputs[index] {
+            case .nothing: break
+            case .constant(let number):
+                sums[start + index]?.takeUnretainedValue().summation.add(Summation(repeating: number, count: entry.rowCount))
+            case .sum(let field): sums[start + index]?.takeUnretainedValue().summation.add(entry.summation(of: field))
+            case .extremes(let field):
+                let (least, greatest): (Value?, Value?) = entry.extremes(of: field)
+                try accumulators[start + index].add(least)
+                try accumulators[start + index].add(greatest)
+            case .sample, .times:
+                _ = try add(sample, to: accumulators[start + index], columns[index])
+                if case .times = inputs[index] { try accumulators[start + index].add(.date(entry.last)) }
+            }
+        }
     }
 
     /// False, with nothing added, if the value must be computed.
