@@ -24,8 +24,8 @@ package final class SummaryRead: @unchecked Sendable {  // Owner: the shard's ex
         let use: SummaryUse
     }
 
-    /// More rows would outlast a request, since they are not read in pages.
-    private static let rowCountMax: Int = 1 << 20
+    /// A replica could not read more rows within its time. 512 bytes count as another row.
+    private static let rowCountMax: Int = 512 << 10
     private static let turnWork: Int = 4096
     /// The most bytes of a summary that is kept in memory.
     private static let restMemory: Int = 2 << 20
@@ -53,6 +53,7 @@ package final class SummaryRead: @unchecked Sendable {  // Owner: the shard's ex
     private var totals: Totals = Totals()
     /// The place in `parts`, where the one behind the last stands for `rest`, and how many of its pages are taken.
     private var (place, pageCount): (Int, Int) = (0, 0)
+    private var isHurried: Bool = true
 
     /// - Parameter now: in seconds since 1970.
     package init(
@@ -70,7 +71,10 @@ package final class SummaryRead: @unchecked Sendable {  // Owner: the shard's ex
     // MARK: Choosing the summaries
 
     /// Fixes the moment and chooses the summaries. `done` gets false if it gives up.
-    package func plan(_ done: @escaping @Sendable (Bool) -> Void) {
+    ///
+    /// - Parameter isHurried: whether another node waits, and so only few rows may be read.
+    package func plan(isHurried: Bool, _ done: @escaping @Sendable (Bool) -> Void) {
+        self.isHurried = isHurried
         summaries.prepare(table, store, factory) { [self] isPrepared in
             guard isPrepared, table.unreadable.isEmpty, table.withheld.isEmpty else { return done(false) }
             view = table.view()
@@ -119,10 +123,18 @@ package final class SummaryRead: @unchecked Sendable {  // Owner: the shard's ex
             return true
         }
         guard let contents = try? view?.contents(of: table) else { return false }
-        let rowCount: Int =
-            contents.memtables.reduce(0) { $0 + $1.rows.count }
-            + contents.sstables.reduce(0) { $0 + (summarized.contains($1.number) ? 0 : $1.reader.statistics.entryCount) }
-        guard rowCount <= Self.rowCountMax else { return false }
+        var (rowCount, size, sparedCount): (Int, Int, Int) = (0, 0, 0)
+        for memtable in contents.memtables { (rowCount, size) = (rowCount + memtable.rows.count, size + memtable.rowBytes) }
+        for sstable in contents.sstables {
+            let (count, bytes): (Int, Int) = (sstable.reader.statistics.entryCount, sstable.reader.statistics.rawCount)
+            if summarized.contains(sstable.number) {
+                sparedCount += count
+            } else {
+                (rowCount, size) = (rowCount + count, size + bytes)
+            }
+        }
+        // Rows are read in vain if it gives up later, so they must be few, or fewer than those that it spares.
+        guard rowCount + size / 512 <= Self.rowCountMax || !isHurried && rowCount <= sparedCount else { return false }
         if rowCount > 0 { unread = store.spans.map { KeyBounds($0) }[...] }
         if rowCount > 0, isRepeated, moment.rest == nil {
             restWriter = factory.make(table.schema, rowCount, Self.restMemory).map(SummaryWriter.init)

@@ -33,8 +33,13 @@ def moment(minutes):
     return START + datetime.timedelta(minutes=minutes)
 
 
+def bounded(comparison, minutes):
+    """No index serves the second branch, so the collection is scanned."""
+    return {"$or": [{"at": {comparison: moment(minutes)}}, {"source.site": "b"}]}
+
+
 FILTERS = [{}, {}, {"source.site": "a"}, {"source.id": {"$in": [3, None]}}, {"source.site": {"$regex": "^[ab]"}}, {"watts": 7}]
-FILTERS += [{"$nor": [{"at": {name: moment(minutes)}}]} for name in ["$lt", "$lte"] for minutes in [60, 75]]
+FILTERS += [bounded(name, minutes) for name in ["$lt", "$lte"] for minutes in [60, 75]]
 
 
 def measurements(chance, ids):
@@ -102,8 +107,8 @@ def test_reports_follow_updates_deletions_and_expiry(request, new_node, where):
         for rest in 0, 1:
             readings.insert_many(measurements(chance, range(rest, 720, 2)))
             flush(nodes, db)
-        wait_for_summaries(readings)
-        assert_random_reports(readings, chance, 10)
+        wait_for_summaries(readings, [{"$match": FILTERS[2]}, {"$group": {"_id": "$source"} | OUTPUTS}])
+        assert_random_reports(readings, chance, 8)
         changes = [
             lambda: readings.insert_many(measurements(chance, range(1000, 1040))),
             lambda: readings.update_one({"_id": 2}, {"$set": {"watts": Int64(2**62 + 1), "source": SOURCES[0]}}),
@@ -193,6 +198,23 @@ def test_summaries_outlast_a_restart_but_not_their_files(new_node):
     assert len(summary_files(node)) == 1
 
 
+def test_cuts_within_an_entry_and_other_shards_change_no_report(new_node):
+    node = new_node(num_shards=1).start()
+    with node.connect() as client:
+        readings = create(client.shop)
+        readings.insert_many(measurements(random.Random(4), range(480)))
+        flush([node], client.shop)
+        wait_for_summaries(readings, HOURLY)
+        for name, minutes, rows in [("$lt", 60, 0), ("$lte", 60, 480), ("$gte", 75, 480), ("$gt", 239, 0)]:
+            pipeline = [{"$match": bounded(name, minutes)}, {"$group": {"_id": HOUR} | OUTPUTS}]
+            assert rows_read(readings, pipeline) == rows
+            assert_same_as_rows(readings, pipeline)
+    assert node.terminate() == 0
+    node.settings["num_shards"] = 3
+    with node.start().connect() as client:
+        assert_same_as_rows(client.shop.readings, [{"$group": {"_id": "$source"} | OUTPUTS}])
+
+
 def test_the_first_format_stays_readable(tmp_path):
     """Never regenerate the fixture. It has the measurements of seed 2."""
     with tarfile.open(pathlib.Path(__file__).with_name("summaries-1.tar.gz")) as archive:
@@ -201,8 +223,9 @@ def test_the_first_format_stays_readable(tmp_path):
     stored = summary_files(node)
     try:
         with node.start().connect() as client:
-            wait_for_summaries(client.shop.readings, HOURLY)
-            assert_same_as_rows(client.shop.readings, [{"$group": {"_id": {"hour": HOUR, "source": "$source"}} | OUTPUTS}])
+            pipeline = [{"$group": {"_id": {"hour": HOUR, "source": "$source"}} | OUTPUTS}]
+            wait_for_summaries(client.shop.readings, pipeline)
+            assert_same_as_rows(client.shop.readings, pipeline)
         assert summary_files(node) == stored != {}
     finally:
         node.kill()

@@ -68,7 +68,7 @@ final class SummaryFold: @unchecked Sendable {  // Owner: each shard for its own
         let isBusy: Bool = node.environment.clock.monotonicNanoseconds() < table.lastWriteTime + Self.quietTime
         guard !isBusy || lane.program?.isCompared != true else { return done(false) }
         lane.read = SummaryRead(of: table, in: lane.shard.store, into: lane.program, now: now, factory)
-        lane.read?.plan(done)
+        lane.read?.plan(isHurried: !node.proxy.scansInPlace, done)
     }
 
     @Sendable private func run(_ index: Int, _ done: @escaping @Sendable (Bool) -> Void) {

@@ -31,7 +31,7 @@ struct SummaryScan {
     ///
     /// - Parameter program: what replicas run for that scan.
     func run(program: [UInt8]) async throws(DocumentError) -> [Document]? {
-        let result: FoldedRange? = scan.operation.proxy.isAlone ? await foldAlone() : await foldOnReplicas(program)
+        let result: FoldedRange? = scan.operation.proxy.scansInPlace ? await foldAlone() : await foldOnReplicas(program)
         guard case .page(let bytes, let rowCount, nil, let isOwn) = result,
             let output = try? DocumentSink.Output(bytes, isOwn: isOwn)
         else { return nil }
