@@ -10,14 +10,22 @@ internal import Bytes
 enum MetadataFlow {
     private static let fieldName: String = "\u{1}metadata"
 
-    /// - Parameter carried: what the input's documents have in their hidden field already.
-    static func stages(_ fields: some Collection<Field>, _ outer: QueryContext, carried: [Metadata.Kind] = []) throws -> [any Stage]
-    {
+    /// - Parameters:
+    ///   - carried: what the input's documents have in their hidden field already.
+    ///   - followsSearch: whether the input is that of a search, even if it carries nothing.
+    static func stages(
+        _ fields: some Collection<Field>,
+        _ outer: QueryContext,
+        carried: [Metadata.Kind] = [],
+        followsSearch: Bool = false
+    ) throws -> [any Stage] {
         var (context, rest, stages) = (outer, Array(fields)[...], [any Stage]())
         let isReturned = outer.metadata.isReturned
         if !carried.isEmpty {
             context.metadata = Self.carried(carried)
-            if !isReturned, !rest.contains(where: mentionsMetadata) { stages = finish(&context) }
+            if !isRead(by: rest, outer) { stages = finish(&context) }
+        } else if followsSearch {
+            if !context.metadata.isEmpty { context.metadata = Metadata() }
         } else if !context.metadata.isInherited {
             if !context.metadata.isEmpty { context.metadata = Metadata() }
             stages = try search(&rest, &context, isReturned: isReturned)
@@ -42,6 +50,11 @@ enum MetadataFlow {
         return isReturned ? stages : stages + finish(&context)
     }
 
+    /// Whether the stages after a search, or the caller of their pipeline, use its metadata.
+    static func isRead(by stages: ArraySlice<Field>, _ context: QueryContext) -> Bool {
+        context.metadata.isReturned || stages.contains(where: mentionsMetadata)
+    }
+
     /// The metadata of documents that have these values in their hidden field.
     static func carried(_ kinds: [Metadata.Kind]) -> Metadata {
         var metadata: Metadata = Metadata(isCarried: true)
@@ -63,8 +76,10 @@ enum MetadataFlow {
 
     /// The document with a hidden field of values by `Metadata.Kind`.
     static func attaching(_ values: [(String, Value)], to document: Document) -> Document {
+        var builder = DocumentBuilder()
+        for (name, value) in values { builder.append(name, value) }
         // As binary data, so that no stage looks into it.
-        prepending(.wrapping(.binary(subtype: 0, Document(values).array), name: fieldName), to: document)
+        return prepending(.wrapping(.binary(subtype: 0, builder.finish().array), name: fieldName), to: document)
     }
 
     /// The document without the hidden field.

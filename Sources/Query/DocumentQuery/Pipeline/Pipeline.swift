@@ -52,7 +52,12 @@ package struct Pipeline: Sendable {
             if first.name == SearchStage.name { return try SearchStage.parse(first.value, context, before: fields.dropFirst()) }
             return try SourceStage.parsers[first.name]?(first.value, context)
         }
-        let parsed = try MetadataFlow.stages(fields.dropFirst(source == nil ? 0 : 1), context, carried: source?.carries ?? [])
+        let parsed = try MetadataFlow.stages(
+            fields.dropFirst(source == nil ? 0 : 1),
+            context,
+            carried: source?.carries ?? [],
+            followsSearch: source != nil && fields[0].name == SearchStage.name
+        )
         stages = try SortPushdown.apply(to: MatchPushdown.apply(to: parsed), context)
         dropProjectionsBeforeCounts()
         limitSorts()

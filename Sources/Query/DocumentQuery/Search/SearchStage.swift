@@ -50,15 +50,18 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
     private let order: SearchOrder?
     private let start: SearchPages.Start?
     private let sequel: SearchSequel
+    /// Whether its documents get the hidden field of `MetadataFlow`.
+    private var carriesMetadata: Bool = true
 
     /// - Parameter later: the other stages of its pipeline.
     static func parse(_ operand: Value, _ context: QueryContext, before later: ArraySlice<Field>) throws -> SourceStage {
-        let stage: SearchStage = try SearchStage(name, operand, context, SearchSequel(later))
+        var stage: SearchStage = try SearchStage(name, operand, context, SearchSequel(later))
+        stage.carriesMetadata = stage.order != nil || stage.start != nil || MetadataFlow.isRead(by: later, context)
         var kinds: [Metadata.Kind] = [.searchScore]
         if stage.highlighter != nil { kinds.append(.searchHighlights) }
         if stage.sequel.wantsSummary { kinds.append(.searchSummary) }
         if stage.sequel.wantsTokens { kinds.append(.searchSequenceToken) }
-        return SourceStage(carrying: kinds) { collection, access in
+        return SourceStage(carrying: stage.carriesMetadata ? kinds : []) { [stage] collection, access in
             guard let source = try await access.searchSource(named: stage.index, in: collection) else { return ArrayStream([]) }
             return try await stage.results(of: source, in: access.database + "." + collection)
         }
@@ -173,7 +176,7 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
             }
             if let highlighter { values.append((.searchHighlights, try highlighter.highlights(in: document, of: terms, words))) }
             if let summary { values.append((.searchSummary, .document(summary))) }
-            return MetadataFlow.attaching(values.map { ($0.rawValue, $1) }, to: document)
+            return carriesMetadata ? MetadataFlow.attaching(values.map { ($0.rawValue, $1) }, to: document) : document
         }
         return try ordered(matches, isReversed: isReversed, words)
     }

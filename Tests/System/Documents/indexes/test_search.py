@@ -281,3 +281,9 @@ def test_erased_words_leave_the_disk_and_damaged_ones_are_built_again(new_node):
         wait_for(lambda: not list(node.data.glob("data/app/notes-*/*.idx")), "the end of the companions")
         for path in node.data.glob("data/app/notes-*/*.sst"):
             output_of(node.binary, "sstable", "verify", path)
+
+
+@pytest.mark.parametrize("projection", [{"_id": 1}, {"score": {"$meta": "searchScore"}}])
+def test_no_other_search_can_follow_whether_the_score_is_read_or_not(films, projection):
+    with pytest.raises(OperationFailure, match="must be the first stage"):
+        films.aggregate([{"$search": text("fox", "title")}, {"$match": {"$text": {"$search": "fox"}}}, {"$project": projection}])
