@@ -57,7 +57,9 @@ package struct FieldPath: @unchecked Sendable {  // The names never change, and 
     package let borrowed: BorrowedPath
 
     /// There must be at least one name, and none may contain NUL.
-    package init(_ names: [some Collection<UInt8>]) {
+    @_specialize(where Name == String.UTF8View)
+    @_specialize(where Name == [UInt8])
+    package init<Name: Collection<UInt8>>(_ names: [Name]) {
         let (owner, start) = Document.Buffer.allocate(capacity: names.reduce(0) { $0 + $1.count + 1 })
         var size: Int = 0
         for name in names {
