@@ -10,6 +10,8 @@ package enum ClusterFeature: String, Sendable {
     case nodeKeys = "keys by which nodes prove themselves to each other"
     case automaticReplication = "auto_replication"
     case sharedReservations = "reserving the documents of a work queue on another node"
+    case locksWithoutHistory = "locks for ordered batches in a database without a history"
+    case lockWaits = "reads that wait for the locks of a commit"
     case collatedIDs = "an _id that follows the collation of its collection"
     case backupRecording = "recording the writes of tables with transactional_mode for backups"
     case folderMarks = "marks by which peers notice an older copy of a folder"
@@ -26,6 +28,7 @@ package enum ClusterFeature: String, Sendable {
 
     package var level: FeatureLevel {
         switch self {
+        case .locksWithoutHistory, .lockWaits: .safeDefaults
         case .nodeKeys, .automaticReplication, .sharedReservations, .collatedIDs, .backupRecording: .safeDefaults
         case .folderMarks, .foldedLetters, .commitHolds, .copyMarks, .keptViews: .safeDefaults
         case .foldingAnalyzers, .exactIntegers, .libraryMarks, .analyzedIndexes, .searchFilters: .safeDefaults
