@@ -9,7 +9,7 @@ internal import Synchronization
 /// Replies have no place for warnings that drivers show, so a node logs each when it first meets it.
 enum Difference: UInt64 {
     case naturalOrder, unsortedOrder, cappedOrder, touchingShapes, antimeridian
-    case writesAfterError, eventsOutOfOrder, earlierImages, expandedEvents, renameEvents, copyWithoutMajority, indexedDistinct
+    case earlierImages, expandedEvents, renameEvents, copyWithoutMajority, indexedDistinct
     case staleBatches, combiningMarks, removedFields, movedFields, multiUpdateEvents, mergedEvents, wholeFields, emptyDatabase
 
     fileprivate var text: String {
@@ -24,10 +24,6 @@ enum Difference: UInt64 {
         case .indexedDistinct: "distinct gives no value for a missing field or an empty array, also with an index"
         case .touchingShapes: "shapes that only touch may or may not intersect; let them overlap if it matters"
         case .antimeridian: "$nearSphere with a 2d index also finds places beyond the 180th meridian"
-        case .writesAfterError:
-            "a concurrent write failed a statement of an ordered batch, and later ones were applied; a transaction prevents that"
-        case .eventsOutOfOrder:
-            "a write of an ordered batch was repeated, so its event may follow those of later ones; a transaction prevents that"
         case .earlierImages: "switching changeStreamPreAndPostImages also affects the events of earlier writes"
         case .expandedEvents: "the event modify has all options of the collection or index, not only the changed ones"
         case .renameEvents: "change streams show a rename into another database as a drop of the source"

@@ -94,6 +94,8 @@ struct ChangeUpdate: Sendable {
     var wasSent: Bool = false
     /// The bytes of the row on which it was planned.
     var storedSize: Int = 0
+    /// For a planned deletion: that row's `DocumentRow.origin`.
+    var origin: (attempt: Attempt, timestamp: Int64)?
     /// How many of its compare-and-sets have failed, as by a timeout.
     var failures: Int = 0
 
@@ -139,6 +141,16 @@ struct ChangeUpdate: Sendable {
         }
         update.gate = plan == nil && failure == nil ? target : target.operation
         update.knownTimestamp = knownVersion
+        return update
+    }
+
+    /// A compare-and-set that writes nothing. Its verdict is `repeated` if an earlier attempt has ended the statement.
+    var receiptLookup: CompareAndSet<StorageProxy.Boxed> {
+        var update = CompareAndSet<StorageProxy.Boxed>(target.rows, isDeletion: true) { fragments, _ in
+            let receipt: Document? = try? DocumentRow(fragments.count == 1 ? nil : fragments[1]).document
+            return .keep(Box((try? earlierVerdict(on: DocumentRow(fragments[0]), receipt: receipt)) ?? .needsPlan))
+        }
+        update.gate = target
         return update
     }
 
@@ -252,25 +264,30 @@ struct ChangeUpdate: Sendable {
         unsafeDowncast(result.value as AnyObject, to: Box.self).verdict
     }
 
+    /// What another attempt has made of the statement; nil if it is still to be applied.
+    private func earlierVerdict(on row: DocumentRow, receipt: Document?) throws(DocumentError) -> Verdict? {
+        guard let attempt = target.change.attempt, !target.planted.contains(.skipRetryReceipt) else { return nil }
+        if let result = target.change.commandReceipt?.result(of: attempt.statement) { return .repeated(.success(result)) }
+        // An insert also leaves its attempt in the document's own row.
+        if target.change.isInsert, let insert = row.origin?.attempt,
+            insert.id.session == attempt.id.session, insert.statement == attempt.statement,
+            try attempt.isSame(as: insert.id.number)
+        {
+            return .repeated(.success(WriteResult(count: 1)))
+        }
+        if let receipt, try attempt.isSame(as: Receipt.number(in: receipt)) {
+            let receipt: Receipt = Receipt(receipt, images: target.operation.images)
+            if let result = receipt.result { return .repeated(result) }
+            if attempt.generation <= receipt.stoppedGeneration { return .stopped }
+        }
+        return nil
+    }
+
     /// Judges the change on a row and its receipt, and writes nothing. Throws the error of a change that fails.
     ///
     /// - Parameter seed: as for `PlannedChange`.
     func evaluate(_ row: DocumentRow, receipt: Document?, seed: Int64? = nil) throws(DocumentError) -> Verdict {
-        if let attempt = target.change.attempt, !target.planted.contains(.skipRetryReceipt) {
-            if let result = target.change.commandReceipt?.result(of: attempt.statement) { return .repeated(.success(result)) }
-            // An insert also leaves its attempt in the document's own row.
-            if target.change.isInsert, let insert = row.origin?.attempt,
-                insert.id.session == attempt.id.session, insert.statement == attempt.statement,
-                try attempt.isSame(as: insert.id.number)
-            {
-                return .repeated(.success(WriteResult(count: 1)))
-            }
-            if let receipt, try attempt.isSame(as: Receipt.number(in: receipt)) {
-                let receipt: Receipt = Receipt(receipt, images: target.operation.images)
-                if let result = receipt.result { return .repeated(result) }
-                if attempt.generation <= receipt.stoppedGeneration { return .stopped }
-            }
-        }
+        if let verdict = try earlierVerdict(on: row, receipt: receipt) { return verdict }
         // The guard of an upsert covers only the table that it has queried, and only for a while (`UpsertGuard`).
         if let table = target.change.lockedTable, table != target.collection.table.id { return .stopped }
         if let expiry = target.change.expiry, target.operation.node.wallTime >= expiry {
@@ -295,12 +312,14 @@ struct ChangeUpdate: Sendable {
         return plan.gained.isEmpty ? .decided(plan) : .needsClaims(plan)
     }
 
+    /// - Parameter isSuperseded: whether a later change with the same timestamp writes the document.
     func mutation(
         _ plan: PlannedChange,
         _ row: DocumentRow,
         _ timestamp: Int64,
         group: (id: [UInt8], index: Int)? = nil,
-        _ placement: Placement? = nil
+        _ placement: Placement? = nil,
+        isSuperseded: Bool = false
     ) -> [UInt8]? {
         let (attempt, isInsert, collection) = (target.change.attempt, target.change.isInsert, target.collection)
         var size: Int = plan.result.image?.size ?? 0
@@ -318,7 +337,9 @@ struct ChangeUpdate: Sendable {
             // Only the older form of a record has the inserted document.
             if revision != nil, collection.history?.keepsDeltas != true { revision = Revision(inserting: numbered, in: collection) }
         }
-        if let document = new, evictionIndex == nil {
+        if isSuperseded {
+            invariant(group != nil, "only the changes of a group share a timestamp")
+        } else if let document = new, evictionIndex == nil {
             mutation.put(document, origin: isInsert ? attempt : nil, position: placement?.position, at: key, in: collection.table)
         } else {
             mutation.delete(row, at: key, in: collection)

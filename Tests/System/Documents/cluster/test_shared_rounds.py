@@ -23,17 +23,11 @@ def test_the_events_of_ordered_batches_keep_their_order(shop):
     repeated = [keys[n % 7] for n in range(30)]
     expected = keys + keys[::-20] + repeated
 
-    def events(collection):
-        with collection.watch() as stream:
-            collection.insert_many({"_id": key, "n": 0} for key in keys)
-            collection.bulk_write([UpdateOne({"_id": key}, {"$inc": {"n": 1}}) for key in keys[::-20] + repeated])
-            found = [next(stream)["documentKey"]["_id"] for _ in expected]
-        assert sorted(found) == sorted(expected)
-        return found
-
-    # In a cluster, a write loses its place if a node stalls until its round is repeated, as on a starved machine.
-    attempts = 3 if len(shop.client.nodes) > 1 else 1
-    assert any(events(shop.create_collection(f"c{attempt}")) == expected for attempt in range(attempts))
+    collection = shop.create_collection("c")
+    with collection.watch() as stream:
+        collection.insert_many({"_id": key, "n": 0} for key in keys)
+        collection.bulk_write([UpdateOne({"_id": key}, {"$inc": {"n": 1}}) for key in keys[::-20] + repeated])
+        assert [next(stream)["documentKey"]["_id"] for _ in expected] == expected
 
 
 def test_an_ordered_batch_keeps_its_order_after_it_has_used_up_its_time_on_the_shard(shop):

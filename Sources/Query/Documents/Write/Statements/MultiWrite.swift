@@ -52,12 +52,19 @@ struct MultiWrite {
                 return total
             } catch {
                 // No document may be updated twice, or get a second draw.
-                let isRepeatable = total.count == 0 || statement.isDeletion && !statement.query.filter.isRandom
+                // And a deleted `_id` no longer hides its duplicates from the filter.
+                let isRepeatable =
+                    total.count == 0 || statement.isDeletion && !statement.query.filter.isRandom && !mayHaveDuplicateIDs
                 guard isRepeatable, writer.collection.table.id == tableID, error.restartsScan(counting: &restartCount) else {
                     throw error
                 }
             }
         }
+    }
+
+    private var mayHaveDuplicateIDs: Bool {
+        writer.collection.collation != nil
+            && !writer.collection.uniqueIndexes.contains { $0.schema.isCollatedID && $0.definition.isUnique }
     }
 
     private func run(adding total: inout WriteResult) async throws(DocumentError) {
@@ -93,10 +100,10 @@ struct MultiWrite {
     /// Saves a few updates their second read, and a sync on each shard. Nil if nothing was written.
     private func applyTogether(_ changes: [DocumentChange], among matches: [Document]) async throws(DocumentError) -> [WriteResult]?
     {
-        guard changes.count > 1, changes.count <= matches.count, !statement.isDeletion, writer.appliesTogether else { return nil }
+        guard changes.count > 1, changes.count <= matches.count, !statement.isDeletion, writer.joint.isPromising else { return nil }
         let byID = Dictionary(matches.map { (DocumentRow.id(of: $0), $0) }) { _, later in later }
         let found = changes.map { byID[$0.id] }
-        return found.contains(nil) ? nil : try await writer.applyTogether(changes, found: found)
+        return found.contains(nil) ? nil : try await writer.joint.apply(changes, found: found)
     }
 
     /// Scans each index from a document's old term to the nearest live postings, so that later scans skip that run (`DeadTerms`).

@@ -42,11 +42,7 @@ final class StatementBatch {
                 try await runRound(open)
                 continue
             }
-            // Statements behind a failure are applied only if another client caused it while they were under way.
-            let applied: ArraySlice<PendingStatement> = statements.dropFirst(due.count + 1).prefix {
-                $0.outcome?.isFailure == false
-            }
-            return statements.prefix(due.count + 1 + applied.count).compactMap(\.outcome)
+            return statements.prefix(due.count + 1).compactMap(\.outcome)
         }
     }
 
@@ -198,11 +194,11 @@ final class StatementBatch {
     /// Writes a statement's pin and document with one sync. Returns false if it has written neither.
     private func writeWithPin(_ pending: PendingStatement, _ matches: Matches) async throws(DocumentError) -> Bool {
         guard let pins = pending.pins, pending.changes.count == 1, !pending.statement.isDeletion, !matches.isLarge,
-            writer.appliesTogether, let pin = pins.firstPin(of: pending.changes[0].id, in: collection)
+            writer.joint.isPromising, let pin = pins.firstPin(of: pending.changes[0].id, in: collection)
         else { return false }
         var change = pending.changes[0]
         change.attempt = pin.attempt
-        guard let results = try await writer.applyTogether([change], found: [matches.documents.first], pin: pin.part) else {
+        guard let results = try await writer.joint.apply([change], found: [matches.documents.first], pin: pin.part) else {
             return false
         }
         (pending.outcome, pending.isApplied) = (.success(results[0]), true)

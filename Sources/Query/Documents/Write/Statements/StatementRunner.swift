@@ -7,7 +7,7 @@ internal import Node
 
 /// Runs the statements of one write command on one collection.
 ///
-/// Results come in the order of the statements. Those of an ordered command end at the first failure, or with its batch.
+/// Results come in the order of the statements. Those of an ordered command end at the first failure.
 /// A failure of the node or the cluster is thrown, since the command as a whole can be retried.
 struct StatementRunner {
     typealias Outcome = Result<WriteResult, DocumentError>
@@ -20,11 +20,6 @@ struct StatementRunner {
     var commandReceipt: CommandReceipt?
 
     private var catalog: Catalog { operation.catalog }
-
-    /// Programs use the first statement of an ordered batch as their lock. Replicas cannot stop at a failure, so it goes alone.
-    private var decidesFirstAlone: Bool {
-        isOrdered && !operation.proxy.writesTogether && !operation.runtime.planted.contains(.overtakeFailedStatement)
-    }
 
     func insert(_ documents: [Document], keepsEmptyTimestamps: Bool = false) async throws(DocumentError) -> [Outcome] {
         if let transaction = operation.transaction {
@@ -73,11 +68,17 @@ struct StatementRunner {
         }
         let writer: DocumentWriter = DocumentWriter(collection, operation)
         var outcomes: [Outcome] = []
-        if documents.count == 1 || decidesFirstAlone && !documents.isEmpty, let change = try? change(0) {
+        // Replicas cannot stop at a failure. So a cluster writes ordered inserts side by side only if no rival can fail one.
+        let needsOrder: Bool =
+            isOrdered && !operation.proxy.writesTogether && !operation.runtime.planted.contains(.overtakeFailedStatement)
+        let isUnrivalled: Bool =
+            needsOrder && documents.count > 1 && FreshInserts.are(documents, for: collection, now: operation.node.wallTime)
+        // Another client may have been handed the same batch.
+        if documents.count == 1 || isUnrivalled, let change = try? change(0) {
             outcomes = [try await writer.apply([change], isOrdered: false)[0].checkedResult()]
             if documents.count == 1 || outcomes[0].isFailure { return outcomes }
         }
-        while documents.count - outcomes.count >= InsertBatch.countMin {
+        while !needsOrder || isUnrivalled, documents.count - outcomes.count >= InsertBatch.countMin {
             try operation.checkDeadline()
             let start: Int = outcomes.count
             let rest = (start..<documents.count).lazy.map { try? stored($0) }
@@ -105,7 +106,9 @@ struct StatementRunner {
         for position in outcomes.count..<documents.count where !isOrdered || refusals.isEmpty {
             do throws(DocumentError) { changes.append(try change(position)) } catch { refusals.append((position, error)) }
         }
-        var applied: ArraySlice<Outcome> = try await apply(changes, with: writer)[...]
+        // The collection may have gained a unique index or a history.
+        let isStillUnrivalled: Bool = isUnrivalled && writer.collection.table === collection.table
+        var applied: ArraySlice<Outcome> = try await apply(changes, with: writer, areStatements: !isStillUnrivalled)[...]
         for (position, error) in refusals where !isOrdered || !applied.contains(where: \.isFailure) {
             while outcomes.count < position, let outcome = applied.popFirst() { outcomes.append(outcome) }
             outcomes.append(.failure(error))
@@ -113,8 +116,12 @@ struct StatementRunner {
         return outcomes.isEmpty ? Array(applied) : outcomes + applied
     }
 
-    private func apply(_ changes: [DocumentChange], with writer: DocumentWriter) async throws(DocumentError) -> [Outcome] {
-        try await writer.apply(changes, isOrdered: isOrdered, areStatements: true)
+    private func apply(
+        _ changes: [DocumentChange],
+        with writer: DocumentWriter,
+        areStatements: Bool = true
+    ) async throws(DocumentError) -> [Outcome] {
+        try await writer.apply(changes, isOrdered: isOrdered, areStatements: areStatements)
             .map { (outcome) throws(DocumentError) in try outcome.checkedResult() }
     }
 
@@ -168,7 +175,7 @@ struct StatementRunner {
         try catalog.requireReceipts(of: namespace.database, for: operation)
         var outcomes: [Outcome] = []
         while outcomes.count < statements.count {
-            let next = try await run(outcomes.isEmpty && decidesFirstAlone ? statements.prefix(1) : statements[outcomes.count...])
+            let next = try await run(statements[outcomes.count...])
             // What could not be parsed has not seen a document.
             outcomes += statements[outcomes.count].isFailure ? next : next.map(withholdingValues)
             if isOrdered, next.contains(where: \.isFailure) { break }

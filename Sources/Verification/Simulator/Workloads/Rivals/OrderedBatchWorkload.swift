@@ -5,7 +5,7 @@ internal import Environment
 
 /// Ordered batches race for one document, the *lock*. Each also writes documents of its own before and after it.
 ///
-/// A batch that loses the lock stores nothing after it. In a cluster, that is checked only if the lock is its first statement.
+/// A batch that loses the lock stores nothing after it. Whatever becomes of a batch, its stored statements are its first ones.
 final class OrderedBatchWorkload: Workload {
     static let name: String = "ordered-batch"
 
@@ -38,7 +38,7 @@ final class OrderedBatchWorkload: Workload {
     func step(_ session: Int, _ done: @escaping () -> Void) {
         // Long batches of inserts take a path of their own.
         let count: Int = context.random.chance(0.2) ? context.random.pick(16...40) : context.random.pick(2...6)
-        let isLockFirst: Bool = context.isCluster || context.random.chance(0.3)
+        let isLockFirst: Bool = context.random.chance(0.3)
         let number: Int = races.count
         races.append(Race(lockPlace: isLockFirst ? 0 : context.random.pick(0...count - 2), count: count))
         let spread: UInt64 = (SimulatedTime.millisecond / 16) << UInt64(context.random.pick(0...8))
@@ -95,8 +95,8 @@ final class OrderedBatchWorkload: Workload {
         if let lost = (0..<race.acknowledged[rival, default: 0]).first(where: { !stored.contains($0) }) {
             faults.append("the acknowledged statement \(lost) of rival \(rival) in race \(number) is lost")
         }
-        if let winner = writers["\(number)"], winner != rival, let late = stored.first(where: { $0 > race.lockPlace }) {
-            faults.append("rival \(rival) has lost race \(number) at statement \(race.lockPlace), but statement \(late) is stored")
+        if let (missing, late) = stored.enumerated().first(where: { $0 != $1 }) {
+            faults.append("statement \(missing) of rival \(rival) in race \(number) is not stored, but statement \(late) is")
         }
     }
 }
