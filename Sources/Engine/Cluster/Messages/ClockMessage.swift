@@ -46,6 +46,10 @@ package enum ClockMessage: MessageBody, Hashable {
     ///
     ///     body = 06 time (8)
     case raise(to: Int64)
+    /// Asks for a `ClockAnswer` once the writes that are open now in a table, or in one partition of it, are released.
+    ///
+    ///     body = 07 storage-id (16) [ partition ]
+    case awaitWrites(storageID: UUID, partition: [UInt8]?)
 
     package func append(to writer: inout ByteWriter) {
         switch self {
@@ -54,6 +58,10 @@ package enum ClockMessage: MessageBody, Hashable {
         case .raise(let time):
             writer.append(6)
             writer.appendBigEndian(time)
+        case .awaitWrites(let storageID, let partition):
+            writer.append(7)
+            writer.appendUUID(storageID)
+            partition?.withView { writer.append($0) }
         case .turn(let partition, let turn, let isEnd):
             writer.append(5)
             partition.append(to: &writer)
@@ -100,6 +108,12 @@ package enum ClockMessage: MessageBody, Hashable {
         case 4: self = .readWallClock
         case 5: self = .turn(try TablePartition(from: &reader), try reader.readBigEndian(), isEnd: try reader.readByte() != 0)
         case 6: self = .raise(to: try reader.readBigEndian())
+        case 7:
+            let (storageID, partition): (UUID, ByteView) = (try reader.readUUID(), try reader.readView(reader.remaining))
+            guard partition.isEmpty || Key.isPartition(partition) else {
+                throw MalformedBytes(offset: reader.offset, expected: "the partition part of a key")
+            }
+            self = .awaitWrites(storageID: storageID, partition: partition.isEmpty ? nil : partition.array)
         case 0x11: self = .activity(String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
         case 0x12: self = .writeMark(storageID: UUID(high: try reader.readBigEndian(), low: try reader.readBigEndian()))
         case 0x14: self = .holdWrites(String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))

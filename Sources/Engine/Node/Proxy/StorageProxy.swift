@@ -22,6 +22,8 @@ package struct StorageProxy: Sendable {
     package var preference: ReplicaPreference?
     /// Whether a read by key waits for the commits that have latched its rows, as a write of them would.
     package var awaitsLatchedRows: Bool = false
+    /// Whether a plain read of one row in a cluster does the work of `awaitWrites` on its way.
+    package var awaitsOpenWrites: Bool = false
 
     /// A timeout in nanoseconds, shortened so that it ends just after the deadline.
     func limit(_ timeout: UInt64) -> UInt64 {

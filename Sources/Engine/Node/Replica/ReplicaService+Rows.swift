@@ -30,10 +30,28 @@ extension ReplicaService {
     /// The same for this node's own coordinator, in the turn of a shard that may be another than the row's: nil then, too, and
     /// where rows have moved since an epoch.
     func readRow(_ request: ReadRequest, _ token: Token, under epoch: UInt64, on shard: Shard) -> ReadAnswer? {
-        guard node.shardMap.shard(of: token) == shard.index, staleness(of: RequestTerms(epoch: epoch)) == nil else {
-            return nil
-        }
+        guard node.shardMap.shard(of: token) == shard.index, staleness(of: RequestTerms(epoch: epoch)) == nil,
+            !request.awaitsWrites || shard.openWrites.isSurelyEmpty(node)
+        else { return nil }
         return ReplicaService.readRow(request, on: shard)
+    }
+
+    /// Serves a request that `awaitsWrites`, in its shard's turn.
+    func readAfterWrites(
+        _ request: ReadRequest,
+        _ token: Token,
+        _ terms: RequestTerms,
+        on shard: Shard,
+        done: @escaping @Sendable (Result<ReadAnswer, RequestFailure>) -> Void
+    ) {
+        var plain: ReadRequest = request
+        plain.awaitsWrites = false
+        guard !shard.openWrites.isSurelyEmpty(node) else { return read(plain, token, terms, on: shard, looksUp: true, done: done) }
+        let partition: [UInt8] = request.bounds.lower.withView { Key.partition(of: $0).array }
+        shard.openWrites.awaitWrites(to: request.storageID, partition: partition, deadline: terms.deadline, shard, node) { [self, plain] in
+            // After the deadline, nobody waits for an answer.
+            if $0 { read(plain, token, terms, on: shard, looksUp: true, done: done) }
+        }
     }
 
     /// Appends the answer to a request that has come now from another node; false if it can't be told at once, or is another

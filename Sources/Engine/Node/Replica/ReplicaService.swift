@@ -368,6 +368,7 @@ package final class ReplicaService: Sendable {
     ) {
         if let failure = staleness(of: terms) { return done(.failure(failure)) }
         if isExpired(terms) { return }
+        if request.awaitsWrites { return readAfterWrites(request, token, terms, on: shard, done: done) }
         if isMerged(request) { return readMerged(request, terms, on: shard, occupancy, done: done) }
         guard request.conditions.isEmpty else { return readCandidates(request, token, terms, on: shard, done: done) }
         if looksUp, let answer = ReplicaService.readRow(request, on: shard) {

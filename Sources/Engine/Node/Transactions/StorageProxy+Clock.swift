@@ -187,6 +187,34 @@ extension StorageProxy {
         await node.transactions.awaitCommits(in: keyspace, to: table?.storageID)
     }
 
+    /// Returns when reads at a quorum find all that a table gets from each group of which anybody has seen a part.
+    ///
+    /// Such a group had locked all its parts before the call. Each of those leaves an open write on a majority, until a majority has
+    /// applied it. So one replica of any majority knows of it.
+    ///
+    /// - Parameter partition: the only one that will be read, if there is one.
+    package func awaitWrites(to table: TableSchema, partition: [UInt8]?) async throws(ProxyError) {
+        let start: UInt64 = node.environment.clock.monotonicNanoseconds()
+        let body: [UInt8] = ClockMessage.awaitWrites(storageID: table.storageID, partition: partition).bytes
+        var (patience, restarts): (UInt64, Int) = (0, 0)
+        while let coordinator = node.coordinator, case let view = coordinator.view,
+            let placement = view.placement(of: table.keyspace)
+        {
+            let groups: [[NodeID]] =
+                partition?.withView { placement.map.replicas(of: Key.token(of: $0)).groups } ?? placement.groups
+            // A read that needs one of the other ranges fails by itself.
+            let readable: [[NodeID]] = groups.filter { $0.count(where: coordinator.peers.isReachable) > $0.count / 2 }
+            guard !readable.isEmpty else { return }
+            switch await MajorityRound(readable, known: [], view, coordinator).ask(.clock, body, timeout: limit(Self.closeTimeout))
+            {
+            case .answered: return
+            case .moved where restarts < Coordinator.restartsMax: restarts += 1
+            case .moved: throw .overloaded("the replicas of \(table.keyspace) keep changing; try again")
+            case .failed(let outcome): try await awaitRepetition(after: .replicaRead(.outcome(outcome)), since: start, &patience)
+            }
+        }
+    }
+
     /// Returns the latest clock of a majority of every range, once this node has caught up with their epochs; nil on a lone node.
     ///
     /// - Parameters:
@@ -359,6 +387,17 @@ extension ReplicaService {
                 deadline: node.environment.clock.monotonicNanoseconds() + StorageProxy.closeTimeout,
                 done: reply
             )
+        case .awaitWrites(let storageID, let partition):
+            let deadline: UInt64 = node.environment.clock.monotonicNanoseconds() + StorageProxy.closeTimeout
+            let shards: [Shard] = partition.map { [node.shard(ofKey: $0)] } ?? node.shards
+            let gate: Countdown<ProxyError> = Countdown(shards.count, done: reply)
+            for shard in shards {
+                shard.run { shard in
+                    shard.openWrites.awaitWrites(to: storageID, partition: partition, deadline: deadline, shard, node) {
+                        gate.finish($0 ? nil : .closeTimeout)
+                    }
+                }
+            }
         case .turn(let partition, let turn, let isEnd):
             node.shard(ofKey: partition.key).run { shard in
                 guard !isEnd else { return shard.hotRows.end(turn, at: partition, shard) }

@@ -46,7 +46,7 @@ extension QueryStream {
     func countWithoutScan(isExact: Bool, _ operation: Operation) async throws(DocumentError) -> Int? {
         // A short scan is exact, and may be cheaper than a recount.
         guard let collection = wholeCollection, query.end ?? .max > 1024, operation.snapshot == nil else { return nil }
-        await operation.awaitCommits(to: collection)
+        try await operation.awaitCommits(to: collection)
         if let head = try await collection.capped?.head(operation) {
             return max(min(head.count, query.end ?? .max) - query.skip, 0)
         }

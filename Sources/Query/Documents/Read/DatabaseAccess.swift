@@ -116,7 +116,7 @@ struct DatabaseAccess: CollectionAccess {
         switch try source(name) {
         case .collection(let collection):
             invocation.operation.noteRead(of: .collection(collection), omitting: [])
-            await invocation.operation.awaitCommits(to: collection)
+            try await invocation.operation.awaitCommits(to: collection)
             return collection
         case .view, .table:
             throw DocumentError(.commandNotSupported, "\(stage) needs a collection; \(name) is a view or a CQL table")

@@ -58,6 +58,8 @@ final class Operation: MeteredRequest {
     let isRaisedToMajority: Atomic<Bool> = Atomic(false)
     /// Those of its queries in the present batch.
     let scanSnapshots: Mutex<[ScanSnapshot]> = Mutex([])
+    /// By storage id, whether it has waited for the commits to a whole table, or only for those to one document.
+    let awaitedTables: Mutex<[UUID: Bool]> = Mutex([:])
 
     /// - Parameter timeLimit: in nanoseconds.
     init(

@@ -240,10 +240,4 @@ extension HistoryRecord {
 extension Operation {
     /// The `atClusterTime` of its replies, if it is a snapshot read outside a transaction.
     var atClusterTime: Value? { snapshot.flatMap { $0.isOfTransaction ? nil : $0.time }.map { Value(clusterTime: $0) } }
-
-    /// Call it before a plain read, so that on a lone node it does not start in the midst of a commit.
-    @inline(__always)
-    func awaitCommits(to collection: Collection) async {
-        if collection.history != nil { await proxy.awaitLocalCommits(in: collection.table.keyspace, to: collection.table) }
-    }
 }

@@ -59,6 +59,7 @@ struct TransactionCommit {
             parts.append(GroupPart(rows: [row], mutation: []) { _ in true })
         }
         for buffer in transaction.buffers where !buffer.stored.isEmpty {
+            try await operation.catalog.markCommits(in: buffer.view.namespace.database)
             // This throws if the collection has changed in a way that the statements have not checked.
             try await buffer.update(to: try? operation.catalog.collection(buffer.view.namespace), operation)
             if !buffer.gained.isEmpty { parts += try await claimParts(of: buffer) }

@@ -9,7 +9,7 @@ package import Model
 ///     body = flags (1) timeout (varint) now (zigzag varint) storage-id (16) rows bytes work (varints)
 ///            lower upper (length-prefixed) [ count (varint) condition* ] [ count (varint) { lower upper } ]
 ///            [ omissions (1) [ columns (length-prefixed) ] [ timestamps-from (zigzag varint) ] [ use ] ]
-///     omissions = 01 tombstones, 02 columns, 04 all but the latest timestamp, 08 has a `ViewUse`
+///     omissions = 01 tombstones, 02 columns, 04 all but the latest timestamp, 08 has a `ViewUse`, 10 `awaitsWrites`
 ///
 /// The flags say whether a digest is enough, whether the run is read from its end, whether the static row is wanted,
 /// whether there are conditions and parts, and (64) whether the usage is wanted. 34 marks a `FoldListRequest`,
@@ -47,6 +47,8 @@ package struct ReadRequest: MessageBody, Hashable {
     package var wantsUsage: Bool = false
     /// Whether tombstones and expired rows count only for the digest. It is for a plain read of one partition.
     package var omitsTombstones: Bool = false
+    /// For a read of one row: whether the replica first waits for the open writes of its partition.
+    package var awaitsWrites: Bool = false
     /// The columns whose values need not be sent. The digest still covers them.
     package var omittedColumns: ColumnSet = ColumnSet()
     /// If set, a promise of Paxos has only the run's `latestTimestamp`, and only if that is not before this one.
@@ -156,7 +158,7 @@ package struct ReadRequest: MessageBody, Hashable {
         }
         if !parts.isEmpty { parts.append(to: &writer) }
         let hasColumns = !wantsDigest && !omittedColumns.isEmpty
-        let omissions: UInt8 = (omitsTombstones ? 1 : 0) | (hasColumns ? 2 : 0) | (timestampsFrom == nil ? 0 : 4)
+        let omissions: UInt8 = (omitsTombstones ? 1 : 0) | (hasColumns ? 2 : 0) | (timestampsFrom == nil ? 0 : 4) | (awaitsWrites ? 16 : 0)
         if omissions != 0 || view != nil { writer.append(view == nil ? omissions : omissions | 8) }
         if hasColumns { omittedColumns.bits.withView { writer.appendLengthPrefixed($0) } }
         if let timestampsFrom { writer.appendSignedVarint(timestampsFrom) }
@@ -186,10 +188,11 @@ package struct ReadRequest: MessageBody, Hashable {
         if head.flags & 16 != 0 { parts = try [KeyBounds](from: &reader, countMax: Self.partsMax) }
         guard !reader.isAtEnd else { return }
         let omissions = try reader.readByte()
-        guard (1...15).contains(omissions), omissions & 2 == 0 || !wantsDigest else {
+        guard (1...31).contains(omissions), omissions & 2 == 0 || !wantsDigest else {
             throw MalformedBytes(offset: reader.offset - 1, expected: "the omissions of a read")
         }
         omitsTombstones = omissions & 1 != 0
+        awaitsWrites = omissions & 16 != 0
         if omissions & 2 != 0 { omittedColumns = ColumnSet(bits: try reader.readLengthPrefixed().array) }
         if omissions & 4 != 0 { timestampsFrom = try reader.readSignedVarint() }
         if omissions & 8 != 0 { view = try ViewUse(from: &reader) }

@@ -240,6 +240,16 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
 
     private func isMet(_ close: Close) -> Bool { isLoaded && close.blockers == 0 && !holds.contains { $0 < close.time } }
 
+    /// Nil until all that were stored before the start are known.
+    func writes(in keyspace: String, _ shard: Shard, _ node: NodeContext) -> OpenWrites? {
+        if !isLoaded, !isLoading { load(shard, node) {} }
+        return isLoaded && node.knowsListedWrites ? keyspaces[keyspace] ?? OpenWrites() : nil
+    }
+
+    func isSurelyEmpty(_ node: NodeContext) -> Bool {
+        isLoaded && keyspaces.values.allSatisfy(\.partitions.isEmpty) && node.knowsListedWrites
+    }
+
     // MARK: Lists
 
     /// The write that this node's replica opens for a batch.

@@ -222,7 +222,8 @@ final class KeyRead: Sendable {
 
     private func readReplicas(_ key: [UInt8], from source: ReplicaSource, done: @escaping ReplicaSource.Completion) {
         let timeout = proxy.limit(source.options.readTimeout)
-        let request = ReadRequest(row: key, of: table, now: proxy.node.environment.clock.secondsSinceEpoch(), timeout: timeout)
+        var request = ReadRequest(row: key, of: table, now: proxy.node.environment.clock.secondsSinceEpoch(), timeout: timeout)
+        request.awaitsWrites = proxy.awaitsOpenWrites
         guard level.isSerial else { return source.read(request, of: table, completion: done) }
         source.readSerially([request], of: table, timeout: timeout) { done($0.map { $0[0] }) }
     }

@@ -41,10 +41,7 @@ struct PointRead {
 
     func run(_ operation: Operation) async throws(DocumentError) -> Document {
         collection.indexes[0].uses.wrappingAdd(1, ordering: .relaxed)
-        await operation.awaitCommits(to: collection)
-        let fragment: [UInt8]? = try await operation.reading { (proxy) throws(ProxyError) in
-            try await proxy.read([key], of: collection.table, at: operation.readLevel, durable: operation.isDurable)[0]
-        }
+        let fragment: [UInt8]? = try await operation.readAfterCommits(key, of: collection)
         try operation.checkDeadline()
         var reply: DocumentBuilder = DocumentBuilder(capacity: (fragment?.count ?? 0) + ((fragment?.count ?? 0) < 4096 ? 128 : 512))
         let cursor: DocumentBuilder.Mark = reply.begin("cursor")
