@@ -104,6 +104,7 @@ extension InternodeFuzz {
             message(.clock, ClockMessage.closePresent(atLeast: 9, keyspace: table.keyspace)),
             message(.clock, ClockMessage.releaseScans([1, 2])),
             message(.clock, ClockMessage.raise(to: 9)),
+            message(.clock, ClockMessage.awaitWrites(storageID: table.storageID, partition: partition)),
             message(.lease, LeaseMessage(.diskFull)),
             message(.clock, ClockMessage.findEndedScans([1, 2])),
             message(.clock, ClockMessage.holdWrites(table.keyspace)),

@@ -248,7 +248,7 @@ final class QueryStream: FoldableStream {
                 try collection.checkReadable(by: operation)
                 view = try await snapshot.view(of: collection, operation)
             } else {
-                await operation.awaitCommits(to: collection)
+                try await operation.awaitCommits(to: collection, id: query.filter.idKey)
             }
             operation.noteOrder(of: query, on: collection)
             input = try await open(collection, wanted: wanted)
@@ -289,7 +289,7 @@ final class QueryStream: FoldableStream {
         guard case .collection(let collection) = source, collection.capped == nil, operation.snapshot == nil else {
             throw DocumentError(.badValue, "tokenRange is not for views, CQL tables, capped collections, transactions or snapshots")
         }
-        await operation.awaitCommits(to: collection)
+        try await operation.awaitCommits(to: collection)
         let scan = ScanContext(collection.table, filter: query.filter, operation)
         self.scan = scan
         return TokenScan(scan, ranges: operation.proxy.scanRanges(of: collection.table, in: tokens))
