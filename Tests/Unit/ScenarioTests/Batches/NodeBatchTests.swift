@@ -11,7 +11,7 @@ import Testing
 /// Batches with any number of replicas, under load, and in large transactions.
 @Suite struct NodeBatchTests {
     private func insert(_ ids: Range<Int>) -> Document {
-        ["insert": "c", "documents": .array(ids.map { ["_id": .integer($0), "n": 1] })]
+        ["insert": "c", "documents": .array(ids.map { ["_id": .integer($0), "n": 1] }), "ordered": false]
     }
 
     private func messages(ofInsertsIn cluster: SmallCluster, count: Int) throws -> [Int] {

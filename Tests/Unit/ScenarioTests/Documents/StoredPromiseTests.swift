@@ -95,7 +95,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func aSurveyWithoutAReplicaNamesOnlyTheUnconfirmedWrite(restarts: Bool) throws {
-        try session.run(["insert": "c", "documents": .array((0..<600).map { ["_id": .integer($0)] })], on: 0)
+        try session.run(["insert": "c", "documents": .array((0..<600).map { ["_id": .integer($0)] }), "ordered": false], on: 0)
         cluster.world.run(for: 3 * SimulatedTime.second)
         var item = try items(1)[0]
         try deliver(.prepare, [item], isTracked: false)
