@@ -28,7 +28,8 @@ extension DatabaseAccess {
             }
         }
         // `$merge` and `$out` look at the indexes of their target, which the client need not be allowed to list.
-        let isInternal = command.first?.name == "listIndexes"
+        // Nor need it be allowed to drop the temporary collection of a `$out` that has failed.
+        let isInternal = ["listIndexes", "drop"].contains(command.first?.name)
         return try Invocation(
             CommandRequest(body: body.finish()),
             connection: isInternal ? ConnectionState(client: invocation.connection.client) : invocation.connection,
