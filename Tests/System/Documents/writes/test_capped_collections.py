@@ -248,6 +248,18 @@ def test_a_copy_takes_the_order_of_the_ids_only_if_it_is_that_of_the_inserts(db)
         assert ids(db[name].find()) == ids_by_name[name]
 
 
+def test_a_copy_orders_the_documents_of_one_second_by_their_inserts(db):
+    second = bson.ObjectId().binary[:4]
+    of_two_processes = [bson.ObjectId(second + bytes([process] * 5 + [0, 0, n])) for n in range(2) for process in (9, 1)]
+    db.create_collection("batch", insertionOrder=False).insert_many({"_id": key} for key in [3, 1, 2])
+    db.create_collection("processes", insertionOrder=False)
+    for key in of_two_processes:
+        db.processes.insert_one({"_id": key})
+    for name, keys in {"batch": [3, 1, 2], "processes": of_two_processes}.items():
+        db.command("convertToCapped", name, size=4096)
+        assert ids(db[name].find()) == keys
+
+
 def test_copies_keep_the_order(client, db):
     db.create_collection("c", insertionOrder=True)
     db.c.insert_many([{"_id": n, "s": "x" * 234} for n in range(6)])

@@ -193,13 +193,15 @@ struct Rename: Sendable {
         let hasOrder: Bool = collection.capped != nil || collection.keepsInsertionOrder
         var assumed: AssumedOrder? =
             hasOrder ? nil : capping?["size"]?.asExactInt64.map { AssumedOrder(of: collection, sizeMax: $0) }
-        while let documents = try await scan.next(wanted: 1000) {
-            if documents.isEmpty { continue }
-            try await assumed?.check(documents, operation)
-            try await run(
-                CommandRequest(body: insert, sequences: [("documents", documents)])
-            )
+        func store(_ documents: [Document]) async throws(DocumentError) {
+            for start in stride(from: 0, to: documents.count, by: 1000) {
+                try await run(CommandRequest(body: insert, sequences: [("documents", Array(documents[start...].prefix(1000)))]))
+            }
         }
+        while let documents = try await scan.next(wanted: 1000) {
+            try await store(assumed?.take(documents, operation) ?? documents)
+        }
+        try await store(assumed?.finish() ?? [])
         guard capping == nil else { return }
         let indexes = collection.indexes.filter { !$0.schema.isCollatedID }.map {
             Value.document($0.definition.standaloneSpecification)
