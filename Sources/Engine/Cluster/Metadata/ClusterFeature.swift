@@ -25,6 +25,7 @@ package enum ClusterFeature: String, Sendable {
     case analyzedIndexes = "index_analyzer"
     case searchFilters = "postings of the filter fields of a vector search index"
     case seriesSummaries = "reports on time series from the summaries of files"
+    case collectedSearches = "counting and sorting the matches of a search in its index"
 
     package var level: FeatureLevel {
         switch self {
@@ -32,7 +33,7 @@ package enum ClusterFeature: String, Sendable {
         case .nodeKeys, .automaticReplication, .sharedReservations, .collatedIDs, .backupRecording: .safeDefaults
         case .folderMarks, .foldedLetters, .commitHolds, .copyMarks, .keptViews: .safeDefaults
         case .foldingAnalyzers, .exactIntegers, .libraryMarks, .analyzedIndexes, .searchFilters: .safeDefaults
-        case .seriesSummaries: .safeDefaults
+        case .seriesSummaries, .collectedSearches: .safeDefaults
         }
     }
 
