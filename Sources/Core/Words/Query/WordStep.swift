@@ -25,12 +25,16 @@ package struct WordHit: Hashable, Sendable {
 /// One question of a search, which each shard answers for its tokens (docs/internals/search.md).
 ///
 ///     step = 00 count (varint) similar* | 01 count (varint) term* | 02 query limit (varint) count (varint) hit?
+///          | 03 tally | 04 sort
 ///     hit  = score (4) version (8) exact (1) key (length-prefixed)
 package enum WordStep: Sendable {
     case expand([SimilarTerms])
     case count([[UInt8]])
     /// The best hits that follow one.
     case rank(WordQuery, limit: Int, after: WordHit?)
+    /// These two wait for `ClusterFeature.collectedSearches`.
+    case tally(WordTally)
+    case sort(WordSort)
 
     package static let limitMax: Int = 8192
 
@@ -48,6 +52,12 @@ package enum WordStep: Sendable {
             query.append(to: &writer)
             writer.appendVarint(limit)
             writer.append(hits: after.map { [$0] } ?? [])
+        case .tally(let tally):
+            writer.append(3)
+            tally.append(to: &writer)
+        case .sort(let sort):
+            writer.append(4)
+            sort.append(to: &writer)
         }
     }
 
@@ -61,6 +71,8 @@ package enum WordStep: Sendable {
         case 2:
             let (query, limit): (WordQuery, Int) = (try WordQuery(from: &reader), try reader.readCount(max: Self.limitMax))
             self = .rank(query, limit: max(limit, 1), after: try reader.readHits().first)
+        case 3: self = .tally(try WordTally(from: &reader))
+        case 4: self = .sort(try WordSort(from: &reader))
         default: throw MalformedBytes(offset: reader.offset, expected: "a step of a search")
         }
     }
@@ -89,19 +101,28 @@ package enum WordStep: Sendable {
                 // Replicas that differ leave the decision to the row.
                 if last != hit { merged.hits[merged.hits.count - 1].isExact = false }
             }
+        case .tally(let tally): merged.tally = tally.merge(answers.compactMap(\.tally))
+        case .sort(let sort): merged.sorted = sort.first(of: answers.flatMap(\.sorted))
         }
+        merged.isUndecided = answers.contains(where: \.isUndecided)
         return merged
     }
 }
 
 /// The answer to a `WordStep`, of which one part is filled.
 ///
-///     answer = count (varint) (count (varint) term*)* count (varint) (rows occurrences (varints))* count (varint) hit*
+///     answer = count (varint) (count (varint) term*)* count (varint) (rows occurrences (varints))* count (varint) hit* more?
+///     more   = 00 if it is undecided | 01 counts of a tally | 02 count (varint) hit of a sort*
 package struct WordAnswer: Sendable {
     package var expansions: [[[UInt8]]] = []
     package var counts: [TermCount] = []
     /// Best first. Fewer than the limit say that there are no more.
     package var hits: [WordHit] = []
+    package var tally: WordTally.Counts?
+    /// In order. Fewer than the limit say that there are no more.
+    package var sorted: [WordSort.Hit] = []
+    /// Whether the index cannot answer a tally or a sort, so that the rows must be read. The rest means nothing then.
+    package var isUndecided: Bool = false
     /// Set by a coordinator that has asked several replicas of a token. One of them may have named a row that is deleted.
     package var isOfSeveralReplicas: Bool = false
 
@@ -116,6 +137,20 @@ package struct WordAnswer: Sendable {
             writer.appendVarint(count.occurrences)
         }
         writer.append(hits: hits)
+        if isUndecided {
+            writer.append(0)
+        } else if let tally {
+            writer.append(1)
+            tally.append(to: &writer)
+        } else if !sorted.isEmpty {
+            writer.append(2)
+            writer.appendVarint(sorted.count)
+            for hit in sorted {
+                writer.append(term: hit.value)
+                writer.append(term: hit.key)
+                writer.appendBigEndian(hit.version)
+            }
+        }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -124,6 +159,18 @@ package struct WordAnswer: Sendable {
             counts.append(TermCount(rows: try reader.readCount(max: 1 << 48), occurrences: try reader.readCount(max: 1 << 56)))
         }
         hits = try reader.readHits()
+        guard !reader.isAtEnd else { return }
+        switch try reader.readByte() {
+        case 0: isUndecided = true
+        case 1: tally = try WordTally.Counts(from: &reader)
+        case 2:
+            for _ in 0..<(try reader.readCount(max: WordStep.limitMax)) {
+                sorted.append(
+                    WordSort.Hit(value: try reader.readTerm(), key: try reader.readKey(), version: try reader.readBigEndian())
+                )
+            }
+        default: throw MalformedBytes(offset: reader.offset, expected: "the answer to a tally or a sort")
+        }
     }
 }
 
@@ -144,12 +191,16 @@ extension ByteReader {
         var hits: [WordHit] = []
         for _ in 0..<(try readCount(max: WordStep.limitMax)) {
             let (score, version, isExact): (Float, UInt64, Bool) = (try readScore(), try readBigEndian(), try readByte() != 0)
-            let key: ByteView = try readLengthPrefixed()
-            guard key.count >= 10, Key.partitionLength(of: key) < key.count else {
-                throw MalformedBytes(offset: offset, expected: "the key of a row")
-            }
-            hits.append(WordHit(score: score, key: key.array, version: version, isExact: isExact))
+            hits.append(WordHit(score: score, key: try readKey(), version: version, isExact: isExact))
         }
         return hits
+    }
+
+    fileprivate mutating func readKey() throws(MalformedBytes) -> [UInt8] {
+        let key: ByteView = try readLengthPrefixed()
+        guard key.count >= 10, Key.partitionLength(of: key) < key.count else {
+            throw MalformedBytes(offset: offset, expected: "the key of a row")
+        }
+        return key.array
     }
 }

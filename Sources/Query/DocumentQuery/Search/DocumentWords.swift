@@ -34,8 +34,14 @@ package final class DocumentWords {
 
     /// Passes on each indexed field and each element of one, with its dotted path, until `Work` stops it.
     ///
-    /// - Parameter body: is also told whether the value stands in a long array.
-    func forEachValue(in document: Document, _ body: (_ path: ByteView, Mapping, Field, _ isInLongArray: Bool) -> Void) {
+    /// - Parameters:
+    ///   - wanted: the only path that is passed on; nil for all.
+    ///   - body: is also told whether the value stands in a long array.
+    func forEachValue(
+        in document: Document,
+        at wanted: ByteView? = nil,
+        _ body: (_ path: ByteView, Mapping, Field, _ isInLongArray: Bool) -> Void
+    ) {
         func visit(_ document: Document, _ parent: Mapping, isInLongArray: Bool) {
             let length: Int = path.count
             for field in document {
@@ -44,7 +50,7 @@ package final class DocumentWords {
                 }
                 if length > 0 { path.append(UInt8(ascii: ".")) }
                 path.append(field.nameBytes)
-                visit(field, mapping, isInLongArray: isInLongArray)
+                if wanted?.hasPrefix(path.view) != false { visit(field, mapping, isInLongArray: isInLongArray) }
                 path.truncate(to: length)
             }
         }
@@ -54,7 +60,9 @@ package final class DocumentWords {
                 for element in elements where Work.charge(4) { visit(element, mapping, isInLongArray: isLong) }
                 return
             }
-            if !mapping.numbers.omits(field.type) { body(path.view, mapping, field, isInLongArray) }
+            if !mapping.numbers.omits(field.type), (wanted?.count ?? 0) <= path.count {
+                body(path.view, mapping, field, isInLongArray)
+            }
             if let inner = field.subdocument { visit(inner, mapping, isInLongArray: false) }
         }
         path.removeAll()
@@ -130,13 +138,20 @@ package final class DocumentWords {
         }
     }
 
+    /// The kind of the term that an index has of a whole value; nil unless the mapping indexes its type.
+    static func kind(of field: Field, in mapping: Mapping) -> WordTerm.Kind? {
+        kind(of: field).flatMap { $0 == .null || mapping.values.contains($0) ? $0 : nil }
+    }
+
     /// The term of a whole value in a query; nil unless the mapping indexes its type.
-    func term(of field: Field, at path: [UInt8], _ mapping: Mapping) -> [UInt8]? {
-        path.withView { makeTerm(of: field, at: $0, mapping, isStored: false) } ? term.array : nil
+    ///
+    /// - Parameter isStored: whether it is the term that a document with this value has, which may be rounded.
+    func term(of field: Field, at path: [UInt8], _ mapping: Mapping, isStored: Bool = false) -> [UInt8]? {
+        path.withView { makeTerm(of: field, at: $0, mapping, isStored: isStored) } ? term.array : nil
     }
 
     private func makeTerm(of field: Field, at path: ByteView, _ mapping: Mapping, isStored: Bool) -> Bool {
-        guard let kind = Self.kind(of: field), kind == .null || mapping.values.contains(kind) else { return false }
+        guard let kind = Self.kind(of: field, in: mapping) else { return false }
         begin(path, kind)
         switch kind {
         case .token: WordTerm.appendValue(token(field.stringBytes ?? .empty, mapping), to: &term)

@@ -53,17 +53,43 @@ struct SearchFacet {
     /// The buckets in which a document counts.
     func buckets(of document: Document, _ words: DocumentWords) -> Set<[UInt8]> {
         var found: Set<[UInt8]> = []
-        words.forEachValue(in: document) { own, mapping, field, _ in
-            guard DocumentWords.kind(of: field) == kind, path.withView({ $0.equals(own) }) else { return }
+        func note(_: ByteView, _ mapping: DocumentWords.Mapping, _ field: Field, _: Bool) {
+            guard DocumentWords.kind(of: field, in: mapping) == kind else { return }
             guard kind != .token else {
                 let text: ByteView = field.stringBytes ?? .empty
                 return _ = found.insert((mapping.isStringFacet ? text : words.token(text, mapping)).array)
             }
             let rank: NumberRank = NumberRank(of: field, roundsDoubles: mapping.numbers.roundsDoubles)
             let count: Int = boundaries.prefixCount { $0.rank <= rank }
-            found.insert(Self.key(ofRange: count == 0 ? boundaries.count - 1 : count - 1))
+            found.insert(WordTally.Facet.bucket(ofBoundary: count == 0 ? boundaries.count - 1 : count - 1))
         }
+        path.withView { words.forEachValue(in: document, at: $0, note) }
         return found
+    }
+
+    /// What to ask the index for; nil if its terms are not the facet's values.
+    func tally(_ words: DocumentWords) throws(DocumentError) -> WordTally.Facet? {
+        try charge(64 * boundaries.count)
+        guard let mapping = words.mappings.mapping(of: path), kind != .token || !mapping.isStringFacet || !mapping.lowercasesTokens,
+            kind != .number || words.mappings.edition != .first
+        else { return nil }
+        let column = WordColumn(field: WordTerm.field(path, kind), doubt: kind == .number ? WordTerm.field(path, .omission) : [])
+        let values: [[UInt8]] = boundaries.compactMap {
+            words.term(of: .wrapping($0.value), at: path, mapping).flatMap(column.value)
+        }
+        return values.count == boundaries.count ? WordTally.Facet(column, boundaries: values) : nil
+    }
+
+    /// The facet with the counts of the index; nil if that has only the beginning of a string.
+    func counted(_ buckets: [[UInt8]: Int]) throws(DocumentError) -> SearchFacet? {
+        var facet: SearchFacet = self
+        for (bucket, count) in buckets {
+            try charge(32 + bucket.count)
+            let key: [UInt8] = kind == .token ? bucket.withView { WordTerm.unescaped($0.dropFirst(min($0.count, 1))) } : bucket
+            guard key.count <= WordTerm.valueSizeMax else { return nil }
+            facet.counts[key] = Int64(count)
+        }
+        return facet
     }
 
     mutating func count(_ buckets: Set<[UInt8]>) {
@@ -82,11 +108,9 @@ struct SearchFacet {
             buckets = sorted.prefix(stringsMax).map { (.string(String(decoding: $0.key, as: UTF8.self)), $0.value) }
         } else {
             // The last boundary begins no range, so its number stands for the other values.
-            buckets = boundaries.indices.map { (boundaries[$0].value, counts[Self.key(ofRange: $0)] ?? 0) }
+            buckets = boundaries.indices.map { (boundaries[$0].value, counts[WordTally.Facet.bucket(ofBoundary: $0)] ?? 0) }
             if let otherName { buckets[buckets.count - 1].id = .string(otherName) } else { buckets.removeLast() }
         }
         return ["buckets": .array(buckets.map { ["_id": $0.id, "count": .int64($0.count)] })]
     }
-
-    private static func key(ofRange number: Int) -> [UInt8] { [UInt8(number >> 8), UInt8(truncatingIfNeeded: number)] }
 }

@@ -7,11 +7,12 @@ internal import Words
 /// Adds to a query the terms that a document must have to pass the `$match` stages that follow. These still decide.
 ///
 /// A document with a value at a path has at least the terms of one that has nothing else. So equalities narrow a search,
-/// whatever the mapping is. Ranges do not, because a wide one costs more than it saves.
+/// whatever the mapping is. A bound narrows it if the index has the whole values of its type in their order.
 struct SearchNarrowing {
     /// What a match must have.
     private enum Need {
         case term([UInt8])
+        case range(WordRange)
         case all([Need])
         case any([Need])
     }
@@ -68,6 +69,7 @@ struct SearchNarrowing {
     private static func add(_ need: Need, to query: inout WordQuery) {
         switch need {
         case .term(let term): query.add(.term(term))
+        case .range(let range): query.add(.ranges([range]))
         case .all(let needs):
             for each in needs { add(each, to: &query) }
             if needs.count > 1 { query.combine(needs.count, matching: needs.count) }
@@ -116,9 +118,46 @@ struct SearchNarrowing {
             return try need(ofValue: condition, at: path)
         }
         if let value = operators.field("$eq") { return try need(ofValue: value, at: path) }
-        return try need(ofAny: operators.field("$in")?.elements) { (own, value) throws(DocumentError) in
-            try own.need(ofValue: value, at: path)
+        if let choices = operators.field("$in")?.elements {
+            return try need(ofAny: choices) { (own, value) throws(DocumentError) in try own.need(ofValue: value, at: path) }
         }
+        // Different elements of an array may meet two bounds, so each is a range of its own.
+        var needs: [Need] = []
+        for bound in operators where ["$gt", "$gte", "$lt", "$lte"].contains(bound.name) {
+            if let need = try need(ofBound: bound, at: Array(path.text.utf8)) { needs.append(need) }
+        }
+        return needs.isEmpty ? nil : .all(needs)
+    }
+
+    private mutating func need(ofBound bound: Field, at path: [UInt8]) throws(DocumentError) -> Need? {
+        guard let mapping = words.mappings.mapping(of: path), let kind = DocumentWords.kind(of: bound, in: mapping),
+            [.number, .date, .token, .objectID].contains(kind), !bound.value.isNaN, bound.payload.count < WordTerm.valueSizeMax,
+            kind != .token || !hasCollation && !mapping.lowercasesTokens, let others = standIns(for: kind, at: path),
+            others.count < termsLeft, let term = words.term(of: bound, at: path, mapping, isStored: true)
+        else { return nil }
+        try charge(256 + 8 * bound.payload.count)
+        termsLeft -= 1 + others.count
+        // A number beyond the bound may be rounded to it.
+        let isIncluded: Bool = bound.name.hasSuffix("e") || kind == .number && mapping.numbers.roundsDoubles
+        var range: WordRange = WordTerm.range(of: WordTerm.field(path, kind))
+        if bound.name.hasPrefix("$g") {
+            range.lower = isIncluded ? term : WordRange(term).upper
+        } else {
+            range.upper = isIncluded ? WordRange(term).upper : term
+        }
+        return .any([.range(range)] + others.map(Need.term))
+    }
+
+    /// The terms that may stand for a value: that of a decimal or a symbol, and that of the numbers in a long array.
+    ///
+    /// Nil if a document may have such a value without any term.
+    private func standIns(for kind: WordTerm.Kind, at path: [UInt8]) -> [[UInt8]]? {
+        guard kind == .number || kind == .token else { return [] }
+        guard words.mappings.edition != .first else { return nil }
+        let omission: [UInt8] = WordTerm.field(path, .omission)
+        guard kind == .number else { return [WordTerm.term(.empty, in: omission)] }
+        guard let numbers = words.mappings.mapping(of: path)?.numbers, numbers.hasIntegers, numbers.hasDoubles else { return nil }
+        return [WordTerm.term(.empty, in: omission), omission]
     }
 
     private mutating func need(ofValue value: Field, at path: QueryPath) throws(DocumentError) -> Need? {
@@ -126,20 +165,8 @@ struct SearchNarrowing {
         guard termsLeft > 0, let kind = DocumentWords.kind(of: value), kind != .null, kind != .token || !hasCollation,
             value.payload.count <= Self.valueSizeMax
         else { return nil }
-        let name: [UInt8] = Array(path.text.utf8)
         try charge(256 + 8 * value.payload.count)
-        // Other terms may stand for an equal value: that of a decimal or a symbol, and that of the numbers in a long array.
-        var others: [[UInt8]] = []
-        if kind == .number || kind == .token {
-            guard words.mappings.edition != .first else { return nil }
-            others.append(WordTerm.term(.empty, in: WordTerm.field(name, .omission)))
-        }
-        if kind == .number {
-            guard let numbers = words.mappings.mapping(of: name)?.numbers, numbers.hasIntegers, numbers.hasDoubles else {
-                return nil
-            }
-            others.append(WordTerm.field(name, .omission))
-        }
+        guard let others = standIns(for: kind, at: Array(path.text.utf8)) else { return nil }
         let example: Value = path.components.reversed().reduce(value.value) { [String(decoding: $1, as: UTF8.self): $0] }
         let terms: Terms = Terms()
         words.extract(from: example.asDocument ?? Document(), into: terms)

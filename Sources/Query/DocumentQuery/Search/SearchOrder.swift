@@ -2,8 +2,10 @@
 
 internal import BSON
 internal import Bytes
+internal import Words
 
 /// The option `sort` of `$search`. Unlike `$sort`, it sees values as the index does: tokens are normalized, and arrays are flat.
+/// A value of a type that the index does not hold counts only if the document has no other at that path.
 ///
 /// Of documents that tie, the better score comes first, and then the lesser `_id`. So each has a place of its own.
 struct SearchOrder {
@@ -36,6 +38,8 @@ struct SearchOrder {
         collator = outer.collator
     }
 
+    var beginsWithScore: Bool { parts[0].path == nil }
+
     /// What tells this order from another.
     var identity: Value { .array(parts.map { [$0.path.map { .string($0.text) } ?? .null, .bool($0.isDescending)] }) }
 
@@ -66,6 +70,44 @@ struct SearchOrder {
         return key
     }
 
+    /// The step that finds the matches which come first by the first key; nil if the index cannot order them.
+    ///
+    /// - Parameter start: the place from which on matches are wanted.
+    func step(for query: WordQuery, from start: [Value]?, isReversed: Bool, _ words: DocumentWords) -> WordSort? {
+        guard let path = parts[0].path, Self.isIndexed(path), case let name = Array(path.text.utf8),
+            var mapping = words.mappings.mapping(of: name), !mapping.values.isEmpty, mapping.numbers.hasIntegers,
+            mapping.numbers.hasDoubles, collator == nil || !mapping.values.contains(.token)
+        else { return nil }
+        let column: WordColumn = Self.column(at: name)
+        // A place has its token normalized already.
+        mapping.lowercasesTokens = false
+        let term: [UInt8]? = start.flatMap { words.term(of: .wrapping($0[0]), at: name, mapping, isStored: true) }
+        let isDescending: Bool = parts[0].isDescending
+        return WordSort(
+            query,
+            by: column,
+            isDescending: isDescending,
+            isReversed: isReversed,
+            from: term.flatMap(column.value) ?? []
+        )
+    }
+
+    /// The index knows no positions in arrays, and its paths have no empty names.
+    private static func isIndexed(_ path: QueryPath) -> Bool { !path.hasPosition && !path.components.contains([]) }
+
+    /// The terms of a path, as BSON orders their types. NaN is the least number there, and has the greatest term.
+    private static func column(at path: [UInt8]) -> WordColumn {
+        let kinds: [WordTerm.Kind] = [.null, .number, .number, .token, .uuid, .objectID, .bool, .date]
+        var ranges: [WordRange] = kinds.map { WordTerm.range(of: WordTerm.field(path, $0)) }
+        var term: ByteWriter = ByteWriter()
+        term.append(WordTerm.field(path, .number))
+        let fieldSize: Int = term.count
+        NumberRank(Double.nan).append(to: &term)
+        (ranges[1].lower, ranges[2].upper) = (term.array, term.array)
+        let presence: [UInt8] = path.withView { WordTerm.term($0, in: DocumentWords.presenceField) }
+        return WordColumn(ranges, fieldSize: fieldSize, presence: presence, doubt: WordTerm.field(path, .omission))
+    }
+
     /// Of the values at a path, the one that comes first; null if there is none.
     private func value(
         at path: QueryPath,
@@ -73,8 +115,18 @@ struct SearchOrder {
         isDescending: Bool,
         _ words: DocumentWords
     ) throws(DocumentError) -> Value {
-        lazy var mapping: DocumentWords.Mapping? = words.mappings.mapping(of: Array(path.text.utf8))
+        let name: [UInt8] = Array(path.text.utf8)
+        lazy var mapping: DocumentWords.Mapping? = words.mappings.mapping(of: name)
         var first: Value?
+        func consider(_ field: Field, _ mapping: DocumentWords.Mapping?) throws(DocumentError) {
+            var value: Value = field.value
+            if field.type == .string, let mapping, mapping.lowercasesTokens, let text = field.stringBytes {
+                try charge(text.count)
+                value = .string(String(decoding: words.token(text, mapping).buffer, as: UTF8.self))
+            }
+            if let first, try (value.meteredCompare(first, collator: collator) > 0) != isDescending { return }
+            first = value
+        }
         func visit(_ field: Field, step: Int) throws(DocumentError) {
             try charge(8 + field.bytes.count / 16)
             if let elements = field.elements {
@@ -85,16 +137,19 @@ struct SearchOrder {
             } else if step < path.depth {
                 if let inner = field.subdocument, let next = path.field(step, of: inner) { try visit(next, step: step + 1) }
             } else {
-                var value: Value = field.value
-                if field.type == .string, let mapping, mapping.lowercasesTokens, let text = field.stringBytes {
-                    try charge(text.count)
-                    value = .string(String(decoding: words.token(text, mapping).buffer, as: UTF8.self))
-                }
-                if let first, try (value.meteredCompare(first, collator: collator) > 0) != isDescending { return }
-                first = value
+                try consider(field, field.type == .string ? mapping : nil)
             }
         }
-        if let field = path.field(0, of: document) { try visit(field, step: 1) }
+        if Self.isIndexed(path) {
+            name.withView { name in
+                words.forEachValue(in: document, at: name) { _, mapping, field, _ in
+                    if DocumentWords.kind(of: field, in: mapping) != nil { try? consider(field, mapping) }
+                }
+            }
+            // The walk may have been stopped.
+            try charge(0)
+        }
+        if first == nil, let field = path.field(0, of: document) { try visit(field, step: 1) }
         return first ?? .null
     }
 }

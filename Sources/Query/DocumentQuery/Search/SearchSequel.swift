@@ -13,14 +13,21 @@ struct SearchSequel {
     let wantsTokens: Bool
     /// Those of the `$match` stages that see its documents as they are.
     let filters: [Document]
-    /// How many documents they need at most.
+    /// How many documents they need at most, of those that pass `filters`.
     let limit: Int?
 
     init(_ stages: ArraySlice<Field>) {
         wantsSummary = stages.contains(where: MetadataFlow.mentionsSearchSummary)
         wantsTokens = stages.contains(where: Self.mentionsToken)
         filters = Self.filters(in: stages)
-        limit = Self.limit(of: stages)
+        limit = Self.limit(of: stages.dropFirst(filters.count))
+    }
+
+    /// The filters, for a search to test them first; nil if one may use variables, or decide otherwise the second time.
+    func repeatableFilters(_ context: QueryContext) throws(DocumentError) -> [Filter]? {
+        let parsed: [Filter] = filters.compactMap { try? Filter($0, context: context, allows: []) }
+        try charge(0)
+        return parsed.count == filters.count ? parsed : nil
     }
 
     private static func filters(in stages: ArraySlice<Field>) -> [Document] {

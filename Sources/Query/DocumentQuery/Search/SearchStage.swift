@@ -26,6 +26,16 @@ package protocol SearchSource: AnyObject {
         needsDocuments: Bool,
         result: @escaping (Document, _ score: Float, _ place: WordHit) throws(DocumentError) -> Document?
     ) -> any DocumentStream
+
+    /// Some matches of a prepared query, in no order. Among them are the first `count` of a sort that `result` keeps, and their ties.
+    func matches(
+        leading count: Int,
+        of sort: WordSort,
+        result: @escaping (Document, _ score: Float) throws(DocumentError) -> Document?
+    ) -> any DocumentStream
+
+    /// Nil if the matches must be read and counted instead.
+    func counts(of tally: WordTally) async throws(DocumentError) -> WordTally.Counts?
 }
 
 /// `$search` and `$searchMeta`. Their operator is parsed once the index is known, since its analyzers make the words.
@@ -43,9 +53,7 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
     private let index: String
     /// What has the operator; nil for facets of all documents.
     private let operatorOwner: SearchOptions?
-    private var facets: [SearchFacet] = []
-    /// A count may stop after so many matches; nil for `total`.
-    private let countThreshold: Int?
+    private var summary: SearchSummary
     private let highlighter: SearchHighlighter?
     private let order: SearchOrder?
     private let start: SearchPages.Start?
@@ -71,8 +79,8 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
         let stage: SearchStage = try SearchStage(metaName, operand, context, SearchSequel([]))
         return SourceStage(needsCollection: true) { collection, access in
             guard let source = try await access.searchSource(named: stage.index, in: collection) else { return [] }
-            let (query, words): (WordQuery, DocumentWords) = try await stage.prepare(source)
-            return [try await stage.summary(of: query, source, words)]
+            let (query, words): (WordQuery, DocumentWords) = try await stage.prepare(source, isScored: false)
+            return [try await stage.summary.document(of: query, source, words, context)]
         }
     }
 
@@ -93,7 +101,8 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
         _ = try options.bool("concurrent")
         let count: SearchOptions? = try options.options("count", known: ["type", "threshold"])
         let threshold: Int = try count?.integer("threshold") ?? 1000
-        countThreshold = try count?.choice("type", among: ["lowerBound", "total"]) == "total" ? nil : max(threshold, 1000)
+        let isTotal: Bool = try count?.choice("type", among: ["lowerBound", "total"]) == "total"
+        summary = SearchSummary(threshold: isTotal ? nil : max(threshold, 1000))
         highlighter = try options.options("highlight", known: ["path", "maxCharsToExamine", "maxNumPassages"]).map(
             SearchHighlighter.init
         )
@@ -107,8 +116,8 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
                 unsupported: SearchCompiler.unsupportedOperators
             )
             let named: SearchOptions = try collector.require("facets", collector.options("facets", known: nil))
-            facets = try named.document.map { try SearchFacet($0, of: named) }
-            guard !facets.isEmpty else { throw collector.wrong("facets", needs: "at least one facet") }
+            summary.facets = try named.document.map { try SearchFacet($0, of: named) }
+            guard !summary.facets.isEmpty else { throw collector.wrong("facets", needs: "at least one facet") }
         } else {
             operatorOwner = options
         }
@@ -119,15 +128,15 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
         }
     }
 
-    private func prepare(_ source: any SearchSource) async throws(DocumentError) -> (WordQuery, DocumentWords) {
+    private func prepare(_ source: any SearchSource, isScored: Bool) async throws(DocumentError) -> (WordQuery, DocumentWords) {
         let paths: [[UInt8]] =
             operatorOwner?.document.contains(where: SearchPaths.hasWildcard) == true ? try await Self.paths(in: source) : []
         let words: DocumentWords = DocumentWords(source.mappings)
         let query: WordQuery = try await context.compute {
-            for facet in facets { try facet.check(against: words.mappings) }
-            var compiler: SearchCompiler = SearchCompiler(words: words, knownPaths: paths, hasFacets: !facets.isEmpty)
+            for facet in summary.facets { try facet.check(against: words.mappings) }
+            var compiler: SearchCompiler = SearchCompiler(words: words, knownPaths: paths, hasFacets: !summary.facets.isEmpty)
             if let operatorOwner { try compiler.add(operatorIn: operatorOwner) } else { compiler.query.combine(0, matching: 0) }
-            return compiler.query
+            return isScored ? compiler.query : compiler.query.unscored
         }
         return (try await source.prepare(query), words)
     }
@@ -144,9 +153,9 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
     }
 
     private func results(of source: any SearchSource, in namespace: String) async throws(DocumentError) -> any DocumentStream {
-        let (query, words): (WordQuery, DocumentWords) = try await prepare(source)
+        let (query, words): (WordQuery, DocumentWords) = try await prepare(source, isScored: true)
         let pages: SearchPages? = start == nil && !sequel.wantsTokens ? nil : try await pages(of: query, in: namespace)
-        let summary: Document? = sequel.wantsSummary ? try await summary(of: query, source, words) : nil
+        let summary: Document? = sequel.wantsSummary ? try await summary.document(of: query, source, words, context) : nil
         var narrowed: WordQuery = pages?.query ?? query
         if !sequel.filters.isEmpty {
             narrowed = try await context.compute { [narrowed] in
@@ -159,9 +168,15 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
         if let order, let values = pages?.values {
             startKey = try await context.compute { try order.key(of: values, isReversed: isReversed) }
         }
-        let places: (after: WordHit?, before: WordHit?) = isReversed ? (nil, pages?.hit) : (pages?.hit, nil)
-        let matches: any DocumentStream = source.matches(of: narrowed, between: places, needsDocuments: true) {
-            [startKey] (document, score, hit) throws(DocumentError) in
+        // A sort keeps only as many documents as the later stages need, if it can tell which of them pass their filters.
+        var filters: [Filter]? = sequel.filters.isEmpty ? [] : nil
+        if filters == nil, order != nil, sequel.limit != nil {
+            filters = try await context.compute { try sequel.repeatableFilters(context) }
+        }
+        let limit: Int? = filters == nil ? nil : sequel.limit
+        let result: (Document, Float, WordHit?) throws(DocumentError) -> Document? = {
+            [startKey, filters] (document, score, hit) throws(DocumentError) in
+            for filter in filters ?? [] where try !filter.matches(document) { return nil }
             var values: [(Metadata.Kind, Value)] = [(.searchScore, .double(Double(score)))]
             if let pages, let order {
                 let place: [Value] = try order.place(of: document, score: values[0].1, words)
@@ -171,14 +186,23 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
                     guard startKey.lexicographicallyPrecedes(key), place.last != pages.values?.last else { return nil }
                 }
                 if sequel.wantsTokens { values.append((.searchSequenceToken, try pages.token(of: place))) }
-            } else if let pages, sequel.wantsTokens {
+            } else if let pages, let hit, sequel.wantsTokens {
                 values.append((.searchSequenceToken, try pages.token(of: hit)))
             }
             if let highlighter { values.append((.searchHighlights, try highlighter.highlights(in: document, of: terms, words))) }
             if let summary { values.append((.searchSummary, .document(summary))) }
             return carriesMetadata ? MetadataFlow.attaching(values.map { ($0.rawValue, $1) }, to: document) : document
         }
-        return try ordered(matches, isReversed: isReversed, words)
+        let matches: any DocumentStream
+        if let limit, let sort = order?.step(for: narrowed, from: pages?.values, isReversed: isReversed, words) {
+            matches = source.matches(leading: limit, of: sort) { (document, score) throws(DocumentError) in
+                try result(document, score, nil)
+            }
+        } else {
+            let places: (after: WordHit?, before: WordHit?) = isReversed ? (nil, pages?.hit) : (pages?.hit, nil)
+            matches = source.matches(of: narrowed, between: places, needsDocuments: true, result: result)
+        }
+        return try ordered(matches, limit: limit, isReversed: isReversed, words)
     }
 
     private func pages(of query: WordQuery, in namespace: String) async throws(DocumentError) -> SearchPages {
@@ -195,6 +219,7 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
     /// As in MongoDB, the documents before a token come in reverse order.
     private func ordered(
         _ matches: any DocumentStream,
+        limit: Int?,
         isReversed: Bool,
         _ words: DocumentWords
     ) throws(DocumentError) -> any DocumentStream {
@@ -202,7 +227,7 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
         let score: Metadata.Source = try MetadataFlow.carried([.searchScore]).source(Metadata.Kind.searchScore.rawValue)
         var countdown: Int64 = 0
         let sorter: Sorter = Sorter(
-            limit: sequel.limit,
+            limit: limit,
             context: context,
             key: { document in
                 guard let order else {
@@ -212,42 +237,7 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
                 return try order.key(of: order.place(of: document, score: score(document) ?? .null, words), isReversed: isReversed)
             }
         )
-        return BlockingStream(matches, context, sorter)
-    }
-
-    /// The count and the facets.
-    private func summary(
-        of query: WordQuery,
-        _ source: any SearchSource,
-        _ words: DocumentWords
-    ) async throws(DocumentError) -> Document {
-        let matches: any DocumentStream = source.matches(of: query.unscored, between: (nil, nil), needsDocuments: !facets.isEmpty) {
-            document,
-            _,
-            _ in document
-        }
-        let lease: MemoryLease = MemoryLease("the facets of a search", context)
-        var (count, facets): (Int, [SearchFacet]) = (0, facets)
-        let countMax: Int = facets.isEmpty ? countThreshold ?? .max : .max
-        while count < countMax, let documents = try await matches.next(wanted: countMax - count) {
-            count += documents.count
-            for number in facets.indices {
-                let found: [Set<[UInt8]>] = try await context.compute { [facet = facets[number]] in
-                    let found: [Set<[UInt8]>] = documents.map { facet.buckets(of: $0, words) }
-                    try charge(0)
-                    return found
-                }
-                for buckets in found { facets[number].count(buckets) }
-            }
-            try await lease.wait(for: facets.reduce(0) { $0 + $1.byteCount })
-        }
-        // Batches differ with the nodes, and the answer must not.
-        let total: Value = [countThreshold == nil ? "total" : "lowerBound": .int64(Int64(min(count, countMax)))]
-        guard !facets.isEmpty else { return ["count": total] }
-        return try await context.compute {
-            let results: [(String, Value)] = facets.map { ($0.name, $0.result) }
-            try charge(0)
-            return ["count": total, "facet": .document(Document(results))]
-        }
+        guard let limit, !isReversed, order?.beginsWithScore == true else { return BlockingStream(matches, context, sorter) }
+        return BlockingStream(BestScores(limit, of: matches, by: score), context, sorter)
     }
 }

@@ -6,7 +6,6 @@ import datetime
 import os
 import random
 import struct
-import urllib.request
 
 import bson
 import naive_search
@@ -16,37 +15,9 @@ from bson.raw_bson import RawBSONDocument
 from nodes import connect
 from pymongo import WriteConcern
 from pymongo.errors import OperationFailure
+from searching import ALL, LOWERCASE, PLACE, SCORE, TEA, found, ids, indexed, pages, read_count, searched_count
 
 SEEDS = range(int(os.environ.get("SEARCH_SEEDS", "1")))
-SCORE = {"$meta": "searchScore"}
-PLACE = {"$project": {"score": SCORE, "token": {"$meta": "searchSequenceToken"}}}
-ALL = {"exists": {"path": "_id"}}
-TEA = {"text": {"query": "tea", "path": "body"}}
-LOWERCASE = {"type": "token", "normalizer": "lowercase"}
-
-
-def indexed(collection, documents, **fields):
-    collection.insert_many(documents)
-    collection.create_search_index({"definition": {"mappings": {"dynamic": True, "fields": fields}}})
-    return collection
-
-
-def found(collection, search, *stages, **options):
-    return list(collection.aggregate([{"$search": search}, *stages], **options))
-
-
-def ids(documents):
-    return [each["_id"] for each in documents]
-
-
-def pages(collection, search, size, *stages, between=lambda: None):
-    seen = []
-    later = [*stages, {"$limit": size}, PLACE]
-    while page := found(collection, search | {"searchAfter": seen[-1]["token"] if seen else None}, *later):
-        seen += page
-        assert len(set(ids(seen))) == len(seen), search
-        between()
-    return seen
 
 
 @pytest.mark.parametrize(
@@ -146,12 +117,6 @@ def test_a_page_follows_a_document_that_is_gone_or_has_changed(db):
     assert found(db.c, search | {"searchAfter": first["token"]}, PLACE) == rest
 
 
-def read_count(node):
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.admin_port}/metrics", timeout=120) as answer:
-        lines = answer.read().decode().splitlines()
-    return sum(float(line.split()[-1]) for line in lines if line.startswith('tholos_table_reads_total{keyspace="app"'))
-
-
 def test_a_late_page_reads_no_more_than_the_first(new_node):
     """Only the documents decide on numbers in long arrays, so each hit that is ranked again would be read again."""
     node, one = new_node().start(), {"equals": {"path": "many", "value": 1}}
@@ -226,12 +191,6 @@ def condition(draw, depth=0):
     one = draw.choice(VALUES + ["acme", 5] * 4)
     test = draw.choice([one, one, {"$eq": one}, {"$ne": one}, {"$gte": one}, {"$in": [one, draw.choice([*VALUES, Regex("^a")])]}])
     return {draw.choice([*PATHS, "sub.a", "sub.a", "free.0"]): test}
-
-
-def searched_count(collection, search, *stages):
-    command = {"aggregate": collection.name, "pipeline": [{"$search": search}, *stages], "cursor": {}}
-    answer = collection.database.command("explain", command, verbosity="executionStats")
-    return next(stage["nReturned"] for stage in answer["stages"] if "$search" in stage)
 
 
 @pytest.mark.parametrize("seed", SEEDS)

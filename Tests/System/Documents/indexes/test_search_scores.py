@@ -9,7 +9,8 @@ import threading
 import naive_search
 import pytest
 from nodes import connect, wait_for
-from pymongo import DeleteOne, ReplaceOne, WriteConcern
+from pymongo import WriteConcern
+from searching import change
 
 SEEDS = range(int(os.environ.get("SEARCH_SEEDS", "1")))
 SCORE = {"$project": {"score": {"$meta": "searchScore"}}}
@@ -17,19 +18,6 @@ SCORE = {"$project": {"score": {"$meta": "searchScore"}}}
 
 def search(collection, operator, *stages, **options):
     return [(each["_id"], each["score"]) for each in collection.aggregate([{"$search": operator}, *stages, SCORE], **options)]
-
-
-def change(draw, documents, count, id_count, *collections):
-    writes = []
-    for id in draw.sample(range(id_count), count):
-        if draw.random() < 0.2:
-            documents.pop(id, None)
-            writes.append(DeleteOne({"_id": id}))
-        else:
-            documents[id] = naive_search.document(draw, id)
-            writes.append(ReplaceOne({"_id": id}, documents[id], upsert=True))
-    for collection in collections:
-        collection.bulk_write(writes)
 
 
 def check(draw, documents, collection, count):

@@ -14,7 +14,7 @@ package struct WordRequest: MessageBody {
     package let index: UInt32
     /// The tokens for which this node is asked, ascending.
     package var tokens: [TokenRange]
-    package let step: WordStep
+    package var step: WordStep
     /// Those that have made the terms of the step. It is left out until `ClusterFeature.libraryMarks` is enabled.
     package var libraries: LibraryMark?
 

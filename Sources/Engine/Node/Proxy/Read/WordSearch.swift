@@ -43,6 +43,13 @@ package struct WordSearch: Sendable {
         return query
     }
 
+    /// Runs a tally or a sort; nil if the rows must be read instead.
+    package func collect(_ step: WordStep, through proxy: StorageProxy) async throws(ProxyError) -> WordAnswer? {
+        guard proxy.isEnabled(.collectedSearches) else { return nil }
+        let answer: WordAnswer = try await run(step, through: proxy)
+        return answer.isUndecided ? nil : answer
+    }
+
     /// - Throws: `.staleSchema` if the index is gone.
     package func run(_ step: WordStep, through proxy: StorageProxy) async throws(ProxyError) -> WordAnswer {
         try await run(step, at: level, tokens: tokens, proxy)
@@ -112,7 +119,6 @@ extension WordRequest {
 /// Sends one step to the replicas of its tokens.
 private final class ReplicaWords: FanOutQuery, Sendable {
     static let messages: (request: MessageKind, answer: MessageKind) = (.words, .wordsAnswer)
-    static let patience: UInt64 = 2_000_000_000
 
     private let request: WordRequest
     private let isCancelled: @Sendable () -> Bool
@@ -150,6 +156,10 @@ private final class ReplicaWords: FanOutQuery, Sendable {
         own.timeout = timeout / 1000
         if node.isEnabled(.libraryMarks) { own.libraries = .current }
         own.tokens = TokenRange.joined(cover.nodes[place].tokens).common(with: request.tokens)
+        if case .tally(var tally) = request.step, cover.required > 1 {
+            tally.checkedTokens = TokenRange.joined(cover.secondaryTokens[place])
+            own.step = .tally(tally)
+        }
         return own.bytes
     }
 
@@ -172,6 +182,8 @@ private final class ReplicaWords: FanOutQuery, Sendable {
     func take(_ answers: [WordAnswer], replicaCount: Int) {
         var merged: WordAnswer = request.step.merge(answers)
         merged.isOfSeveralReplicas = replicaCount > 1
+        // Only the rows can tell which replica is right.
+        if merged.tally?.agree(replicaCount: replicaCount) == false { merged.isUndecided = true }
         completion(.success(merged))
     }
 

@@ -17,10 +17,10 @@ extension WordStep {
             switch self {
             case .expand(let words): words.reduce(0) { $0 + Self.wordSize + $1.prefix.count + $1.rest.count }
             case .count(let terms): terms.reduce(0) { $0 + Self.wordSize + $1.count }
-            case .rank(let query, _, _):
-                query.leaves.reduce(0) { size, leaf in
-                    if case .term(let term) = leaf.test { size + Self.wordSize + term.count } else { size + Self.wordSize }
-                }
+            case .rank(let query, _, _): Self.size(of: query)
+            case .tally(let tally):
+                tally.facets.reduce(Self.size(of: tally.query)) { $0 + Self.wordSize + 64 * $1.boundaries.count }
+            case .sort(let sort): Self.size(of: sort.query)
             }
         guard size > Self.freeSize else { return nil }
         let reservation: MemoryReservation = MemoryReservation(budget, .plans)
@@ -31,5 +31,11 @@ extension WordStep {
             throw .caller(reservation.shortage(of: size))
         }
         return reservation
+    }
+
+    private static func size(of query: WordQuery) -> Int {
+        query.leaves.reduce(0) { size, leaf in
+            if case .term(let term) = leaf.test { size + wordSize + term.count } else { size + wordSize }
+        }
     }
 }

@@ -23,6 +23,8 @@ final class SearchQueue: @unchecked Sendable {  // Owner: the shard's executor.
     /// How often it looks for waiters that were cancelled, in nanoseconds.
     private static let pause: UInt64 = 50_000_000
 
+    /// What steps keep for later ones.
+    let columns: ColumnCache = ColumnCache()
     private var budget: MemoryBudget = MemoryBudget(size: .max)
     private var laneSize: Int = .max
     private var lanes: [Lane] = [Lane(), Lane(), Lane()]
@@ -31,6 +33,7 @@ final class SearchQueue: @unchecked Sendable {  // Owner: the shard's executor.
     /// The searches of all shards take at most half of what blocking stages may, which their own sorts need too.
     func draw(on budget: MemoryBudget, shardCount: Int) {
         (self.budget, laneSize) = (budget, budget.limit(of: .stages) / 2 / shardCount / lanes.count)
+        columns.draw(on: budget, sizeMax: budget.limit(of: .stages) / 4 / shardCount)
     }
 
     /// Reserves the memory of a step, unless it must `wait`.

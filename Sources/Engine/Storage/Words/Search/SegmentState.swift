@@ -9,10 +9,14 @@ struct SegmentState {
     let segment: any WordSegment
     let mask: RowMask
     let rowCount: Int
+    /// Those of the shard.
+    let columns: ColumnCache
     /// The runs of ordinals that have the step's tokens, once `find` was called.
     private(set) var ordinals: [Range<Int>] = []
 
-    init(_ segment: any WordSegment) { (self.segment, mask, rowCount) = (segment, segment.mask, segment.rowCount) }
+    init(_ segment: any WordSegment, _ columns: ColumnCache) {
+        (self.segment, mask, rowCount, self.columns) = (segment, segment.mask, segment.rowCount, columns)
+    }
 
     mutating func find(_ tokens: [TokenRange]) throws(StorageError) {
         ordinals = try segment.ordinals(of: tokens).map { $0.clamped(to: 0..<rowCount) }.filter { !$0.isEmpty }

@@ -49,6 +49,11 @@ private final class WordJob: @unchecked Sendable {  // Owner: the shard's execut
         case .rank(let query, let limit, _):
             let cursorSize: Int = LeafCursors.size(of: query, rowCountMax: rowCountMax, recent: view.recent)
             return Self.baseSize + cursorSize + min(limit, rowCountMax) * Self.hitSize
+        case .tally(let tally): return Self.baseSize + SegmentTally.size(of: tally, rowCountMax: rowCountMax, in: view)
+        case .sort(let sort):
+            let hitsSize: Int =
+                min(sort.limit, view.segments.reduce(0) { $0 + $1.rowCount }) * (Self.hitSize + WordSort.valueSizeMax)
+            return Self.baseSize + MatchSet.size(of: sort.query, rowCountMax: rowCountMax, recent: view.recent) + hitsSize
         }
     }
 
@@ -56,15 +61,15 @@ private final class WordJob: @unchecked Sendable {  // Owner: the shard's execut
     func end() { (states, task) = ([], nil) }
 
     /// The largest segment goes first, since it sets the best threshold for the others.
-    func begin(_ view: WordView) {
-        states = view.segments.filter { $0.rowCount > 0 }.map(SegmentState.init).sorted { $0.rowCount < $1.rowCount }
+    func begin(_ view: WordView, _ columns: ColumnCache) {
+        states = view.segments.filter { $0.rowCount > 0 }.map { SegmentState($0, columns) }.sorted { $0.rowCount < $1.rowCount }
         (answer, task) = (step.merge([]), nil)
         beginCount += 1
     }
 
     /// Returns whether it is done.
     func work(in index: UInt32, _ blocks: ShardBlocks) throws(StorageError) -> Bool {
-        while var state = states.last {
+        while !answer.isUndecided, var state = states.last {
             if task == nil {
                 try state.find(state.segment is FileWords ? ownTokens : tokens)
                 task = state.ordinals.isEmpty ? nil : task(in: state, of: index, blocks)
@@ -81,6 +86,8 @@ private final class WordJob: @unchecked Sendable {  // Owner: the shard's execut
         case .expand(let words): TermExpansion(words, in: state)
         case .count(let terms): TermCounting(terms, in: state)
         case .rank(let query, let limit, let after): SegmentRanking(query, limit: limit, after: after, in: state, of: index, blocks)
+        case .tally(let tally): SegmentTally(tally, in: state, of: index, blocks)
+        case .sort(let sort): SegmentSort(sort, in: state, of: index, blocks)
         }
     }
 }
@@ -128,7 +135,7 @@ extension ShardStore {
                 return end(job, .failure(error))
             }
             guard job.reservedSize > 0 || reserve(for: job, view, table) else { return }
-            job.begin(view)
+            job.begin(view, searchQueue.columns)
             run(job, view, table)
         }
         // Masks of expired rows cannot be taken back, so a clock that was set back starts the view over.
@@ -167,6 +174,7 @@ extension ShardStore {
 
     private func release(_ job: WordJob) {
         job.end()
+        searchQueue.columns.watch(on: executor)
         if job.reservedSize > 0 { searchQueue.leave(size: exchange(&job.reservedSize, with: 0), on: executor) }
     }
 

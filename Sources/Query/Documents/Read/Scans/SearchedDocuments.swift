@@ -58,4 +58,17 @@ final class SearchedDocuments: SearchSource {
             return try result(document, score, place).map(WordMatches.Verdict.give) ?? .skip
         }
     }
+
+    func matches(
+        leading count: Int,
+        of sort: WordSort,
+        result: @escaping (Document, Float) throws(DocumentError) -> Document?
+    ) -> any DocumentStream {
+        let reader: WordReader = WordReader(search.index, of: search.table, SearchExtractor(mappings))
+        return SortedMatches(leading: count, of: sort, in: search, reader, operation, result: result)
+    }
+
+    func counts(of tally: WordTally) async throws(DocumentError) -> WordTally.Counts? {
+        try await search.collect(.tally(tally), for: operation)?.tally
+    }
 }

@@ -19,6 +19,10 @@ extension WordSearch {
         do { return try await run(step, through: operation.proxy) } catch { throw failure(error, of: operation) }
     }
 
+    func collect(_ step: WordStep, for operation: Operation) async throws(DocumentError) -> WordAnswer? {
+        do { return try await collect(step, through: operation.proxy) } catch { throw failure(error, of: operation) }
+    }
+
     func failure(_ error: ProxyError, of operation: Operation) -> DocumentError {
         do { try operation.checkDeadline() } catch {
             guard error.code == .maxTimeMSExpired, let wait = IndexWait(for: index, of: table, on: operation.node) else {
