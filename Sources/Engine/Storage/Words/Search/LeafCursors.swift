@@ -77,7 +77,7 @@ final class LeafCursors {
         self.walk = walk
         let isDone: Bool = try walk.work(&budget)
         // Also if it is done, so that all rounds with this limit give a row the same score, wherever their turns end.
-        guard walk.rows.count <= commonCount else { return end(with: nil) }
+        guard walk.rows.count <= commonCount || walk.isCheap else { return end(with: nil) }
         guard isDone else { return false }
         let size: Int = RowBitmap.size(rowCount: state.rowCount)
         budget -= size / 32
