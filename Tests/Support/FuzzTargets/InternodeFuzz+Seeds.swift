@@ -119,8 +119,18 @@ extension InternodeFuzz {
             message(.nearest, NearestRequest(storageID: table.storageID, index: 1, vector: [63, 128, 0, 0], limit: 3, now: 0)),
             message(.words, WordRequest(.rank(wordQuery, limit: 3, after: nil), storageID: table.storageID, index: 1)),
             message(.words, WordRequest(.count([[1, 2]]), storageID: table.storageID, index: 1)),
+            message(.words, WordRequest(.tally(wordTally), storageID: table.storageID, index: 1)),
+            message(.words, WordRequest(.sort(wordSort), storageID: table.storageID, index: 1)),
         ]
         return single + paxos.map { message(.paxos, $0) } + streams.map { message(.stream, $0) }
+    }
+
+    private static var wordTally: WordTally {
+        WordTally(wordQuery, facets: [WordTally.Facet(WordColumn(field: [4]), boundaries: [[0, 5], [0, 9]])], enough: 9)
+    }
+
+    private static var wordSort: WordSort {
+        WordSort(wordQuery, by: WordColumn(field: [4]), isDescending: true, isReversed: false, from: [0, 5])
     }
 
     private static var wordQuery: WordQuery {
