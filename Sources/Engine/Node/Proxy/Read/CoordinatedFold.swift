@@ -113,6 +113,7 @@ private final class CoordinatedFold: FanOutQuery, @unchecked Sendable {  // Owne
     /// The first tokens of those that are asked for, ascending.
     private let tokens: [Token]
     private let query: FoldQuery
+    private let node: Node
     private let fanOut: ReplicaFanOut
     private let completion: @Sendable ([FoldedRange]?) -> Void
     @ShardOwned private var results: [FoldedRange]
@@ -131,7 +132,7 @@ private final class CoordinatedFold: FanOutQuery, @unchecked Sendable {  // Owne
         owner: Shard,
         completion: @escaping @Sendable ([FoldedRange]?) -> Void
     ) {
-        (self.ranges, self.query, self.completion) = (ranges, query, completion)
+        (self.ranges, self.query, node, self.completion) = (ranges, query, proxy.node, completion)
         tokens = ranges.prefix(FoldListRequest.rangesMax).map { $0.lower.withView { Key.token(of: $0) } }.sorted()
         results = Array(repeating: .notReached, count: ranges.count)
         // If the replicas are slow, the caller goes on with shorter pages.
@@ -181,12 +182,28 @@ private final class CoordinatedFold: FanOutQuery, @unchecked Sendable {  // Owne
     func readHere(_ view: ClusterView) { fanOut.askByMessages(self, view) }
 
     func request(for place: Int, of cover: ReplicaCover, timeout: UInt64) -> [UInt8] {
-        var request = FoldListRequest(now: query.now, storageID: query.table.storageID, digestsRows: query.table.collection == nil)
+        var request: FoldListRequest = request(for: place, of: cover)
         request.timeout = timeout / 1000
+        return request.bytes
+    }
+
+    /// A message would copy the outputs several times.
+    func readOwnPart(
+        _ place: Int,
+        of cover: ReplicaCover,
+        _ terms: RequestTerms,
+        done: @escaping @Sendable ([FoldListAnswer.Part]?) -> Void
+    ) {
+        ReplicaFoldList(request: request(for: place, of: cover), terms: terms, service: fanOut.coordinator.replica, node: node)
+            .start { done(try? $0.get().parts) }
+    }
+
+    private func request(for place: Int, of cover: ReplicaCover) -> FoldListRequest {
+        var request = FoldListRequest(now: query.now, storageID: query.table.storageID, digestsRows: query.table.collection == nil)
         request.bytesMax = query.bytesMax / cover.nodes.count
         request.program = pages.isEmpty ? query.program : []
         request.ranges = questions[cover.nodes[place].id, default: []].map(\.bounds)
-        return request.bytes
+        return request
     }
 
     func decode(_ body: [UInt8]) throws(MalformedBytes) -> ReplicaFanOut.Reply<[FoldListAnswer.Part]> {
