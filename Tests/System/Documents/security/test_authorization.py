@@ -415,15 +415,6 @@ def test_a_writer_replaces_and_moves_collections(client, db, user):
     client.drop_database(other)
 
 
-def test_a_refused_out_leaves_no_temporary_collection(cql, db, user):
-    db.open.insert_one({"_id": 1})
-    own = user("read")
-    for permission in "CREATE", "MODIFY":
-        cql.execute(f'GRANT {permission} ON KEYSPACE {db.name} TO "{db.name}.{user.name}"')
-    assert aggregate(own, {"$out": "copy"}) == 13
-    assert db.list_collection_names() == ["open"]
-
-
 def test_a_replaced_collection_keeps_its_grants(cql, db, user):
     db.open.insert_one({"_id": 1})
     db.report.insert_one({"_id": 0})

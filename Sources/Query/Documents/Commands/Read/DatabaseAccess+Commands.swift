@@ -28,8 +28,7 @@ extension DatabaseAccess {
             }
         }
         // `$merge` and `$out` look at the indexes of their target, which the client need not be allowed to list.
-        // Nor need it be allowed to drop the temporary collection of a `$out` that has failed.
-        let isInternal = ["listIndexes", "drop"].contains(command.first?.name)
+        let isInternal = command.first?.name == "listIndexes"
         return try Invocation(
             CommandRequest(body: body.finish()),
             connection: isInternal ? ConnectionState(client: invocation.connection.client) : invocation.connection,
