@@ -25,8 +25,8 @@ final class OrderedGroups {
     static let startCountMin: Int = 16
     /// Fewer changes take no more rounds one by one.
     private static let countMin: Int = 3
-    /// This stays below `GroupRules.largePartCount`, whose groups cost snapshots more.
-    private static let countMax: Int = 500
+    /// Up to this, a group prepares its home with its locks, and its steps are short enough not to time out on busy replicas.
+    private static let countMax: Int = 128
     /// One compare-and-set reads the receipts of all changes of a document.
     private static let countPerDocumentMax: Int = 64
     private static let pauseMax: Int = 64
