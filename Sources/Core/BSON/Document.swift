@@ -11,10 +11,11 @@ package struct Document: @unchecked Sendable {  // The bytes never change, and `
     /// The most levels of a stored document.
     package static let depthMax = 100
 
-    /// The bytes follow the object in one allocation.
+    /// The bytes follow the object in one allocation, unless they are many.
     class Buffer: ManagedBuffer<Void, UInt8> {
         @inline(__always)
         static func allocate(capacity: Int) -> (owner: Buffer, start: UnsafeMutableRawPointer) {
+            if capacity >= BufferPool.sizeMin, self == Buffer.self { return allocatePooled(capacity: capacity) }
             let buffer = unsafeDowncast(create(minimumCapacity: capacity) { _ in }, to: Buffer.self)
             return (buffer, buffer.withUnsafeMutablePointerToElements { UnsafeMutableRawPointer($0) })
         }

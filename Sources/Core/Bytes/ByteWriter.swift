@@ -23,11 +23,23 @@ package struct ByteWriter: ~Copyable {
             self.base = ByteWriter.nowhere
             return
         }
-        self.capacity = max(capacity, 16)
-        self.base = UnsafeMutableRawPointer.allocate(byteCount: self.capacity, alignment: 16)
+        (self.base, self.capacity) = ByteWriter.allocate(max(capacity, 16))
     }
 
-    deinit { if capacity > 0 { base.deallocate() } }
+    deinit { if capacity > 0 { ByteWriter.deallocate(base, capacity: capacity) } }
+
+    @usableFromInline
+    static func allocate(_ count: Int) -> (base: UnsafeMutableRawPointer, capacity: Int) {
+        guard count >= BufferPool.sizeMin else { return (.allocate(byteCount: count, alignment: 16), count) }
+        let buffer = BufferPool.shared.take(atLeast: count)
+        return (buffer.baseAddress ?? nowhere, buffer.count)
+    }
+
+    @usableFromInline
+    static func deallocate(_ base: UnsafeMutableRawPointer, capacity: Int) {
+        guard capacity >= BufferPool.sizeMin else { return base.deallocate() }
+        BufferPool.shared.give(UnsafeMutableRawBufferPointer(start: base, count: capacity))
+    }
 
     /// Where a writer without memory has its bytes, of which there are none.
     @_alwaysEmitIntoClient
@@ -56,7 +68,7 @@ package struct ByteWriter: ~Copyable {
     @inline(never)
     @usableFromInline
     mutating func shrink() {
-        base.deallocate()
+        ByteWriter.deallocate(base, capacity: capacity)
         capacity = 64
         base = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 16)
     }
@@ -85,16 +97,21 @@ package struct ByteWriter: ~Copyable {
     @inline(never)
     @usableFromInline
     mutating func grow(_ n: Int) {
-        let larger = max(capacity * 2, count + n, 16)
+        var larger = max(capacity * 2, count + n, 16)
+        var kept: UnsafeMutableRawPointer?
+        if larger >= BufferPool.sizeMin {
+            let buffer = BufferPool.shared.takeKept(atLeast: larger)
+            (kept, larger) = (buffer?.baseAddress, buffer?.count ?? BufferPool.shared.capacity(for: larger))
+        }
         // The system moves the pages of a large buffer, which saves a copy and the memory for it.
-        if count >= 128 << 10, let moved = realloc(base, larger) {
+        if kept == nil, count >= 128 << 10, let moved = realloc(base, larger) {
             (base, capacity) = (moved, larger)
             return
         }
-        let moved = UnsafeMutableRawPointer.allocate(byteCount: larger, alignment: 16)
-        if n >= 4 << 20 { LargePage.prefer(allocation: moved) }
+        let moved = kept ?? UnsafeMutableRawPointer.allocate(byteCount: larger, alignment: 16)
+        if kept == nil, n >= 4 << 20 { LargePage.prefer(allocation: moved) }
         moved.copyMemory(from: base, byteCount: count)
-        if capacity > 0 { base.deallocate() }
+        if capacity > 0 { ByteWriter.deallocate(base, capacity: capacity) }
         base = moved
         capacity = larger
     }

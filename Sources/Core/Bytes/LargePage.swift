@@ -36,7 +36,7 @@ package enum LargePage {
     }
 
     /// The same for all of a block from malloc. Advice for a part would split its mapping, and `realloc` would have to copy it.
-    static func prefer(allocation: UnsafeMutableRawPointer) {
+    package static func prefer(allocation: UnsafeMutableRawPointer) {
         let address: Int = Int(bitPattern: allocation)
         tholos_prefer_large_pages(address - address % 4096, address % 4096 + malloc_usable_size(allocation))
     }

@@ -4,9 +4,8 @@ import Bytes
 internal import Environment
 import Foundation
 internal import Node
-import Storage
 
-/// Returns the memory that malloc and flushed memtables keep for reuse, when the node is idle or near its limit.
+/// Returns the memory that malloc, the `BufferPool` and flushed memtables keep for reuse, when the node is idle or near its limit.
 final class MemoryMonitor: @unchecked Sendable {  // Owner: its thread.
     /// Between two checks, in nanoseconds.
     private static let pace: UInt64 = 250_000_000
@@ -21,7 +20,7 @@ final class MemoryMonitor: @unchecked Sendable {  // Owner: its thread.
     private var checkedAt: Int = 0
     private var trimmedAt: Int = 0
     private var residentAfterTrim: Int = 0
-    private var reserves: [ArenaReserve] = []
+    private weak var node: Node?
 
     /// Call it before the node starts its threads.
     init(limit: Int, addressSpace: Int?) {
@@ -38,7 +37,7 @@ final class MemoryMonitor: @unchecked Sendable {  // Owner: its thread.
         thread.execute { [self] in check() }
     }
 
-    func watch(_ node: Node) { thread.execute { [self] in reserves = node.shards.map(\.store.memtableReserve) } }
+    func watch(_ node: Node) { thread.execute { [self] in self.node = node } }
 
     func stop() { thread.stop() }
 
@@ -47,7 +46,7 @@ final class MemoryMonitor: @unchecked Sendable {  // Owner: its thread.
         let resident: Int = ProcessMemory()?.resident ?? 0
         let hasSettled: Bool = now - checkedAt < Self.idleTime && now - trimmedAt > 10 * Self.idleTime
         let isNearLimit: Bool = resident > limit / 2
-        if isNearLimit || now - checkedAt < Self.idleTime { for reserve in reserves { reserve.giveBackIdle() } }
+        node?.limitKeptMemory(freeingIdle: isNearLimit || now - checkedAt < Self.idleTime)
         residentAfterTrim = min(residentAfterTrim, resident)
         if hasSettled || isNearLimit && resident > residentAfterTrim + limit / 64 { trim() }
         checkedAt = clock()

@@ -14,21 +14,20 @@ struct RecordBuffer: ~Copyable {
         var key: ByteView { ByteView(start, count: Int(keyCount)) }
     }
 
-    /// A buffer of four times this size grows by arenas, whose large pages are cheaper to get and to read at random.
-    private static let arenaSize: Int = 4 << 20
+    /// A buffer of four times this size grows by such chunks, whose large pages are cheaper to get and to read at random.
+    private static let largeChunkSize: Int = 4 << 20
     /// From so many entries on, a radix sort is faster than comparisons.
     private static let radixCountMin: Int = 256
 
-    private var chunks: [UnsafeMutableRawPointer] = []
-    private var arenas: [Arena] = []
+    private var chunks: [UnsafeMutableRawBufferPointer] = []
     private var free: UnsafeMutableRawBufferPointer = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     private var chunkBytes: Int = 0
     private var entries: [Entry] = []
 
-    deinit { for chunk in chunks { chunk.deallocate() } }
+    deinit { for chunk in chunks { BufferPool.shared.give(chunk) } }
 
     var count: Int { entries.count }
-    /// The bytes held, without most of an arena's untouched end.
+    /// The bytes held, without most of a large chunk's unused end.
     ///
     /// The array of entries may be twice as large as they are, and sorting copies them.
     var size: Int { chunkBytes - max(free.count - (1 << 20), 0) + entries.count * MemoryLayout<Entry>.stride * 2 }
@@ -46,16 +45,11 @@ struct RecordBuffer: ~Copyable {
     }
 
     private mutating func grow(for size: Int) {
-        if chunkBytes >= 4 * Self.arenaSize, size < Self.arenaSize / 16 {
-            let arena = Arena(capacity: Self.arenaSize)
-            let capacity = Self.arenaSize - arena.used
-            arenas.append(arena)
-            free = UnsafeMutableRawBufferPointer(start: arena.base + Int(arena.allocate(capacity)), count: capacity)
-        } else {
-            let capacity: Int = max(size + 1, min(max(chunkBytes / 8, 960), 1 << 20))
-            chunks.append(.allocate(byteCount: capacity, alignment: 1))
-            free = UnsafeMutableRawBufferPointer(start: chunks.last, count: capacity)
-        }
+        let isLarge: Bool = chunkBytes >= 4 * Self.largeChunkSize && size < Self.largeChunkSize / 16
+        let capacity: Int = isLarge ? Self.largeChunkSize : max(size + 1, min(max(chunkBytes / 8, 960), 1 << 20))
+        free = BufferPool.shared.take(atLeast: capacity)
+        if isLarge, let start = free.baseAddress { LargePage.prefer(allocation: start) }
+        chunks.append(free)
         chunkBytes += free.count
     }
 
