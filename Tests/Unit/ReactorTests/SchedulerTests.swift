@@ -59,6 +59,17 @@ import Testing
         return log.value
     }
 
+    @Test func orderedJobsOfLongWorkEndTheTurnAfterAQuantum() throws {
+        try SteppedLoop.run { stepped in
+            Work.isLong = true
+            chain(.ordered, count: 3, each: Work.quantum, on: stepped)
+            Work.isLong = false
+            for _ in 0..<3 { #expect(turn(stepped) == ["ordered"]) }
+            chain(.ordered, count: 3, each: Work.quantum, on: stepped)
+            #expect(turn(stepped).count == 3)
+        }
+    }
+
     @Test func orderedJobsKeepTheirOrderWhicheverThreadPostsThem() throws {
         let (outside, stages) = (ThreadExecutor(name: "outside"), Stages())
         defer { outside.stop() }

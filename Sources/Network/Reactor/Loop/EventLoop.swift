@@ -57,7 +57,10 @@ package final class EventLoop: Executor, TaskJobRunner, @unchecked Sendable {  /
     ///
     /// Before a shard runs a job from a thread that is not a shard's, it sends what it has posted to others. So such a thread can
     /// ask each shard for something, and then knows that all their earlier jobs for each other are queued.
-    package func execute(_ job: @escaping @Sendable () -> Void) { Scheduler.post(.ordered(job), to: inbox) }
+    package func execute(_ job: @escaping @Sendable () -> Void) {
+        guard Work.isLong else { return Scheduler.post(.ordered(job), to: inbox) }
+        Scheduler.post(.ordered { Scheduler.runAsLongWork(job) }, to: inbox)
+    }
 
     package func yield(to job: @escaping @Sendable () -> Void) { Scheduler.post(.step(job), to: inbox) }
 

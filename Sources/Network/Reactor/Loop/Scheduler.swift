@@ -14,6 +14,7 @@ internal import Glibc
 /// 4. Responses leave together, but before long work begins, and before the loop sleeps.
 /// 5. TLS handshakes run last in a turn, for a slice or for as long as the turn has taken. So neither they nor requests starve.
 /// 6. A turn ends once long work has had a quantum, and a step that asks (`isAwaited`) ends then if anything else waits.
+/// 7. An ordered job that long work has posted keeps its place, but is long work too. So is what it posts in turn.
 final class Scheduler {
     /// How long jobs run between two polls, in nanoseconds.
     private static let slice: UInt64 = 2_000_000
@@ -46,6 +47,8 @@ final class Scheduler {
     private let newHandshakes: Backlog = Backlog()
     private var unflushed: RingBuffer<Connection> = RingBuffer()
     private var lastFlush: UInt64 = 0
+    /// When the long work of this turn has had its quantum; nil before it begins.
+    private var longWorkEnd: UInt64?
 
     private final class Backlog {
         var jobs: RingBuffer<Job> = RingBuffer()
@@ -141,34 +144,45 @@ final class Scheduler {
     private func runSlice() {
         sliceStart = now
         lastFlush = sliceStart
+        longWorkEnd = nil
         run(shortJobs, until: .max)
         var time = sliceStart
-        var quantumEnd: UInt64?
         repeat {
             runReadyJobs(from: time)
             flush()
             if hasLongWork {
                 let runsSteps = longTasks.jobs.isEmpty || (stepsAreNext && !steps.jobs.isEmpty)
                 stepsAreNext = !runsSteps
-                quantumEnd = quantumEnd ?? now + Work.quantum
-                Work.isLong = true
-                run(runsSteps ? steps : longTasks, until: quantumEnd ?? .max)
+                beginLongWork()
+                run(runsSteps ? steps : longTasks, until: longWorkEnd ?? .max)
                 Work.isLong = false
             }
             guard hasReadyWork || hasLongWork else { return }
             time = now
-        } while !isSliceOver(at: time) && time < quantumEnd ?? .max
+        } while !isSliceOver(at: time) && time < longWorkEnd ?? .max
         holdLongTasks()
         flush()
+    }
+
+    private func beginLongWork() {
+        longWorkEnd = longWorkEnd ?? now + Work.quantum
+        Work.isLong = true
+    }
+
+    /// Runs an ordered job by rule 7. Otherwise a chain of such jobs would keep the loop from polling for a whole slice.
+    static func runAsLongWork(_ job: () -> Void) {
+        current?._withUnsafeGuaranteedRef { $0.beginLongWork() }
+        job()
+        Work.isLong = false
     }
 
     /// See `Executor.isAwaited`. Other long work is no reason to yield.
     func isAwaited(after quantumEnd: inout UInt64) -> Bool {
         let time: UInt64 = now
+        // The quantum of long work has begun before its first call.
+        if quantumEnd == 0 { quantumEnd = (Work.isLong ? longWorkEnd : nil) ?? time + Work.quantum }
         guard time >= quantumEnd else { return false }
-        let isFirstCall: Bool = quantumEnd == 0
         quantumEnd = time + Work.quantum
-        guard !isFirstCall else { return false }
         return hasReadyWork || !shortJobs.jobs.isEmpty || timers.nextDeadline ?? .max <= time || poller.hasEvents
     }
 
