@@ -79,9 +79,9 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
             operation.runtime.note(.staleBatches, if: stream is QueryStream ? !buffer.isEmpty : !(stream is ArrayStream))
         }
         if buffer.isEmpty, let known = (stream as? ArrayStream)?.next(wanted: .max) { (buffer, bufferSize) = (known[...], nil) }
-        // A slice keeps its whole array. Copying only when half is gone keeps many small batches linear.
+        // A slice keeps its whole array, and a lent document its whole page. Copying only when half is gone keeps many small batches linear.
         if bufferSize == nil || buffer.startIndex >= buffer.count {
-            buffer = buffer.map { $0 }[...]
+            buffer = buffer.map(\.unlent)[...]
             bufferSize = buffer.reduce(0) { $0 + $1.size + 64 }
         }
         let size: Int = (bufferSize ?? 0) + operation.memory.pendingSize.load(ordering: .relaxed) + (changes?.heldSize ?? 0)

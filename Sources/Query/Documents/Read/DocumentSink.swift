@@ -258,8 +258,8 @@ extension DocumentSink.Output {
     ///   - sharesBuffer: whether the caller drops all the documents together.
     init(_ bytes: [UInt8], isOwn: Bool = false, sharesBuffer: Bool = false) throws(DocumentError) {
         let all: [Document] = try bytes.withView { (view) throws(DocumentError) in
-            guard isOwn else { return try Document.sequence(validating: view) }
-            return try Self.copies(in: view)
+            guard isOwn || sharesBuffer else { return try Document.sequence(validating: view) }
+            return try Self.documents(in: view, isTrusted: isOwn, lentBy: sharesBuffer ? DocumentLender(keeping: bytes) : nil)
         }
         // Copies, so that a document that is kept does not hold its whole page.
         if let ids = all.first?["recordIDs"]?.asArray, ids.count == all.count - 1 {
@@ -270,13 +270,18 @@ extension DocumentSink.Output {
         matchCount = Int(Int32(clamping: all.first?["matches"]?.asExactInt64 ?? 0))
     }
 
-    /// Copies well-formed documents that follow each other, each into a buffer of its own.
-    private static func copies(in bytes: ByteView) throws(DocumentError) -> [Document] {
+    /// Reads documents that follow each other. Without a lender, each is copied into a buffer of its own.
+    private static func documents(
+        in bytes: ByteView,
+        isTrusted: Bool,
+        lentBy lender: DocumentLender?
+    ) throws(DocumentError) -> [Document] {
         var documents: [Document] = []
         var rest = bytes
         while !rest.isEmpty {
             let part = try Validator.lengthPrefixed(rest)
-            documents.append(Document(trusted: part))
+            if !isTrusted { try Validator.validate(part) }
+            documents.append(lender?.lend(part) ?? Document(trusted: part))
             rest = rest.dropFirst(part.count)
         }
         return documents

@@ -292,7 +292,9 @@ final class QueryStream: FoldableStream {
         try await operation.awaitCommits(to: collection)
         let scan = ScanContext(collection.table, filter: query.filter, operation)
         self.scan = scan
-        return TokenScan(scan, ranges: operation.proxy.scanRanges(of: collection.table, in: tokens))
+        let stream: TokenScan = TokenScan(scan, ranges: operation.proxy.scanRanges(of: collection.table, in: tokens))
+        stream.givesOnlyWanted = true
+        return stream
     }
 
     private func open(_ table: TableSchema) throws(DocumentError) -> any DocumentStream {
@@ -528,6 +530,7 @@ final class QueryStream: FoldableStream {
             ? OrderedScan(index: collection.naturalIndexID, isReversed: true)
             : IDOrderScan.request(for: query, on: collection, shardCount: shardCount)
         let stream = IndexStream(request, scan)
+        stream.sharesBuffers = query.isOnlySent && operation.snapshot == nil
         // Without a filter, every term stands for a match.
         let skips: Bool = query.filter.isEmpty && query.skip >= PlanOpener.unreadSkipMin && view == nil
         if skips { stream.skipCount = query.skip }

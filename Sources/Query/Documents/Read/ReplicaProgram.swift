@@ -2,8 +2,10 @@
 
 internal import BSON
 internal import Bytes
+internal import Cluster
 internal import DocumentQuery
 internal import Environment
+internal import Model
 internal import Node
 internal import Storage
 
@@ -130,10 +132,12 @@ struct ReplicaProgram {
         // Each replica would draw other documents.
         let hasFilter: Bool =
             appliesFilter && scan.filter.source.size <= sizeMax.index && !scan.filter.isRandom && isPortable(context)
-        guard hasFilter || keys != nil || groups != nil else { return nil }
+        // A replica that ignored them would differ from the others on every row.
+        let fields: NameList? = scan.operation.proxy.isEnabled(.collatedIDs) ? scan.fields : nil
+        guard hasFilter || keys != nil || groups != nil || fields != nil else { return nil }
         let parts: Document = [
             "filter": hasFilter ? .document(scan.filter.source) : .null, "keys": keys.map { .document($0.source) } ?? .null,
-            "groups": groups.map { .document($0.source) } ?? .null,
+            "groups": groups.map { .document($0.source) } ?? .null, "fields": fields?.source ?? .null,
         ]
         return bytes(context, parts)
     }
@@ -155,6 +159,7 @@ struct ReplicaProgram {
         var program: IndexProgram = IndexProgram()
         program.termTest = fields["keys"]?.asDocument.flatMap(KeyFilter.init(source:))?.termTest(isReversed: isReversed)
         program.grouping = fields["groups"]?.asDocument.flatMap(KeyGroups.init(source:))?.grouping
+        program.projection = fields["fields"].flatMap(NameList.init(source:))?.projection
         guard let parsed else { return program }
         if let fold = parsed.fold {
             program.makeFold = Self.foldMaker(parsed.filter, fold, operation.runtime)
@@ -185,6 +190,16 @@ extension Operation {
 extension KeyFilter {
     func termTest(isReversed: Bool) -> TermTest {
         TermTest(weight: weight, admits: { self.admits($0) }) { self.nextBound(after: $0, isReversed: isReversed) }
+    }
+}
+
+extension NameList {
+    /// Reduces the row of a document to these fields.
+    var projection: OrderedScan.Projection {
+        OrderedScan.Projection(column: CollectionTables.documentColumn) { record, part in
+            let (document, recordKey): (ByteView, ByteView) = RecordKey.split(record)
+            self.write(fieldsOf: document, recordKey: recordKey, to: &part)
+        }
     }
 }
 

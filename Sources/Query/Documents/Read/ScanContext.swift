@@ -124,7 +124,7 @@ final class ScanContext: Sendable {
 
     /// The documents of a page, and the addresses of those that `predicate` has not tested.
     ///
-    /// - Parameter sharesBuffers: whether the caller drops them in order, as `RecordCopier` requires.
+    /// - Parameter sharesBuffers: whether the caller drops them in order, so that they can stay in the page.
     func documents(in page: IndexPage, sharesBuffers: Bool = false) -> (documents: [Document], untested: Set<UnsafeRawPointer>) {
         operation.transaction?.scannedRows?.add(page)
         var documents: [Document] = []
@@ -134,11 +134,10 @@ final class ScanContext: Sendable {
         var open: Set<UnsafeRawPointer> = []
         let rows = page.rows
         defer { extendLifetime(rows) }
-        let sharedSize = sharesBuffers && keys.isEmpty ? rows.indices.reduce(0) { $0 + rows[$1].fragment.count } : 0
-        var copier = RecordCopier(expectedSize: sharedSize)
+        let lender: DocumentLender? = sharesBuffers && !rows.isEmpty ? DocumentLender(keeping: rows) : nil
         for number in rows.indices {
             guard let record = DocumentRow.record(in: rows[number].fragment) else { continue }
-            let document = copier.copy(record)
+            let document = lender?.lend(record) ?? Document(record: record)
             if !keys.isEmpty, keys.contains(rows[number].key.array) { open.insert(document.bytes.base) }
             documents.append(document)
         }

@@ -40,6 +40,7 @@ extension OrderedReadRequest {
         scan.skipCount = skipCount
         scan.series = series
         scan.predicate = isCount ? nil : program?.predicate
+        scan.projection = program?.projection
         scan.termTest = program?.termTest
         scan.grouping = program?.grouping
         var local = LocalIndexScan(scan: scan, storageID: storageID, tokens: tokens, secondaryTokens: digestTokens, now: now)

@@ -48,6 +48,7 @@ package struct IndexProgram: Sendable {
 
     package var makeFold: FoldMaker?
     package var predicate: OrderedScan.Predicate?
+    package var projection: OrderedScan.Projection?
     package var termTest: TermTest?
     package var grouping: OrderedScan.Grouping?
 

@@ -59,6 +59,27 @@ package final class IndexRowBuffer: @unchecked Sendable {  // Owner: whoever fil
     }
 }
 
+/// The scratch memory in which an `OrderedScan.Projection` is applied.
+struct ProjectedRow: ~Copyable {
+    private var value: ByteWriter = ByteWriter(capacity: 0)
+    private var fragment: ByteWriter = ByteWriter(capacity: 0)
+
+    /// Valid until the next call. A row without a value in that cell stays as it is.
+    mutating func make(of whole: ByteView, by projection: OrderedScan.Projection) -> ByteView {
+        guard var row = try? RowFragment(whole) else { return whole }
+        while var cell = try? row.nextCell() {
+            guard cell.column == projection.column, cell.flags.hasValue else { continue }
+            projection.write(cell.value, &value)
+            cell.value = value.view
+            fragment.removeAll()
+            RowEncoder.begin(liveness: row.liveness, deletion: row.deletion, base: cell.timestamp, to: &fragment)
+            RowEncoder.append(cell, base: cell.timestamp, to: &fragment)
+            return fragment.view
+        }
+        return whole
+    }
+}
+
 /// How many rows a scan has counted, and which.
 package struct TermTally: Sendable, Equatable {
     package var count: Int = 0

@@ -31,6 +31,8 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private static let groupedRowSizeMax: Int = 1024
     /// A page has room for so many rows at once, which still is a small allocation.
     private static let reservedRowCount: Int = 24
+    /// A page that has got so many rows will probably be full.
+    private static let sampledRowCount: Int = 128
 
     let scan: OrderedScan
     let tokens: [TokenRange]
@@ -43,6 +45,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     /// Nil before the first row.
     @ShardOwned private var buffer: IndexRowBuffer?
     @ShardOwned private var byteCount: Int = 0
+    private var projected: ProjectedRow = ProjectedRow()
     /// The greatest `IndexRow.byteCount` of the page.
     package private(set) var largestRowSize: Int = 0
     @ShardOwned var page = IndexPage()
@@ -459,7 +462,9 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         }
         guard scan.predicate?(key, fragment) ?? true else { return }
         if let length = scan.grouping?(term, fragment) { givenGroup.refill(term.prefix(length)) }
-        give(term, key: key, fragment: page.rows.count < scan.skipCount ? .empty : fragment, expecting: expecting)
+        guard page.rows.count >= scan.skipCount else { return give(term, key: key, fragment: .empty, expecting: expecting) }
+        let kept: ByteView = if let projection = scan.projection { projected.make(of: fragment, by: projection) } else { fragment }
+        give(term, key: key, fragment: kept, expecting: expecting)
     }
 
     func give(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
@@ -472,6 +477,11 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             self.buffer = buffer
             page.rows.reserveCapacity(max(expecting, min(scan.rowsMax, Self.reservedRowCount)))
             buffer.reserve(min((term.count + key.count + fragment.count + 32) * expecting, 32 << 10))
+        } else if page.rows.count == Self.sampledRowCount, scan.predicate == nil {
+            // A buffer that doubles would copy the rows again.
+            let count: Int = min(rowsLeft, scan.keysMax)
+            page.rows.reserveCapacity(page.rows.count + count)
+            buffer.reserve(min(byteCount / page.rows.count * count, max(scan.bytesMax - byteCount, 0)) / 8 * 9)
         }
         page.rows.append(buffer.add(position: term, key: key, fragment: fragment))
         largestRowSize = max(largestRowSize, buffer.byteCount - byteCount)

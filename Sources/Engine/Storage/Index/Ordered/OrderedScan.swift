@@ -21,6 +21,18 @@ package struct OrderedScan: Sendable {
     /// Consumes a row in place of the page, on its shard. False ends the page behind it.
     package typealias Sink = @Sendable (_ term: ByteView, _ key: ByteView, _ fragment: ByteView) -> Bool
 
+    /// Reduces a row that has passed the predicate to a part of one cell, before it is copied.
+    package struct Projection: Sendable {
+        let column: UInt32
+        let write: @Sendable (ByteView, inout ByteWriter) -> Void
+
+        /// - Parameter write: replaces the content of a writer with the part of a value.
+        package init(column: UInt32, write: @escaping @Sendable (_ value: ByteView, _ part: inout ByteWriter) -> Void) {
+            self.column = column
+            self.write = write
+        }
+    }
+
     /// A page stays within a window of this many ranges.
     package static let windowSize: Int = 1024
     /// The most ranges of an interleaved scan, since each has a cursor in every file, and the most bytes of a prefix.
@@ -53,6 +65,8 @@ package struct OrderedScan: Sendable {
     /// If not 0, a row may come with only these fields, which a `CoveringExtractor` rebuilds from its term. Replicas ignore it.
     package var coveredFields: UInt32 = 0
     package var predicate: Predicate?
+    /// It must keep what the predicate and the extractor read. A row that is read again by key comes whole.
+    package var projection: Projection?
     package var termTest: TermTest?
     /// The first so many rows of a page may come without their fragment. The terms must prove the predicate.
     package var skipCount: Int = 0

@@ -33,6 +33,18 @@ final class IDOrderScan: DocumentStream {
         var batch: UInt64
     }
 
+    private struct Timing {
+        var duration: UInt64 = 0
+        var count: Int = 0
+
+        var perDocument: Double? { duration > 0 && count > 0 ? Double(duration) / Double(count) : nil }
+
+        mutating func add(_ count: Int, duration: UInt64) {
+            self.count += count
+            self.duration += duration
+        }
+    }
+
     /// A sort has more bytes only if the node can spare them.
     private static let sortMemoryMax: Int = 32 << 20
     /// So many documents are read through the index before it is judged.
@@ -43,9 +55,10 @@ final class IDOrderScan: DocumentStream {
     private static let cachedSizeMax: Int = 2048
     /// About the bytes that a sort needs for a document besides its own.
     private static let sortOverhead: Int = 64
-    /// How many scanned documents cost as much as one that is read through the index.
+    /// The `readCost` of a collection that fits in the block cache.
     private static let cachedReadCost: Double = 4
-    private static let uncachedReadCost: Double = 128
+    /// Beyond the block cache it depends on the disk. The first holds until the query has timed both scans, and the second at most.
+    private static let uncachedReadCost: (usual: Double, max: Double) = (12, 128)
 
     /// How many documents are scanned for each one that the index has read. A match counts five times, since it is sorted.
     private var pace: Int = 128
@@ -67,6 +80,8 @@ final class IDOrderScan: DocumentStream {
     private var matchBytes: Int = 0
     /// The documents that the index has read for those matches.
     private var readCount: Int = 0
+    /// The nanoseconds of the index's later pages and their documents, and the same for the sort's scan.
+    private var timed: (index: Timing, sort: Timing) = (Timing(), Timing())
     /// The `key(of:)` of the last document that was given.
     private var lastKey: [UInt8] = []
     /// A write after the short first batch should not cost a long result its sort, so there is a second attempt.
@@ -101,6 +116,15 @@ final class IDOrderScan: DocumentStream {
 
     private var examinedCount: Int { scan.documentsExamined.load(ordering: .relaxed) }
 
+    private var now: UInt64 { scan.operation.runtime.clock.monotonicNanoseconds() }
+
+    /// How many scanned documents cost as much as one that is read through the index.
+    private var readCost: Double {
+        guard estimate?.exceedsCache == true else { return Self.cachedReadCost }
+        guard let read = timed.index.perDocument, let scanned = timed.sort.perDocument else { return Self.uncachedReadCost.usual }
+        return min(max(read / scanned, Self.cachedReadCost), Self.uncachedReadCost.max)
+    }
+
     private var isSparse: Bool { readCount > Self.probeCount + 16 * matchCount }
 
     /// Negative if stages hold over half of their budget, well before idle cursors are evicted for it.
@@ -117,11 +141,13 @@ final class IDOrderScan: DocumentStream {
             if let first = await advanceSort(wanted: wanted) { return first }
         }
         let before = index.hasPage ? 0 : examinedCount
+        let start: UInt64? = index.hasPage ? nil : now
         guard let documents = try await index.next(wanted: wanted) else {
             sort = nil
             return nil
         }
         readCount += examinedCount - before
+        if let start { timed.index.add(examinedCount - before, duration: now - start) }
         matchCount += documents.count
         if index.isAtEnd, lastKey.isEmpty { return documents }
         matchBytes += documents.reduce(0) { $0 + $1.size + Self.sortOverhead }
@@ -153,6 +179,7 @@ final class IDOrderScan: DocumentStream {
             OrderedScan(index: indexID, ranges: [KeyBounds(lower: lastKey, upper: [])]),
             scan
         )
+        index?.sharesBuffers = isOnlySent && scan.operation.snapshot == nil
     }
 
     private func beginSortIfCheaper(wanted: Int) async {
@@ -233,7 +260,6 @@ final class IDOrderScan: DocumentStream {
         let readsPerMatch: Double = Double(scanned) / Double(matches)
         // The matches may gather at the far end of the index, as recent documents do.
         guard Double(readCount) <= 4 * readsPerMatch * Double(matchCount + 1) else { return false }
-        let readCost: Double = estimate.exceedsCache ? Self.uncachedReadCost : Self.cachedReadCost
         return Double(end - matchCount) * readsPerMatch * readCost < estimate.rowCount - Double(scanned)
     }
 
@@ -246,6 +272,7 @@ final class IDOrderScan: DocumentStream {
             let isPaced: Bool = !outlastsSort(wanted: wanted, scanned: scanned, matches: matches)
             guard !isPaced || scanned + 4 * matches < pace * examinedCount else { return nil }
             let documents: [Document]?
+            let start: UInt64 = now
             do {
                 documents = try await sort.stream.next(wanted: min(wanted, Self.pageCountMax))
             } catch {
@@ -254,6 +281,7 @@ final class IDOrderScan: DocumentStream {
                 sortsLeft = 0
                 return nil
             }
+            timed.sort.add(sort.scan.documentsExamined.load(ordering: .relaxed) - scanned, duration: now - start)
             if documents?.isEmpty == true { continue }
             // Each document counts once, though both scans have read some.
             scan.documentsExamined.store(scanned, ordering: .relaxed)

@@ -69,7 +69,9 @@ final class IndexStream: PlanStream {
         self.scan = scan
         let hasFilter: Bool = appliesFilter && !scan.filter.isEmpty
         if hasFilter { self.request?.predicate = scan.predicate }
-        guard hasFilter || keys != nil else { return }
+        let fields: NameList? = scan.fields
+        guard hasFilter || keys != nil || fields != nil else { return }
+        self.request?.projection = fields?.projection
         self.request?.termTest = keys?.termTest(isReversed: request.isReversed)
         self.request?.program = { ReplicaProgram.of(scan, appliesFilter: hasFilter, keys: keys) }
     }

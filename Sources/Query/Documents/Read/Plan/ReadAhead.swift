@@ -34,7 +34,7 @@ final class ReadAhead: DocumentStream {
         if page.isEmpty {
             guard let documents = try await input.next(wanted: wanted) else { return nil }
             guard documents.count > wanted else { return documents }
-            page = documents[...]
+            page = (documents.prefix(max(wanted, 0)) + documents.dropFirst(max(wanted, 0)).map(\.unlent))[...]
             batch = scan.operation.batchID
             heldSize = documents.reduce(0) { $0 + $1.size + 64 }
         }

@@ -42,6 +42,8 @@ final class TokenScan: DocumentStream {
 
     /// The sort that reads this scan, if any. What it would drop is left out.
     weak var sort: SortStream?
+    /// Whether the lanes share the documents that are wanted, since a cursor would have to read any others again.
+    var givesOnlyWanted: Bool = false
     private let scan: ScanContext
     private let fold: GroupFold?
     private let window: IDWindow?
@@ -174,7 +176,8 @@ final class TokenScan: DocumentStream {
     private func readPages(wanted: Int) async throws(DocumentError) {
         let refused: Int? = self.lanes.firstIndex { $0.refusedSize > 0 }
         self.lanes.swapAt(0, refused ?? 0)
-        let lanes: ArraySlice<Lane> = self.lanes.prefix(refused != nil || hasLargeRows ? 1 : .max)
+        let lanes: ArraySlice<Lane> = self.lanes.prefix(refused != nil || hasLargeRows ? 1 : givesOnlyWanted ? wanted : .max)
+        let wanted: Int = givesOnlyWanted ? wanted / lanes.count : wanted
         let first: StorageProxy = scan.operation.gatedProxy
         var side: StorageProxy = first
         // Groups are made of the stored bytes, so a lone node copies no rows for them.
