@@ -60,7 +60,7 @@ def transaction(statements):
 # The pages of a scene run in this order, in one folder.
 SCENES = {
     "one node": [
-        *("docs/import.md", "docs/import-values.md", "README.md", "docs/sstable-tool.md", "docs/monitoring.md"),
+        *("docs/import.md", "README.md", "docs/sstable-tool.md", "docs/monitoring.md"),
         *("docs/from-cassandra.md", "docs/export.md", "docs/recovery.md", "docs/security.md"),
     ],
     "tutorial": ["docs/tutorial.md"],
