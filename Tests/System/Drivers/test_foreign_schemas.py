@@ -42,8 +42,6 @@ MISSING = {
     "LIST EFFECTIVE SERVICE LEVEL OF shop": "service level",
     "UPDATE t SET v = 'a' WHERE k = 1 IF v LIKE 'b%'": "LIKE in a condition",
     "PRUNE MATERIALIZED VIEW v": "PRUNE",
-    "CREATE TABLE u LIKE t": "LIKE",
-    "CREATE TABLE u (k int PRIMARY KEY, v int CHECK v > 0)": "CHECK",
     "CREATE TABLE u (k int PRIMARY KEY, ends timestamp TTL)": "per-row TTL",
     "ALTER TABLE t TTL v": "per-row TTL",
     "SELECT * FROM MUTATION_FRAGMENTS(t)": "MUTATION_FRAGMENTS",

@@ -4,6 +4,21 @@
 from cassandra.query import SimpleStatement
 
 
+def test_a_full_page_has_a_paging_state_also_if_no_row_follows(session):
+    session.execute("CREATE TABLE t (p int, c int, PRIMARY KEY (p, c))")
+    for c in range(6):
+        session.execute("INSERT INTO t (p, c) VALUES (1, %s)", [c])
+    expected = {"": [3, 3, 0], "WHERE p = 1": [3, 3, 0], "WHERE p = 1 ORDER BY c DESC": [3, 3, 0], "WHERE p = 1 LIMIT 6": [3, 3]}
+    for condition, sizes in {**expected, "WHERE p = 1 GROUP BY c": [3, 3, 0], "WHERE p = 1 AND c > 0": [3, 2]}.items():
+        text = f"SELECT c FROM t {condition}"
+        for statement in (SimpleStatement(text), session.prepare(text)):
+            statement.fetch_size = 3
+            pages = [session.execute(statement)]
+            while pages[-1].has_more_pages:
+                pages.append(session.execute(statement, paging_state=pages[-1].paging_state))
+            assert [len(page.current_rows) for page in pages] == sizes, text
+
+
 def test_a_filtered_page_is_full_however_many_rows_it_skips(fresh_node):
     with fresh_node.start("range_request_timeout: 100s\n").connect() as cluster, cluster.connect() as session:
         session.execute("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")

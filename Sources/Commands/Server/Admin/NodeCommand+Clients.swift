@@ -25,8 +25,7 @@ extension NodeCommand {
             try serve(context, true, await context.clients.open())
         },
         NodeCommand("clientstats", .look, "Show the connections of CQL clients.") { (_, context) throws(AdminFailure) in
-            let facts = await context.clients.facts()
-            return ClientStatistics(connections: facts.flatMap(\.connections).map { .init($0) })
+            ClientStatistics(connections: await context.clients.connections())
         },
     ]
 
@@ -46,6 +45,10 @@ extension NodeCommand {
         context.node.member?.note(isServing: isServing)
         return status(context)
     }
+}
+
+extension ServedClients {
+    func connections() async -> [ClientStatistics.Connection] { await facts().flatMap(\.connections).map { .init($0) } }
 }
 
 extension ClientStatistics.Connection {

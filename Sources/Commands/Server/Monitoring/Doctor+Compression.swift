@@ -12,12 +12,13 @@ extension Doctor {
     private static let notedSizeMin: Int = 16 << 20
     private static let surveyedTablesMax: Int = 20
 
-    /// Names the large tables that insist on LZ4 or Snappy, as schemas from Cassandra do, and would shrink much as columns.
+    /// Names the large tables with Snappy, or LZ4 in other chunks than the default's, that would shrink much as columns.
     static func notesOfCompression(_ node: Node, _ state: NodeCondition) async -> [String] {
         let candidates: [NodeCondition.Table] = state.tables.filter { table in
             let (schema, codec) = (table.schema, CompressionSettings(table.schema.options.compression, level: nil).codec)
             return table.metrics.data.size >= notedSizeMin && [.lz4, .snappy].contains(codec) && schema.collection == nil
                 && schema.keyspace != "system" && !schema.leavesCompressionOpen && !schema.asksForColumns
+                && schema.options.compression["lz4_compressor_type"] == nil
         }
         var notes: [String] = []
         for table in candidates.sorted(by: { $0.metrics.data.size > $1.metrics.data.size }).prefix(surveyedTablesMax) {
@@ -25,7 +26,7 @@ extension Doctor {
             let (schema, size): (TableSchema, Int) = (table.schema, table.metrics.data.size)
             let statement: String =
                 "ALTER \(schema.view == nil ? "TABLE" : "MATERIALIZED VIEW") \(SchemaText.qualifiedName(schema)) WITH compression ="
-                + " {'class': '\(CompressionSettings.columnCompressor)', 'levels': 'LZ4Compressor,LZ4Compressor'};"
+                + " {'class': 'LZ4Compressor'};"
             let command: String = ShellWords.cited("tholos admin compact", [schema.keyspace, schema.name])
             notes.append(
                 "The rows of \(schema.qualifiedName) take \(Self.size(size)) here, and would take about"

@@ -462,7 +462,7 @@ extension SchemaNotice {
                 return SchemaNotice(isNew ? .created : .updated, keyspace: type.keyspace, target: .type(type.name))
             case .dropType(let keyspace, let name):
                 return SchemaNotice(.dropped, keyspace: keyspace, target: .type(name))
-            case .putRole, .dropRole, .setting: return nil
+            case .putLabels, .putRole, .dropRole, .setting: return nil
             }
         }
     }

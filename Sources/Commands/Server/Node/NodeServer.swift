@@ -99,7 +99,7 @@ package final class NodeServer: Sendable {
         var languages = languageSettings(configuration, process, descriptors, notice: notice)
         languages.documents.replicaSet = replicaSet
         let live = LiveSettings(configuration, log: log)
-        languages.system = live.systemContext
+        languages.system = { try live.systemContext($0, clients) }
         languages.onSchemaChange = { clients.tell($0, to: $1) }
         let security = SecurityThreads(shardCount: shardCount)
         var options = NodeOptions(configuration, shardCount: shardCount, compactors: compactors(configuration, processorCount))

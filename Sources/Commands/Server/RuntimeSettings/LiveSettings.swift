@@ -44,10 +44,11 @@ final class LiveSettings: Sendable {
         }
     }
 
-    /// The context of the system tables, with the rows of `system_views.settings`.
-    func systemContext(_ node: Node) throws -> SystemContext {
+    /// The context of the system tables, with the rows of `system_views.settings` and `system_views.clients`.
+    func systemContext(_ node: Node, _ clients: ServedClients) throws -> SystemContext {
         var context: SystemContext = try SystemContext(configured, node)
         context.settings = { [weak self] in self?.entries.map { ($0.name, $0.value, $0.origin, $0.isMutable) } ?? [] }
+        context.clients = { [weak clients] in await clients?.connections() ?? [] }
         return context
     }
 

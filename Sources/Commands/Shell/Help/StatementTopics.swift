@@ -50,6 +50,7 @@ enum StatementTopics {
                   [SELECT name.column, …; | SELECT … FROM …;]
                   [IF condition [AND …] THEN]
                     insert, update or delete; …
+                  [ELSE [IF condition THEN] …]
                   [END IF]
                 COMMIT TRANSACTION;
 

@@ -72,7 +72,8 @@ struct Grammar: Sendable {
         assignment: $field ['+ | '-] '= (<column> ('+ | '-) $term | $term)
         batch: BEGIN [UNLOGGED | COUNTER] BATCH [$using] {$write [';]} APPLY BATCH
         transaction: BEGIN TRANSACTION {LET <name> '= '( $select ') ';} [($select | SELECT $term {', $term}) ';] $writes COMMIT TRANSACTION
-        writes: {$write ';} | IF $test {AND $test} THEN {$write ';} END IF
+        writes: [$branch {ELSE $branch} [ELSE {$write ';}] END IF] {$write ';}
+        branch: IF $test {AND $test} THEN {$write ';}
         test: $term ($operator $term | IS [NOT] NULL)
         create: CREATE (KEYSPACE $new $keyspaceOptions | TABLE $new $definitions [$options] | TYPE $new $definitions | $newIndex | $newView | $account)
         definitions: '( $definition {', $definition} ')

@@ -137,7 +137,7 @@ package struct Roles: Sendable {
             removeGrants { $0 == .role(name) }
         case .dropKeyspace(let name): removeGrants { $0.keyspace == name }
         case .dropTable(let keyspace, let name): removeGrants { $0 == .table(keyspace: keyspace, name: name) }
-        case .putKeyspace, .putTable, .putType, .dropType, .setting: break
+        case .putKeyspace, .putTable, .putType, .dropType, .putLabels, .setting: break
         }
     }
 

@@ -100,11 +100,11 @@ package struct CompressionSettings: Equatable, Sendable {
 }
 
 extension TableSchema {
-    /// Whether no statement has set its `compression`, so that the files that last may use the column codec.
+    /// Whether its `compression` is the default, so that the files that last may use the column codec.
     ///
     /// The rows of the node's own tables do not last.
     package var leavesCompressionOpen: Bool {
-        guard !name.hasPrefix("$") || name.hasPrefix("$claims."), keyspace != "system", !options.insistsOnLZ4 else { return false }
+        guard !name.hasPrefix("$") || name.hasPrefix("$claims."), keyspace != "system" else { return false }
         return collection != nil || options.compression == TableOptions.defaultCompression
     }
 

@@ -10,6 +10,8 @@ package struct KeyspaceSchema: Sendable {
     package var tables: PersistentMap<String, TableSchema>
     /// The user-defined types by name. The types of tables' columns have their definitions, too.
     package var types: [String: UserType]
+    /// Those of the keyspace itself and of its types.
+    package var labels: SchemaLabels = SchemaLabels()
 
     package init(
         name: String,
@@ -29,6 +31,7 @@ package struct KeyspaceSchema: Sendable {
     package var edits: [SchemaEdit] {
         var all = [SchemaEdit.putKeyspace(name: name, replication: replication, durableWrites: durableWrites)]
         for (_, type) in types.sorted(by: { $0.key < $1.key }) { all.append(.putType(type)) }
+        if !labels.isEmpty { all.append(.putLabels(keyspace: name, labels)) }
         for (_, table) in tables.sorted(by: { $0.key < $1.key }) { all.append(.putTable(table)) }
         return all
     }
@@ -130,7 +133,9 @@ package struct Schema: Sendable {
         case .dropTable(let keyspace, let name):
             if let table = keyspaces[keyspace]?.tables.removeValue(forKey: name) { forget(table) }
         case .putType(let type): keyspaces[type.keyspace]?.types[type.name] = type
-        case .dropType(let keyspace, let name): keyspaces[keyspace]?.types[name] = nil
+        case .dropType(let keyspace, let name):
+            if let type = keyspaces[keyspace]?.types.removeValue(forKey: name) { keyspaces[keyspace]?.labels.remove(type) }
+        case .putLabels(let keyspace, let labels): keyspaces[keyspace]?.labels = labels
         case .putRole, .dropRole: break
         case .setting(let name, let value): settings[name] = value
         }
@@ -165,6 +170,7 @@ package struct Schema: Sendable {
             where known?.types[type] != definition {
                 edits.append(.putType(definition))
             }
+            if known?.labels ?? SchemaLabels() != wanted.labels { edits.append(.putLabels(keyspace: name, wanted.labels)) }
             let tables = wanted.tables.changes(since: known?.tables ?? [:])
             for table in tables.old.map(\.key).sorted() where wanted.tables[table] == nil {
                 edits.append(.dropTable(keyspace: name, name: table))
@@ -199,6 +205,8 @@ package enum SchemaEdit: Sendable {
     case putType(UserType)
     /// Removes a user-defined type.
     case dropType(keyspace: String, name: String)
+    /// Replaces the labels of a keyspace and its types.
+    case putLabels(keyspace: String, SchemaLabels)
     /// Creates a role or replaces its definition.
     case putRole(RoleSchema)
     /// Removes a role, its memberships and the grants on it.
@@ -210,7 +218,7 @@ package enum SchemaEdit: Sendable {
     package var isRemoval: Bool {
         switch self {
         case .dropKeyspace, .dropTable, .dropType, .dropRole: true
-        case .putKeyspace, .putTable, .putType, .putRole, .setting: false
+        case .putKeyspace, .putTable, .putType, .putLabels, .putRole, .setting: false
         }
     }
 }

@@ -397,13 +397,14 @@ extension IndexSchema {
 
 extension TableOptions {
     private static let recordedOption: String = "recorded_for_backups"
+    private static let constraintsOption: String = "constraints"
+    private static let labelsOption: String = "labels"
 
     /// Appends name, kind and value of each option.
     fileprivate func encode(droppedIDs: [String: String], to writer: inout ByteWriter) {
-        var stored: TableOptions = self
-        // No stored map has this entry otherwise, and it means the same to earlier releases.
-        if insistsOnLZ4 { stored.compression["enabled"] = "true" }
-        var all = stored.all + lineage.options
+        var all = all + lineage.options
+        if !constraints.isEmpty { all.append((Self.constraintsOption, .map(constraints.stored))) }
+        if !labels.isEmpty { all.append((Self.labelsOption, .map(labels.stored))) }
         if isRecordedForBackups { all.append((Self.recordedOption, .boolean(true))) }
         if !droppedIDs.isEmpty { all.append((droppedIDsOption, .map(droppedIDs))) }
         writer.appendVarint(all.count)
@@ -445,6 +446,13 @@ extension TableOptions {
             }
             if name == droppedIDsOption, case .map(let ids) = value { droppedIDs = ids }
             if name == Self.recordedOption { isRecordedForBackups = value == .boolean(true) }
+            if name == Self.labelsOption, case .map(let stored) = value { labels = SchemaLabels(stored: stored) }
+            if name == Self.constraintsOption, case .map(let stored) = value {
+                guard let known = [UInt32: [ColumnConstraint]](stored: stored) else {
+                    throw MalformedBytes(offset: reader.offset, expected: "constraints that this release knows")
+                }
+                constraints = known
+            }
             if !set(name, value) { lineage.read(name, value) }
         }
     }
@@ -479,6 +487,10 @@ extension SchemaEdit {
             writer.append(6)
             writer.append(text: keyspace)
             writer.append(text: name)
+        case .putLabels(let keyspace, let labels):
+            writer.append(13)
+            writer.append(text: keyspace)
+            writer.append(map: labels.stored)
         case .putRole(let role):
             writer.append(7)
             role.encode(to: &writer)
@@ -510,6 +522,7 @@ extension SchemaEdit {
             }
             self = .putType(type)
         case 6: self = .dropType(keyspace: try reader.readText(), name: try reader.readText())
+        case 13: self = .putLabels(keyspace: try reader.readText(), SchemaLabels(stored: try reader.readMap()))
         case 7: self = .putRole(try RoleSchema(from: &reader))
         case 8: self = .dropRole(name: try reader.readText())
         case 9: self = .setting(name: try reader.readText(), value: try reader.readText())

@@ -18,8 +18,6 @@ package struct TableOptions: Hashable, Sendable {
         "class": "org.apache.cassandra.db.compaction.UnifiedCompactionStrategy"
     ]
     package var compression: Map = TableOptions.defaultCompression
-    /// Whether a statement has set `compression` to its default, which then means nothing but LZ4. It is not among `all`.
-    package var insistsOnLZ4: Bool = false
     package var caching: Map = ["keys": "ALL", "rows_per_partition": "NONE"]
     package var speculativeRetry = "99p"
     package var additionalWritePolicy = "99p"
@@ -45,6 +43,9 @@ package struct TableOptions: Hashable, Sendable {
     package var lineage: TableLineage = TableLineage()
     /// Whether a backup has asked for the writes of this table, which has `transactional_mode`. It is not among `all` either.
     package var isRecordedForBackups: Bool = false
+    /// By column id. These and the labels have statements of their own, and are not among `all`.
+    package var constraints: [UInt32: [ColumnConstraint]] = [:]
+    package var labels: SchemaLabels = SchemaLabels()
 
     package static let defaultTombstoneGC: Map = [:]
     package static let defaultCompression: Map = [
@@ -129,8 +130,8 @@ extension TableOptions {
         case ("comment", .text(let text)): comment = text
         case ("compaction", .map(let map)): compaction = map
         case ("compression", .map(let map)):
-            insistsOnLZ4 = map["enabled"] == "true"
-            compression = insistsOnLZ4 ? map.filter { $0.key != "enabled" } : map
+            // Release 0.8.0 stored this entry where a statement had named the default.
+            compression = map.filter { $0 != ("enabled", "true") }
         case ("memtable", .text(let text)): memtable = text
         case ("crc_check_chance", .double(let number)): crcCheckChance = number
         case ("default_time_to_live", .int(let number)): defaultTimeToLive = number

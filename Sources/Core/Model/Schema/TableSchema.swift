@@ -56,6 +56,8 @@ package final class TableSchema: Sendable {
     package let decimalKeyColumns: [UInt32]
     /// Whether readers must apply `dropTimes` or `decimalKeyColumns`.
     package let needsFullDecoding: Bool
+    /// Every write asks, and so must not count a reference to the options.
+    package let hasConstraints: Bool
 
     /// A table of `columns` in any order; positions of key columns must be complete.
     package init(
@@ -85,6 +87,7 @@ package final class TableSchema: Sendable {
         self.name = name
         self.nextColumnID = nextColumnID
         self.options = options
+        hasConstraints = !options.constraints.isEmpty
         self.droppedColumns = droppedColumns
         self.indexes = indexes
         self.nextIndexID = nextIndexID

@@ -26,16 +26,12 @@ package enum ClusterFeature: String, Sendable {
     case searchFilters = "postings of the filter fields of a vector search index"
     case seriesSummaries = "reports on time series from the summaries of files"
     case collectedSearches = "counting and sorting the matches of a search in its index"
+    case constraints = "CHECK and NOT NULL"
+    case labels = "COMMENT ON and SECURITY LABEL"
+    case replicaProjections = "scans whose replicas project the documents"
 
-    package var level: FeatureLevel {
-        switch self {
-        case .locksWithoutHistory, .lockWaits: .safeDefaults
-        case .nodeKeys, .automaticReplication, .sharedReservations, .collatedIDs, .backupRecording: .safeDefaults
-        case .folderMarks, .foldedLetters, .commitHolds, .copyMarks, .keptViews: .safeDefaults
-        case .foldingAnalyzers, .exactIntegers, .libraryMarks, .analyzedIndexes, .searchFilters: .safeDefaults
-        case .seriesSummaries, .collectedSearches: .safeDefaults
-        }
-    }
+    /// All gates belong to the newest level.
+    package var level: FeatureLevel { .safeDefaults }
 
     /// The first feature that some edits need and a level lacks; nil if there is none.
     package static func missing(for edits: [SchemaEdit], at level: FeatureLevel) -> ClusterFeature? {
@@ -46,7 +42,10 @@ package enum ClusterFeature: String, Sendable {
         switch edit {
         case .putKeyspace(_, let replication, _): return replication.isAutomatic ? .automaticReplication : nil
         case .setting(let name, _): return NodeKeys.isEntry(name) ? .nodeKeys : nil
+        case .putLabels: return .labels
         case .putTable(let table):
+            if table.hasConstraints { return .constraints }
+            if !table.options.labels.isEmpty { return .labels }
             if table.indexes.contains(where: { $0.options[IndexSchema.foldedLettersOption] != nil }) { return .foldedLetters }
             if table.indexes.contains(where: \.isAnalyzed) { return .analyzedIndexes }
             if table.indexes.contains(where: { $0.options[IndexSchema.analysisOption] != nil }) { return .foldingAnalyzers }

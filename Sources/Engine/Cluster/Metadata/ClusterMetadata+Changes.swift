@@ -113,6 +113,7 @@ extension ClusterMetadata {
                 }
             case .putType(let type):
                 guard schema.keyspaces[type.keyspace] != nil else { throw .keyspaceMissing(type.keyspace) }
+            case .putLabels(let keyspace, _): guard schema.keyspaces[keyspace] != nil else { throw .keyspaceMissing(keyspace) }
             case .dropType(let keyspace, let name):
                 guard schema.keyspaces[keyspace]?.types[name] != nil else {
                     throw .typeMissing(keyspace: keyspace, type: name)

@@ -45,7 +45,7 @@ package struct SchemaRound: Sendable {
         case .putType(let type): schema.keyspaces[type.keyspace]?.types[type.name] == nil
         case .putTable(let table):
             schema.table(table.keyspace, table.name).map { $0.collection != nil && $0.storageID == table.storageID } ?? true
-        case .putRole, .setting: true
+        case .putLabels, .putRole, .setting: true
         case .dropKeyspace, .dropTable, .dropType, .dropRole: false
         }
     }

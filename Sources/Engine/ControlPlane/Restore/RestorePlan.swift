@@ -63,6 +63,9 @@ package struct RestorePlan {
             warnings.append("\(saved.name) \(warning)")
         }
         add(types: saved.types.values.sorted { $0.name < $1.name })
+        if !saved.labels.isEmpty, schema.keyspaces[saved.name]?.labels.isEmpty == true {
+            apply(.putLabels(keyspace: saved.name, saved.labels))
+        }
         let tables: [TableSchema] = saved.tables.values.sorted { $0.name < $1.name }
         for table in tables where table.view == nil {
             // A table that is older than the others may have another type of the same name.

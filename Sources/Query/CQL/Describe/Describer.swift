@@ -38,7 +38,7 @@ package struct Describer {
         case .keyspaces: return .names(sortedKeyspaces.map { element($0, nil) })
         case .keyspace(let name, let only):
             let keyspace = try keyspace(name?.name)
-            if only { return .statements([element(keyspace, SchemaText.keyspace(keyspace))]) }
+            if only { return .statements(definition(of: keyspace)) }
             return .statements(elements(of: keyspace, internals))
         case .tables:
             return .names(try shownKeyspaces().flatMap { tables(of: $0).map { element($0, nil) } })
@@ -57,10 +57,11 @@ package struct Describer {
             }
             return .statements(elements(of: view, in: keyspace, internals))
         case .type(let name):
-            guard let type = try keyspace(name.keyspace?.name).types[name.name.name] else {
+            let keyspace = try keyspace(name.keyspace?.name)
+            guard let type = keyspace.types[name.name.name] else {
                 throw try missing("User defined type", name)
             }
-            return .statements([element(type, SchemaText.type(type))])
+            return .statements([element(type, SchemaText.type(type))] + labels(of: type, in: keyspace))
         case .function(let name): throw try missing("User defined function", name)
         case .aggregate(let name): throw try missing("User defined aggregate", name)
         }
@@ -151,14 +152,23 @@ package struct Describer {
     private func elements(of keyspace: KeyspaceSchema, _ internals: Bool) -> [DescribedElement] {
         let late = LateFields(tables(of: keyspace))
         let types = keyspace.typesInOrder
-        var elements = [element(keyspace, SchemaText.keyspace(keyspace))]
+        var elements = definition(of: keyspace)
         for type in types { elements.append(element(type, SchemaText.type(late.initial(type)))) }
         for table in late.tables {
             elements += self.elements(of: table, in: keyspace, internals)
             elements += types.compactMap { type in late.additions(to: type, after: table).map { element(type, $0) } }
             for view in keyspace.views(of: table) { elements += self.elements(of: view, in: keyspace, internals) }
         }
-        return elements
+        // Only now has each type all of its fields.
+        return elements + types.flatMap { labels(of: $0, in: keyspace) }
+    }
+
+    private func definition(of keyspace: KeyspaceSchema) -> [DescribedElement] {
+        ([SchemaText.keyspace(keyspace)] + Label.all(of: keyspace).map(\.statement)).map { element(keyspace, $0) }
+    }
+
+    private func labels(of type: UserType, in keyspace: KeyspaceSchema) -> [DescribedElement] {
+        Label.all(of: type, in: keyspace).map { element(type, $0.statement) }
     }
 
     /// A table with its indexes, or a view.
@@ -172,7 +182,7 @@ package struct Describer {
         }
         let indexes = table.indexes.filter { $0.definition == nil }.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
         return [element(table, SchemaText.table(table, withInternals: internals))]
-            + indexes.map { element($0, table) }
+            + Label.all(of: table).map { element(table, $0.statement) } + indexes.map { element($0, table) }
     }
 
     private func element(_ index: IndexSchema, _ table: TableSchema) -> DescribedElement {

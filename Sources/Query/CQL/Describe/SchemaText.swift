@@ -158,6 +158,7 @@ package enum SchemaText {
 
     private static func column(_ schema: ColumnSchema, of table: TableSchema) -> String {
         column(schema.name, schema.type, schema.kind) + (MaskFunction(of: schema, in: table).map { " " + $0.clause } ?? "")
+            + (table.options.constraints[schema.id].map { " CHECK " + $0.map { $0.text(of: schema) }.joined(separator: " AND ") } ?? "")
     }
 
     private static func primaryKey(_ table: TableSchema) -> String {
@@ -204,15 +205,7 @@ package enum SchemaText {
             }
             options.append("CLUSTERING ORDER BY (\(order.joined(separator: ", ")))")
         }
-        for (name, value) in table.options.all {
-            let text: String = optionText(name, value)
-            // Cassandra must accept the statement, and does not have the column codec.
-            let isForeign: Bool = name == "compression" && table.asksForColumns
-            options.append(
-                "\(name) = " + (isForeign ? optionText(name, .map(TableOptions.defaultCompression)) + " /* \(text) */" : text)
-            )
-        }
-        return options
+        return options + table.options.all.map { "\($0.name) = \(optionText($0.name, $0.value))" }
     }
 
     private static func optionText(_ name: String, _ value: TableOptions.Value) -> String {

@@ -178,7 +178,7 @@ extension SchemaPlan {
     /// What its first edit changes, for the audit log.
     fileprivate var subject: String? {
         switch edits.first {
-        case .putKeyspace(let name, _, _), .dropKeyspace(let name): Resource.keyspace(name).description
+        case .putKeyspace(let name, _, _), .dropKeyspace(let name), .putLabels(let name, _): Resource.keyspace(name).description
         case .putTable(let table): table.resource.description
         case .dropTable(let keyspace, let name): Resource.table(keyspace: keyspace, name: name).description
         case .putType(let type): "<type \(type.keyspace).\(type.name)>"
@@ -191,7 +191,7 @@ extension SchemaPlan {
     fileprivate func resources(createdBy statement: Statement) -> [Resource] {
         switch (statement, edits.first) {
         case (.createKeyspace, .putKeyspace(let name, _, _)): [.keyspace(name), .functions(keyspace: name)]
-        case (.createTable, .putTable(let table)): [table.resource]
+        case (.createTable, .putTable(let table)), (.copyTable, .putTable(let table)): [table.resource]
         default: []
         }
     }

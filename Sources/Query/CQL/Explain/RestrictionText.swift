@@ -22,20 +22,30 @@ struct RestrictionText {
     /// The restrictions on clustering columns that select rows by key.
     func clustering(_ restrictions: Restrictions) throws(CQLError) -> String {
         var parts: [String] = []
-        for choice in restrictions.clustering {
-            let values: [[[UInt8]]] = try choice.choice.values(choice.columns, bindings)
-            let texts: [String] = values.prefix(PlanStep.listedMax).map { value in
-                Self.tuple(zip(value, choice.columns).map { Self.literal($0, $1.type) })
-            }
-            let subject: String = Self.tuple(choice.columns.map(Self.name))
-            parts.append(texts.count == 1 ? "\(subject) = \(texts[0])" : "\(subject) IN \(Self.list(texts, of: values.count))")
-        }
+        for choice in restrictions.clustering { parts.append(try text(choice.choice, of: choice.columns, signs: ("=", "IN"))) }
         for slice in restrictions.slices {
-            var values: [String] = []
-            for (expression, column) in zip(slice.values, slice.columns) { values.append(try value(expression, column.type)) }
-            parts.append("\(Self.tuple(slice.columns.map(Self.name))) \(slice.comparison.sign) \(Self.tuple(values))")
+            switch slice.test {
+            case .noneOf(let choice): parts.append(try text(choice, of: slice.columns, signs: ("!=", "NOT IN")))
+            case .compare(let comparison, let expressions):
+                var values: [String] = []
+                for (expression, column) in zip(expressions, slice.columns) { values.append(try value(expression, column.type)) }
+                parts.append("\(Self.tuple(slice.columns.map(Self.name))) \(comparison.sign) \(Self.tuple(values))")
+            }
         }
         return parts.joined(separator: " AND ")
+    }
+
+    private func text(
+        _ choice: ValueChoice,
+        of columns: [ColumnSchema],
+        signs: (one: String, many: String)
+    ) throws(CQLError) -> String {
+        let values: [[[UInt8]]] = try choice.values(columns, bindings)
+        let texts: [String] = values.prefix(PlanStep.listedMax).map { value in
+            Self.tuple(zip(value, columns).map { Self.literal($0, $1.type) })
+        }
+        let operand: String = texts.count == 1 ? "\(signs.one) \(texts[0])" : "\(signs.many) \(Self.list(texts, of: values.count))"
+        return "\(Self.tuple(columns.map(Self.name))) \(operand)"
     }
 
     func text(of filters: [Filter]) throws(CQLError) -> String { try filters.map(text).joined(separator: " AND ") }
@@ -52,6 +62,10 @@ struct RestrictionText {
         case .notEqual(let operand): return "\(name) != \(try value(operand, type))"
         case .compare(let comparison, let operand): return "\(name) \(comparison.sign) \(try value(operand, type))"
         case .in(let operands): return "\(name) IN \(try values(operands, type))"
+        case .notIn(let operands) where operands.count == 1: return "\(name) != \(try value(operands[0], type))"
+        case .notInList(let list): return "\(name) NOT IN \(try value(list, .list(type, frozen: true)))"
+        case .notContains(let operand): return "\(name) NOT CONTAINS \(try value(operand, type.indexedType(.values)))"
+        case .notContainsKey(let operand): return "\(name) NOT CONTAINS KEY \(try value(operand, type.indexedType(.keys)))"
         case .notIn(let operands): return "\(name) NOT IN \(try values(operands, type))"
         case .inList(let list): return "\(name) IN \(try value(list, .list(type, frozen: true)))"
         case .contains(let operand): return "\(name) CONTAINS \(try value(operand, type.indexedType(.values)))"

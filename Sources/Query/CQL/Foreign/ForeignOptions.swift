@@ -64,6 +64,9 @@ struct ForeignOptions {
                     options: try translate(old.options)
                 )
             )
+        case .copyTable(var copy):
+            copy.properties = try translate(copy.properties, Self.tableRules)
+            return .copyTable(copy)
         case .alterTable(let old):
             guard case .setProperties(let properties) = old.change else { return statement }
             let change: AlterTableStatement.Change = .setProperties(try translate(properties, Self.tableRules))
@@ -213,7 +216,7 @@ struct ForeignOptions {
 
     private mutating func translateCompaction(_ map: inout [String: String]) {
         drop(
-            ["cold_reads_to_omit", "enable_optimized_twcs_queries"],
+            ["cold_reads_to_omit", "enable_optimized_twcs_queries", "max_sstables_per_shard_factor", "parallelize_output_shards"],
             of: "compaction",
             from: &map,
             "it tunes another storage engine"

@@ -39,7 +39,8 @@ struct SelectPlanner {
             (select.orderBy, select.allowsFiltering, bindsSelectors) = ([], true, true)
         }
         var restrictions = try restrict(select)
-        let indexPlanner = IndexPlanner(table, restrictions)
+        let hints: IndexHints = try IndexHints(select, of: table)
+        let indexPlanner = IndexPlanner(table, restrictions, hints)
         let nearest = try NearestOrdering(select, of: table, &compiler)
         if nearest != nil {
             if !aggregates.isEmpty { throw NearestOrdering.aggregation }
@@ -60,6 +61,7 @@ struct SelectPlanner {
         if needsOtherOrder, indexPlanner.asksWordsInPartition, !select.allowsFiltering { throw Self.mightFilter }
         let indexed = restrictions.namesRows(table) || needsOtherOrder ? [] : indexPlanner.indexed
         if !select.allowsFiltering, indexPlanner.needsFiltering { throw Self.mightFilter }
+        try hints.check(used: indexed, ranking: nearest?.index ?? words?.index)
         var mergedCount = 0
         if !select.orderBy.isEmpty, aggregates.isEmpty || !grouping.isEmpty,
             restrictions.partition.contains(where: \.isMany)

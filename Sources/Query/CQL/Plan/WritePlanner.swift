@@ -351,7 +351,7 @@ struct WritePlanner {
     ) throws(CQLError) -> Restrictions {
         for relation in relations {
             switch relation.operator {
-            case .contains, .containsKey, .like, .notIn, .hasWords:
+            case .contains, .containsKey, .notContains, .notContainsKey, .like, .hasWords:
                 throw .invalid("Cannot use \(kind.title) with \(relation.operator.rawValue)")
             default: break
             }
@@ -431,6 +431,15 @@ struct WritePlanner {
         if condition.isConditional { throw .invalid("Conditional updates are not supported on counter tables") }
     }
 
+    /// No write reads its row for this, so each that can make one must give all such columns. `RowCheck` tests their values.
+    private func checkNotNull(_ kind: WritePlan.Kind) throws(CQLError) {
+        let changed: Set<UInt32> = Set((regular + statics).map(\.column.id))
+        for column in table.columns where table.options.constraints[column.id]?.contains(where: { $0.kind == .notNull }) == true {
+            guard changed.contains(column.id) == (kind == .delete) else { continue }
+            throw .invalid("Column '\(column.name)' " + (kind == .delete ? "can not be set to null." : "has to be specified as part of this query."))
+        }
+    }
+
     private mutating func finish(
         _ kind: WritePlan.Kind,
         _ restrictions: Restrictions,
@@ -438,6 +447,7 @@ struct WritePlanner {
         _ condition: WritePlan.Condition
     ) throws(CQLError) -> WritePlan {
         if table.isCounter { try checkCounter(using, condition) }
+        if table.hasConstraints { try checkNotNull(kind) }
         var timestamp: Expression?
         if let term = using.timestamp {
             if condition.isConditional {

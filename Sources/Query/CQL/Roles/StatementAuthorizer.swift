@@ -72,6 +72,15 @@ struct StatementAuthorizer {
         case .alterKeyspace(let alter): try require(.alter, on: .keyspace(alter.keyspace.name))
         case .dropKeyspace(let drop): try require(.drop, on: .keyspace(drop.keyspace.name))
         case .createTable(let create): try require(.create, on: allTables(around: create.table))
+        case .copyTable(let copy):
+            try require(.create, on: allTables(around: copy.table))
+            try require(.select, on: table(copy.source))
+        case .label(let label):
+            switch label.subject {
+            case .keyspace(let name): try require(.alter, on: .keyspace(name.name))
+            case .table(let name, _): try require(.alter, on: table(name))
+            case .type(let name, _): try require(.alter, on: allTables(around: name))
+            }
         case .alterTable(let alter): try authorize(alter)
         case .dropTable(let drop): try require(.drop, on: table(drop.name))
         case .createIndex(let create): try require(.alter, on: table(create.table))
@@ -106,7 +115,7 @@ struct StatementAuthorizer {
             case .mask(let column, _, _): [column]
             // Values that are newer than the drop return without their mask when the column is added again.
             case .dropColumns(let columns, _, let timestamp): timestamp == nil ? [] : columns
-            case .addColumns, .renameColumns, .alterType, .dropCompactStorage, .setProperties: []
+            case .addColumns, .renameColumns, .alterType, .constrain, .dropCompactStorage, .setProperties: []
             }
         guard let table = definition(around: alter.table)?.tables[alter.table.name.name],
             uncovered.compactMap({ table.column($0.name) }).contains(where: { table.masks.byColumn[$0.id] != nil })

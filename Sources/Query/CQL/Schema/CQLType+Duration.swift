@@ -46,12 +46,12 @@ extension ColumnDefinition {
     static func checkElements(of type: CQLType) throws(CQLError) {
         switch type {
         case .set(let element, _):
-            if element.containsDuration {
+            if element == .duration {
                 throw .invalid("Durations are not allowed inside sets: \(type)")
             }
             try checkElements(of: element)
         case .map(let key, let value, _):
-            if key.containsDuration {
+            if key == .duration {
                 throw .invalid("Durations are not allowed as map keys: \(type)")
             }
             try checkElements(of: key)

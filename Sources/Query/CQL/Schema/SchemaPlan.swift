@@ -27,7 +27,7 @@ package struct SchemaPlan: Sendable {
                 notices.append(SchemaNotice(.updated, keyspace: table.keyspace, target: .table(table.name)))
             case .putType(let type):
                 notices.append(SchemaNotice(.updated, keyspace: type.keyspace, target: .type(type.name)))
-            case .putKeyspace, .dropKeyspace, .dropTable, .dropType, .putRole, .dropRole, .setting: break
+            case .putKeyspace, .dropKeyspace, .dropTable, .dropType, .putLabels, .putRole, .dropRole, .setting: break
             }
         }
         return notices

@@ -82,7 +82,7 @@ extension KeyspaceSchema {
     }
 
     /// The name of an index that isn't given one: `table_column_idx`, with a number if it is taken.
-    fileprivate func freeIndexName(_ table: TableSchema, _ column: ColumnSchema) -> String {
+    func freeIndexName(_ table: TableSchema, _ column: ColumnSchema) -> String {
         // What names can't have is left out, so that what DESCRIBE shows can be executed.
         let plain = "\(table.name)_\(column.name)_idx".utf8.filter(Lexer.isWordByte)
         let base = String(decoding: plain, as: UTF8.self)

@@ -24,7 +24,7 @@ extension SchemaPlanner {
         for each in [table, old].compactMap({ $0 }) {
             let losses: KeyValuePairs<String, Bool> = [
                 "a materialized view": each.view != nil || schema.hasViews(of: each), "column masks": !each.masks.byColumn.isEmpty,
-                "cdc or transactional_mode": each.options.isTracked,
+                "cdc or transactional_mode": each.options.isTracked, "constraints": each === old && each.hasConstraints,
             ]
             guard let loss = losses.first(where: { $0.value })?.key else { continue }
             throw .invalid("A replacement of \(each.qualifiedName) would lose \(loss); remove that first, or use TRUNCATE")
@@ -34,6 +34,7 @@ extension SchemaPlanner {
             throw .invalid("\(table.keyspace).\(name) has changed since \(table.name) began to copy it, so it is not replaced")
         }
         let new: TableSchema = table.setting(extension: CopyMark.originalKey, to: nil)
+            .copyingLabels(SchemaLabels.Kind.allCases, of: old)
             .changing(name: name, indexes: old.map { Self.indexes(of: table, namedAsIn: $0) })
         var edits: [SchemaEdit] = []
         if let old {

@@ -73,7 +73,7 @@ extension SchemaPlanner {
     }
 
     /// The type that a statement names; nil if there is none and the statement allows for that.
-    private func type(_ name: QualifiedName, of keyspace: String, mayLack: Bool) throws(CQLError) -> UserType? {
+    func type(_ name: QualifiedName, of keyspace: String, mayLack: Bool) throws(CQLError) -> UserType? {
         if let type = schema.keyspaces[keyspace]?.types[name.name.name] { return type }
         if mayLack { return nil }
         throw .invalid("Type '\(keyspace).\(name.name.name)' doesn't exist")

@@ -70,6 +70,8 @@ package struct SchemaPlanner {
         case .alterKeyspace(let alter): return try planner.alter(alter)
         case .dropKeyspace(let drop): return try planner.drop(drop)
         case .createTable(let create): return try planner.create(create, newID: newID)
+        case .copyTable(let copy): return try planner.create(copy, newID: newID)
+        case .label(let label): return try planner.label(label)
         case .alterTable(let alter): return try planner.alter(alter, newID: newID)
         case .dropTable(let drop): return try planner.drop(drop)
         case .createIndex(let create): return try planner.create(create)
@@ -91,15 +93,9 @@ package struct SchemaPlanner {
         _ statement: CreateTableStatement,
         newID: () -> UUID
     ) throws(CQLError) -> SchemaPlan {
-        let keyspace = try keyspaceName(of: statement.table)
-        let name = statement.table.name.name
-        try protect(keyspace, "CREATE", "<keyspace \(keyspace)>")
-        guard let existing = schema.usableKeyspace(keyspace) else { throw .missing(keyspace: keyspace) }
         // Before the definition is looked at: it needn't be that of the table that is there.
-        if existing.tables[name] != nil {
-            if statement.ifNotExists { return .nothing }
-            throw .existing(table: name, of: keyspace)
-        }
+        guard let keyspace = try keyspace(ofNew: statement.table, statement.ifNotExists)?.name else { return .nothing }
+        let name = statement.table.name.name
         let definition = try TableDefinition(statement, UserTypes(of: keyspace, in: schema))
         try Self.checkName(name) { "\(keyspace).\(name): Table name" }
         if let id = definition.id { try checkFree(id) }
@@ -107,6 +103,20 @@ package struct SchemaPlanner {
         // The data has an id of its own then, so that a table made again under an old id starts empty.
         if definition.id != nil { table = table.changing(storageID: newID()) }
         table = try MaskPlanner(table, UserTypes(of: keyspace, in: schema)).adding(statement.columns, newID) ?? table
+        return creation(of: try table.constraining(statement.columns))
+    }
+
+    /// The keyspace in which a table is to be made; nil if the table exists and the statement allows for that.
+    func keyspace(ofNew table: QualifiedName, _ ifNotExists: Bool) throws(CQLError) -> KeyspaceSchema? {
+        let keyspace = try keyspaceName(of: table)
+        try protect(keyspace, "CREATE", "<keyspace \(keyspace)>")
+        guard let existing = schema.usableKeyspace(keyspace) else { throw .missing(keyspace: keyspace) }
+        if existing.tables[table.name.name] == nil { return existing }
+        if ifNotExists { return nil }
+        throw .existing(table: table.name.name, of: keyspace)
+    }
+
+    func creation(of table: TableSchema) -> SchemaPlan {
         let plan = SchemaPlan.put(table, .created, warnings: table.options.warnings)
         // A dropped table that is kept for the history gives way to one with its id.
         guard let kept = schema.table(id: table.id) else { return plan }
@@ -180,7 +190,7 @@ package struct SchemaPlanner {
     }
 
     /// The table that a statement changes; nil if there is none and the statement allows for that.
-    private func table(_ qualified: QualifiedName, _ action: String, mayLack: Bool) throws(CQLError) -> TableSchema? {
+    func table(_ qualified: QualifiedName, _ action: String, mayLack: Bool) throws(CQLError) -> TableSchema? {
         let (keyspace, name) = try place(of: qualified, for: action)
         if let table = schema.table(keyspace, name) { return table }
         if mayLack { return nil }

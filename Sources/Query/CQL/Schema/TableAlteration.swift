@@ -22,7 +22,15 @@ struct TableAlteration {
     /// The changed table; nil when the change leaves it as it is.
     func apply(_ change: AlterTableStatement.Change) throws(CQLError) -> TableSchema? {
         switch change {
-        case .addColumns(let columns, let ifNotExists): return try add(columns, ifNotExists)
+        case .addColumns(let columns, let ifNotExists):
+            return try add(columns, ifNotExists)?.constraining(columns.filter { table.column($0.name.name) == nil })
+        case .constrain(let name, let definitions, let ifExists):
+            guard let column = table.column(name.name) else {
+                if ifExists { return nil }
+                throw .invalid("Column '\(name.name)' doesn't exist on table '\(table.name)'")
+            }
+            let changed: TableSchema = try table.constraining(column, by: definitions)
+            return changed.options == table.options ? nil : changed
         case .dropColumns(let names, let ifExists, let timestamp):
             return try drop(names, ifExists, at: try time(timestamp))
         case .renameColumns(let renamings, let ifExists): return try rename(renamings, ifExists)
@@ -113,6 +121,7 @@ struct TableAlteration {
         at time: Int64
     ) throws(CQLError) -> TableSchema? {
         var gone: Set<String> = []
+        var options: TableOptions = table.options
         var dropped: [DroppedColumn] = []
         // One that is named twice is dropped once.
         for name in names.map(\.name) where !gone.contains(name) {
@@ -127,6 +136,9 @@ struct TableAlteration {
             }
             try requireNoIndex(on: column, "Cannot drop")
             gone.insert(name)
+            // The id can come back with a new column of this name.
+            options.constraints[column.id] = nil
+            options.labels.remove(.column(column.id))
             let type = column.type.withoutUserTypes
             // What an earlier drop has hidden may be compacted away on some replicas, so it stays hidden on all.
             let latest = max(time, table.droppedColumns.last { $0.id == column.id }?.droppedTime ?? .min)
@@ -140,7 +152,7 @@ struct TableAlteration {
         if table.isCompact, !columns.contains(where: { $0.kind == .regular }) {
             throw .invalid("Cannot drop the last column of COMPACT STORAGE table '\(text)' that isn't in its key")
         }
-        return table.changing(columns: columns, droppedColumns: dropped)
+        return table.changing(columns: columns, options: options, droppedColumns: dropped)
     }
 
     private func rename(

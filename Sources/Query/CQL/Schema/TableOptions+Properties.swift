@@ -52,10 +52,7 @@ extension TableOptions {
         if let map = try properties.map("compaction") {
             compaction = try CompactionOptions.check(map)
         }
-        if let map = try properties.map("compression") {
-            compression = try CompressionOptions.check(map)
-            insistsOnLZ4 = compression == Self.defaultCompression
-        }
+        if let map = try properties.map("compression") { compression = try CompressionOptions.check(map) }
         if let map = try properties.map("tombstone_gc") { tombstoneGC = try Self.tombstoneGC(map) }
         if let map = try properties.map(PartitionRateLimit.optionName) {
             do { partitionRateLimit = try PartitionRateLimit(map) } catch { throw .configuration(error.message) }

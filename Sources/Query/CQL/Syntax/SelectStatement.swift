@@ -42,6 +42,9 @@ package struct SelectStatement: Sendable {
     package var allowsFiltering = false
     /// Whether `BYPASS CACHE` was said.
     package var bypassesCache = false
+    /// The index hints after `WITH`.
+    package var includedIndexes: [QualifiedName] = []
+    package var excludedIndexes: [QualifiedName] = []
     /// `USING TIMEOUT`.
     package var using = UsingClause()
 }

@@ -13,6 +13,8 @@ package enum Statement: Sendable {
     case alterKeyspace(AlterKeyspaceStatement)
     case dropKeyspace(DropKeyspaceStatement)
     case createTable(CreateTableStatement)
+    indirect case copyTable(CopyTableStatement)
+    indirect case label(LabelStatement)
     case alterTable(AlterTableStatement)
     case dropTable(DropStatement)
     case truncate(QualifiedName)
@@ -51,7 +53,8 @@ extension Statement {
         case .createKeyspace: "CREATE KEYSPACE"
         case .alterKeyspace: "ALTER KEYSPACE"
         case .dropKeyspace: "DROP KEYSPACE"
-        case .createTable: "CREATE TABLE"
+        case .createTable, .copyTable: "CREATE TABLE"
+        case .label(let statement): statement.kind.title
         case .alterTable: "ALTER TABLE"
         case .dropTable: "DROP TABLE"
         case .truncate: "TRUNCATE"

@@ -1,11 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import Model
+
 /// How a column is shown to those who may not see it: `MASKED WITH …`.
 package enum ColumnMask: Sendable {
     /// `MASKED WITH DEFAULT`.
     case standard
     /// `MASKED WITH f(…)`.
     case function(FunctionCall)
+}
+
+/// One condition after `CHECK`.
+package struct ConstraintDefinition: Sendable {
+    /// The column, a function, or `not_null`.
+    package let name: Identifier
+    package let isCall: Bool
+    package let comparison: (sign: Relation.Operator, operand: Literal)?
 }
 
 /// A column as `CREATE TABLE` or `ALTER TABLE … ADD` describes it.
@@ -16,6 +26,7 @@ package struct ColumnDefinition: Sendable {
     package let isStatic: Bool
     /// Its mask, if any.
     package let mask: ColumnMask?
+    package let constraints: [ConstraintDefinition]
 }
 
 /// A primary key as written: `PRIMARY KEY ((a, b), c)`, or after a column.
@@ -57,6 +68,32 @@ package struct CreateTableStatement: Sendable {
     package let options: TableOptionsClause
 }
 
+/// `CREATE TABLE … LIKE …`.
+package struct CopyTableStatement: Sendable {
+    package let table: QualifiedName
+    package let ifNotExists: Bool
+    package let source: QualifiedName
+    package var copiesIndexes: Bool = false
+    package var copiedLabels: [SchemaLabels.Kind] = []
+    package var properties: [Property] = []
+}
+
+/// `COMMENT ON …` and `SECURITY LABEL ON …`.
+package struct LabelStatement: Sendable {
+    package enum Subject: Sendable {
+        case keyspace(Identifier)
+        case table(QualifiedName, column: Identifier?)
+        case type(QualifiedName, field: Identifier?)
+    }
+
+    package let kind: SchemaLabels.Kind
+    package let subject: Subject
+    /// The name after `FOR`.
+    package let provider: Identifier?
+    /// Nil removes it.
+    package let text: String?
+}
+
 /// `ALTER TABLE …`.
 package struct AlterTableStatement: Sendable {
     /// One new name.
@@ -76,6 +113,8 @@ package struct AlterTableStatement: Sendable {
         case alterType(Identifier, TypeReference)
         /// Gives a column a mask, or takes it away (nil).
         case mask(Identifier, ColumnMask?, ifExists: Bool)
+        /// Replaces the constraints of a column; `DROP CHECK` has none.
+        case constrain(Identifier, [ConstraintDefinition], ifExists: Bool)
         case dropCompactStorage
         case setProperties([Property])
     }

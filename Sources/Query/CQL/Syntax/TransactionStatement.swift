@@ -22,11 +22,19 @@ package struct TransactionStatement: Sendable {
         package let test: Test
     }
 
+    /// `IF`, `ELSE IF`, or without conditions `ELSE`.
+    package struct Branch: Sendable {
+        package let conditions: [Condition]
+        /// Its places in the transaction's `writes`.
+        package let writes: Range<Int>
+    }
+
     package var assignments: [Assignment] = []
     /// What is returned: a query, references or nothing.
     package var select: SelectStatement?
     package var references: [Term] = []
-    package var conditions: [Condition] = []
+    package var branches: [Branch] = []
+    /// Those of the branches, and then those that are always made.
     package var writes: [BatchStatement.Member] = []
 
     var selects: [SelectStatement] { assignments.map(\.select) + (select.map { [$0] } ?? []) }
@@ -52,33 +60,55 @@ extension Parser {
             }
             try expect(.semicolon, ";")
         }
-        if try accept(.if) {
-            repeat { transaction.conditions.append(try transactionCondition()) } while try accept(.and)
-            try expect(word: "then")
-        }
-        let isConditional: Bool = !transaction.conditions.isEmpty
-        while !lexer.spells(token, isConditional ? "end" : "commit") {
-            switch token.keyword {
-            case .insert: transaction.writes.append(.insert(try insertStatement()))
-            case .update: transaction.writes.append(.update(try updateStatement()))
-            case .delete: transaction.writes.append(.delete(try deleteStatement()))
-            default: throw expected("INSERT, UPDATE, DELETE or \(isConditional ? "END IF" : "COMMIT TRANSACTION")")
-            }
-            try expect(.semicolon, ";")
-        }
-        if isConditional {
-            try advance()
-            try expect(.if)
-            _ = try accept(.semicolon)
-        }
-        try expect(word: "commit")
+        if at(.if) { try branches(of: &transaction) }
+        try writes(of: &transaction)
+        guard try accept(word: "commit") else { throw expected("INSERT, UPDATE, DELETE or COMMIT TRANSACTION") }
         try expect(word: "transaction")
         return transaction
     }
 
-    private mutating func expect(word: String) throws(SyntaxError) {
-        guard lexer.spells(token, word) else { throw expected(word.uppercased()) }
+    private mutating func branches(of transaction: inout TransactionStatement) throws(SyntaxError) {
+        var conditions: [TransactionStatement.Condition]
+        repeat {
+            conditions = []
+            if try accept(.if) {
+                repeat { conditions.append(try transactionCondition()) } while try accept(.and)
+                try expect(word: "then")
+            }
+            let start: Int = transaction.writes.count
+            try writes(of: &transaction)
+            transaction.branches.append(
+                TransactionStatement.Branch(conditions: conditions, writes: start..<transaction.writes.count)
+            )
+        } while try conditions.isEmpty ? false : accept(word: "else")
+        guard try accept(word: "end") else {
+            throw expected("INSERT, UPDATE, DELETE\(conditions.isEmpty ? "" : ", ELSE") or END IF")
+        }
+        try expect(.if)
+        _ = try accept(.semicolon)
+    }
+
+    private mutating func writes(of transaction: inout TransactionStatement) throws(SyntaxError) {
+        while true {
+            switch token.keyword {
+            case .insert: transaction.writes.append(.insert(try insertStatement()))
+            case .update: transaction.writes.append(.update(try updateStatement()))
+            case .delete: transaction.writes.append(.delete(try deleteStatement()))
+            default: return
+            }
+            try expect(.semicolon, ";")
+        }
+    }
+
+    /// Passes over a word that is no keyword, which is given in lower case.
+    mutating func accept(word: String) throws(SyntaxError) -> Bool {
+        guard lexer.spells(token, word) else { return false }
         try advance()
+        return true
+    }
+
+    mutating func expect(word: String) throws(SyntaxError) {
+        guard try accept(word: word) else { throw expected(word.uppercased()) }
     }
 
     private mutating func letAssignment() throws(SyntaxError) -> TransactionStatement.Assignment {
@@ -126,6 +156,6 @@ extension Parser {
 extension Lexer {
     /// Whether a token is a word, which is given in lower case.
     func spells(_ token: Token, _ word: String) -> Bool {
-        token.kind == .word && text[token.start..<token.end].buffer.elementsEqual(word.utf8) { $0 | 0x20 == $1 }
+        token.kind == .word && text[token.start..<token.end].buffer.elementsEqual(word.utf8) { $0 == $1 || $0 | 0x20 == $1 }
     }
 }

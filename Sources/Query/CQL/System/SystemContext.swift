@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import AdminProtocol
 package import Model
 
 /// What a node tells of itself in `system.local`.
@@ -36,6 +37,8 @@ package struct SystemContext: Sendable {
     package var gossipGeneration: Int32
     /// The rows of `system_views.settings`. An embedded database has none.
     package var settings: @Sendable () -> [(name: String, value: String, origin: String, isMutable: Bool)] = { [] }
+    /// The rows of `system_views.clients`. An embedded database has none.
+    package var clients: @Sendable () async -> [ClientStatistics.Connection] = { [] }
 
     package init(
         clusterName: String = "Test Cluster",

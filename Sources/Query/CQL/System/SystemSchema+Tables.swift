@@ -272,6 +272,14 @@ extension SystemSchema {
     ]
 
     /// The first columns of `sstable_tasks` are Cassandra's.
+    private static func labels(_ name: String, column: String) -> String {
+        """
+        \(name) (
+            object_type text, keyspace_name text, table_name text, column_name text, udt_name text, field_name text, \(column) text,
+            PRIMARY KEY ((object_type, keyspace_name), table_name, column_name, udt_name, field_name))
+        """
+    }
+
     private static let views: [(comment: String, text: String)] = [
         (
             "flushes and compactions that run",
@@ -287,6 +295,17 @@ extension SystemSchema {
             "current settings, and where each was set",
             "settings (name text PRIMARY KEY, is_mutable boolean, origin text, value text)"
         ),
+        (
+            "the connections of CQL clients to this node",
+            """
+            clients (
+                address inet, port int, client_options frozen<map<text, text>>, connection_stage text, driver_name text,
+                driver_version text, hostname text, keyspace_name text, protocol_version int, request_count bigint,
+                ssl_cipher_suite text, ssl_enabled boolean, ssl_protocol text, username text, PRIMARY KEY (address, port))
+            """
+        ),
+        ("what COMMENT ON has set", labels("schema_comments", column: "comment")),
+        ("what SECURITY LABEL has set", labels("schema_security_labels", column: "security_label")),
         (
             "how the shards take writes",
             """

@@ -27,6 +27,26 @@ extension SystemTables {
         }
     }
 
+    func appendLabels(_ kind: SchemaLabels.Kind, of schema: Schema, to rows: inout VirtualRows) {
+        for whole in schema.keyspaces.values where !SchemaText.systemKeyspaces.contains(whole.name) {
+            guard let keyspace = privileges.seen(of: whole) else { continue }
+            var labels: [Label] = Label.all(of: keyspace) + keyspace.types.values.flatMap { Label.all(of: $0, in: keyspace) }
+            for table in keyspace.tables.values where !table.isHiddenFromCQL {
+                labels += Label.all(of: table)
+                if table.options.comment.isEmpty { continue }
+                labels.append(Label(kind: .comment, text: table.options.comment, keyspace: keyspace.name, table: table.name))
+            }
+            for label in labels where label.kind == kind {
+                let texts: [String: String?] = [
+                    "object_type": label.subjectWord == "TYPE" ? "UDT" : label.subjectWord, "keyspace_name": label.keyspace,
+                    "table_name": label.table, "column_name": label.column, "udt_name": label.type, "field_name": label.field,
+                    kind.rawValue: label.text,
+                ]
+                rows.append(texts.mapValues { ValueCoding.text($0 ?? "") })
+            }
+        }
+    }
+
     /// The materialized views that are built on this node, or those that aren't.
     func appendViewBuilds(_ schema: Schema, areBuilt: Bool, to rows: inout VirtualRows) {
         for view in schema.tables where view.view != nil {

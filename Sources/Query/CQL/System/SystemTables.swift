@@ -77,6 +77,8 @@ struct SystemTables {
         case "system_views":
             if table.name == "sai_column_indexes" {
                 appendIndexes(schema, to: &rows)
+            } else if table.name.hasPrefix("schema_") {
+                appendLabels(table.name == "schema_comments" ? .comment : .securityLabel, of: schema, to: &rows)
             } else if table.name == "quarantined_blocks" {
                 for damage in damages { rows.append(row(of: damage)) }
             } else {

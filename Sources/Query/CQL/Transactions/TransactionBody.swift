@@ -172,30 +172,31 @@ struct TransactionBody: Sendable {
         if let failure = reads.failure { throw failure }
         var outcome: StatementOutcome = reads.answer
         var writes: [SpreadWrites.Part] = writes
-        if let request, !plan.references.isEmpty || !plan.conditions.isEmpty {
+        var isTaken: [Bool]?
+        if let request, !plan.references.isEmpty || !plan.branches.isEmpty {
             let values: CopiedValues = try processor.bind(request.statement, request.parameters) { (bindings) throws(CQLError) in
                 try charge(reads.references.reduce(0) { $0 + 4 + ($1?.count ?? 0) / 32 })
                 return CopiedValues(bindings.values, appending: reads.references)
             }
             for index in writes.indices { writes[index].copied = values }
-            let holds: Bool = try processor.bind(values, timestamp: nil, nowInSeconds: now) { (bindings) throws(CQLError) in
+            isTaken = try processor.bind(values, timestamp: nil, nowInSeconds: now) { (bindings) throws(CQLError) in
                 if !plan.returned.isEmpty {
                     outcome.result = .success(.rows(try row(bindings, request.statement, request.parameters)))
                 }
-                for condition in plan.conditions where try !condition.holds(bindings) { return false }
-                return true
+                return try plan.takenWrites(bindings)
             }
-            guard holds else { return Evaluated(outcome: outcome) }
+            guard isTaken?.contains(true) == true else { return Evaluated(outcome: outcome) }
         }
         var (mutations, size): ([[UInt8]], Int) = ([], 0)
         for (partition, (state, own)) in zip(partitions, zip(states, timestamps)) {
-            guard !partition.writes.isEmpty else {
+            let taken: [Int] = partition.writes.filter { isTaken?[$0] ?? true }
+            guard !taken.isEmpty else {
                 mutations.append([])
                 continue
             }
             let bound: BoundWrites = BoundWrites(
-                partition.writes.map { writes[$0] },
-                times: partition.writes.map { times[$0] },
+                taken.map { writes[$0] },
+                times: taken.map { times[$0] },
                 timestamp: partition.table.options.isTransactional ? own : timestamp ?? own,
                 nowInSeconds: now,
                 processor
@@ -205,7 +206,7 @@ struct TransactionBody: Sendable {
                 .mutation ?? []
             size += mutation.count
             try processor.check(writeSize: size)
-            if request != nil, partition.writes.count > 1 {
+            if request != nil, taken.count > 1 {
                 try Self.refuseOverlap(in: mutation, of: partition.table)
                 mutation = try DeletionOrder.transaction.apply(to: mutation, of: partition.table)
             }

@@ -48,8 +48,21 @@ struct TransactionPlan: Sendable {
     /// What is returned: a query, references or nothing.
     var select: SelectPlan?
     var returned: [Expression] = []
-    var conditions: [Condition] = []
+    /// The first whose conditions hold is taken.
+    var branches: [(conditions: [Condition], writes: Range<Int>)] = []
     var writes: [WritePlan] = []
+
+    /// Whether each of `writes` is made.
+    func takenWrites(_ bindings: borrowing Bindings) throws(CQLError) -> [Bool] {
+        var taken: Range<Int> = 0..<0
+        search: for branch in branches {
+            for condition in branch.conditions where try !condition.holds(bindings) { continue search }
+            taken = branch.writes
+            break
+        }
+        let firstUnconditional: Int = branches.last?.writes.upperBound ?? 0
+        return writes.indices.map { taken.contains($0) || $0 >= firstUnconditional }
+    }
 
     var selects: [SelectPlan] { rows + (select.map { [$0] } ?? []) }
     var tables: [TableSchema] { selects.map(\.table) + writes.map(\.table) }
@@ -109,7 +122,11 @@ struct TransactionPlanner {
                 ColumnSpecification(keyspace: compiler.keyspace, table: compiler.table, name: SelectorName.of(term), type: type)
             )
         }
-        for condition in statement.conditions { plan.conditions.append(try self.plan(condition)) }
+        for branch in statement.branches {
+            var conditions: [TransactionPlan.Condition] = []
+            for condition in branch.conditions { conditions.append(try self.plan(condition)) }
+            plan.branches.append((conditions, branch.writes))
+        }
         for write in statement.writes { plan.writes.append(try self.plan(write)) }
         (plan.rows, plan.references) = (references.selects, references.all)
         plan.referencesByRow = Dictionary(grouping: references.all.indices) { references.all[$0].row }

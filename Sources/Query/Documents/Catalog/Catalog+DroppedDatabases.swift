@@ -27,6 +27,7 @@ extension Catalog {
         let tables = keyspace.tables.values.sorted { ($0.view == nil ? 1 : 0, $0.name) < ($1.view == nil ? 1 : 0, $1.name) }
         for table in tables where table !== receipts { edits.append(.dropTable(keyspace: name, name: table.name)) }
         for type in keyspace.types.keys.sorted() { edits.append(.dropType(keyspace: name, name: type)) }
+        if !keyspace.labels.isEmpty { edits.append(.putLabels(keyspace: name, SchemaLabels())) }
         // With the usual replication, the receipts outlast the loss of a node.
         let usual = keyspace.replication.colocation == nil ? newReplication : newReplication(of: name, in: schema)
         if keyspace.replication != usual, canMoveReceipts {

@@ -133,7 +133,7 @@ struct ReplicaProgram {
         let hasFilter: Bool =
             appliesFilter && scan.filter.source.size <= sizeMax.index && !scan.filter.isRandom && isPortable(context)
         // A replica that ignored them would differ from the others on every row.
-        let fields: NameList? = scan.operation.proxy.isEnabled(.collatedIDs) ? scan.fields : nil
+        let fields: NameList? = scan.operation.proxy.isEnabled(.replicaProjections) ? scan.fields : nil
         guard hasFilter || keys != nil || groups != nil || fields != nil else { return nil }
         let parts: Document = [
             "filter": hasFilter ? .document(scan.filter.source) : .null, "keys": keys.map { .document($0.source) } ?? .null,

@@ -45,7 +45,18 @@ def test_a_compaction_gives_columns_and_the_same_rows(new_node, tmp_path):
     assert len(rows) == ROWS and tools.query("SELECT station, at, heat, note, writetime(heat) FROM t") == rows
 
 
-@pytest.mark.parametrize("compressor", ["LZ4Compressor", "ZstdCompressor"])
+def test_the_default_compression_gives_columns_also_where_it_is_named(new_node, tmp_path):
+    node = new_node(num_shards=1).start()
+    fill(
+        node,
+        tmp_path,
+        " WITH compression = {'chunk_length_in_kb': '16', 'class': 'org.apache.cassandra.io.compress.LZ4Compressor'}",
+    )
+    node.admin("compact")
+    assert has_columns(node)
+
+
+@pytest.mark.parametrize("compressor", ["LZ4Compressor', 'lz4_compressor_type': 'fast", "ZstdCompressor"])
 def test_a_named_compressor_is_obeyed_also_after_a_restart(new_node, tmp_path, compressor):
     node = new_node(num_shards=1).start()
     fill(node, tmp_path, f" WITH compression = {{'class': '{compressor}'}}")
@@ -54,13 +65,12 @@ def test_a_named_compressor_is_obeyed_also_after_a_restart(new_node, tmp_path, c
     assert not has_columns(node)
 
 
-def test_the_class_gives_flushes_columns_and_is_described_as_cassandra_accepts(new_node, tmp_path):
+def test_the_class_gives_flushes_columns_and_is_described(new_node, tmp_path):
     node = new_node(num_shards=1).start()
     tools = fill(node, tmp_path, " WITH compression = {'class': 'ColumnCompressor'}")
     assert has_columns(node)
     (line,) = [line for line in tools.shell("-e", "DESCRIBE k.t").stdout.splitlines() if "compression" in line]
-    statement, comment = line.split("/*")
-    assert "LZ4Compressor" in statement and "ColumnCompressor" not in statement and "ColumnCompressor" in comment
+    assert line.strip() == "AND compression = {'chunk_length_in_kb': '8', 'class': 'ColumnCompressor'}"
 
 
 def test_a_small_merge_keeps_the_columns_of_its_input(new_node, tmp_path):

@@ -59,8 +59,8 @@ final class PreparedSlice: Sendable {
         }
         isOneRow = clustering.count == plan.table.clustering.count
         for slice in restrictions.slices {
-            guard slice.columns.count == 1 else { return nil }
-            clustering.append(KeyValue(slice.values[0], slice.columns[0], slice.comparison))
+            guard slice.columns.count == 1, case .compare(let comparison, let values) = slice.test else { return nil }
+            clustering.append(KeyValue(values[0], slice.columns[0], comparison))
         }
         self.plan = plan
         self.partition = partition

@@ -86,7 +86,7 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
             bounds: KeyBounds(lower: request.lower.array, upper: request.upper.array),
             isReversed: isReversed,
             wantsStatic: hasStatics,
-            rowsMax: min(min(request.pageSize, workMax) + 1, request.remaining),
+            rowsMax: min(request.pageSize, workMax + 1, request.remaining),
             bytesMax: bytesMax,
             workMax: workMax,
             now: request.now,
@@ -214,18 +214,16 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
             cost.tombstones += 1
             return true
         }
-        guard rowCount < request.pageSize else {
-            // A row beyond a full page only shows that there is another page.
-            pagingState = PagingState(
-                lastKey: lastKey,
-                remaining: request.remaining - rowCount,
-                inPartition: request.inPartition + rowCount
-            ).encode(seed: seed)
-            return false
-        }
         try projection.append(&evaluator, to: &cells)
         rowCount += 1
-        if rowCount == request.pageSize { lastKey.refill(key) }
-        return true
+        guard rowCount == request.pageSize, rowCount < request.remaining else { return true }
+        // As in Cassandra, a full page has a state even if no row follows.
+        lastKey.refill(key)
+        pagingState = PagingState(
+            lastKey: lastKey,
+            remaining: request.remaining - rowCount,
+            inPartition: request.inPartition + rowCount
+        ).encode(seed: seed)
+        return false
     }
 }

@@ -110,6 +110,7 @@ extension QueryProcessor {
     ) throws(CQLError) {
         let plan: SelectPlan = request.plan
         if SizeEstimates.isTable(plan.table) { return SizeEstimates.read(request, self, origin, completion) }
+        if ConnectedClients.isTable(plan.table) { return ConnectedClients.read(request, self, origin, completion) }
         let virtual =
             SystemSchema.isVirtual(plan.table)
             ? SlowStatements(self).memtable(for: plan.table, origin)

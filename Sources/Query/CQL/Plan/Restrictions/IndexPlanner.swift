@@ -19,8 +19,10 @@ struct IndexPlanner {
     private let asked: [Filter]
     /// How many more there are that no index can be asked about.
     private let unindexable: Int
+    private let hints: IndexHints
 
-    init(_ table: TableSchema, _ restrictions: Restrictions) {
+    init(_ table: TableSchema, _ restrictions: Restrictions, _ hints: IndexHints) {
+        self.hints = hints
         self.table = table
         self.restrictions = restrictions
         let filters = restrictions.filters
@@ -38,14 +40,16 @@ struct IndexPlanner {
     /// The restrictions with an index for each that has one.
     var indexed: [IndexedFilter] {
         filters.compactMap { filter in
-            index(for: filter).map { IndexedFilter(index: $0, filter: filter) }
+            index(for: filter).flatMap { hints.asks($0) ? IndexedFilter(index: $0, filter: filter) : nil }
         }
     }
 
     /// The restrictions that replicas can test for a coordinator: also those that no index answers.
     var testable: [IndexedFilter] {
         filters.compactMap { filter in
-            let index = index(for: filter) ?? IndexSchema(inPlaceOfNoneFor: filter)
+            let own: IndexSchema? = index(for: filter)
+            if let own, !hints.asks(own) { return nil }
+            let index = own ?? IndexSchema(inPlaceOfNoneFor: filter)
             return index.map { IndexedFilter(index: $0, filter: filter) }
         }
     }
@@ -95,11 +99,12 @@ struct IndexPlanner {
 
     /// An index that could be asked about a filter; the oldest attached one if there is one.
     private func index(for filter: Filter) -> IndexSchema? {
-        if let search = filter.search { return search.index }
+        if let search = filter.search { return search.index.flatMap { hints.excluded.contains($0.id) ? nil : $0 } }
         let able = table.indexes.filter {
             $0.column == filter.column.id && $0.answers(filter) && !table.isVectorIndex($0) && !$0.isWordIndex
+                && !hints.excluded.contains($0.id)
         }
-        return able.first(where: \.isAttached) ?? able.first
+        return able.first { hints.included.contains($0.id) } ?? able.first(where: \.isAttached) ?? able.first
     }
 }
 
@@ -140,10 +145,7 @@ extension Restrictions {
         let choices = clustering.filter { $0.columns.count == 1 && !$0.choice.isOfTuples }.map {
             Filter(column: $0.columns[0], test: $0.choice.test)
         }
-        let bounds = slices.filter { $0.columns.count == 1 }.map {
-            Filter(column: $0.columns[0], test: .compare($0.comparison, $0.values[0]))
-        }
-        return choices + bounds
+        return choices + slices.compactMap(\.filter)
     }
 }
 
@@ -169,17 +171,6 @@ extension Filter.Test {
         case .equal, .contains, .containsKey: true
         case .element(_, let comparison, _): comparison == nil
         default: false
-        }
-    }
-}
-
-extension ValueChoice {
-    /// The test that a choice of one column makes.
-    fileprivate var test: Filter.Test {
-        switch self {
-        case .one(let values): .equal(values[0])
-        case .many(let values): .in(values.map { $0[0] })
-        case .list(let list), .tuples(let list): .inList(list)
         }
     }
 }

@@ -41,8 +41,7 @@ struct RestrictionPlanner {
         switch relation.subject {
         case .field:
             throw Self.ungrammatical(relation, "Fields of user-defined types cannot be restricted in a WHERE clause")
-        case _ where relation.operator == .notEqual:
-            throw .invalid("Unsupported \"!=\" relation: \(relation.text)")
+        case .token where relation.operator == .notEqual: throw .invalid("Unsupported \"!=\" relation: \(relation.text)")
         case .column(let name): try add(relation, try table.resolve(name))
         case .element(let name, let key): try addElement(relation, try table.resolve(name), key)
         case .columns(let names): try addMultiColumn(relation, names)
@@ -62,19 +61,19 @@ struct RestrictionPlanner {
         try checkType(relation, column)
         try rules.add(relation, [column])
         switch (relation.operator, relation.operand) {
-        case (.equal, .term(let term)):
+        case (.equal, .term(let term)), (.notEqual, .term(let term)):
             let value = try compiler.compile(term, as: column.type, for: column.name)
-            addChoice(.one([value]), column)
-        case (.in, .list(let terms)):
+            addChoice(.one([value]), [column], relation)
+        case (.in, .list(let terms)), (.notIn, .list(let terms)):
             var values: [[Expression]] = []
             for term in terms {
                 values.append([try compiler.compile(term, as: column.type, for: column.name)])
             }
-            addChoice(ValueChoice(values), column)
-        case (.in, .term(let term)):
+            addChoice(ValueChoice(values), [column], relation)
+        case (.in, .term(let term)), (.notIn, .term(let term)):
             let type = CQLType.list(column.type.frozen, frozen: true)
             let list = try compiler.compile(term, as: type, for: "in(\(column.name))")
-            addChoice(.list(list), column)
+            addChoice(.list(list), [column], relation)
         case (.less, .term(let term)), (.lessOrEqual, .term(let term)),
             (.greater, .term(let term)), (.greaterOrEqual, .term(let term)):
             guard let comparison = relation.operator.comparison else { return }
@@ -85,20 +84,16 @@ struct RestrictionPlanner {
             let upper = try compiler.compile(high, as: column.type, for: column.name)
             addBound(.greaterOrEqual, lower, column)
             addBound(.lessOrEqual, upper, column)
-        case (.contains, .term(let term)):
+        case (.contains, .term(let term)), (.notContains, .term(let term)):
             let type = try column.type.containedType(position, column.name)
-            addFilter(column, .contains(try compiler.compile(term, as: type, for: "value(\(column.name))")))
-        case (.containsKey, .term(let term)):
+            let value: Expression = try compiler.compile(term, as: type, for: "value(\(column.name))")
+            addFilter(column, relation.operator == .contains ? .contains(value) : .notContains(value))
+        case (.containsKey, .term(let term)), (.notContainsKey, .term(let term)):
             guard case .map(let key, _, _) = column.type else {
                 throw .invalid("\(position) Cannot use CONTAINS KEY on non-map column \(column.name)")
             }
-            addFilter(column, .containsKey(try compiler.compile(term, as: key, for: "key(\(column.name))")))
-        case (.notIn, .list(let terms)):
-            var values: [Expression] = []
-            for term in terms {
-                values.append(try compiler.compile(term, as: column.type, for: column.name))
-            }
-            addFilter(column, .notIn(values))
+            let value: Expression = try compiler.compile(term, as: key, for: "key(\(column.name))")
+            addFilter(column, relation.operator == .containsKey ? .containsKey(value) : .notContainsKey(value))
         case (.like, .term(let term)):
             let search = try TextSearch(column, of: table, pattern: term, allowsFiltering: allowsFiltering)
             let pattern = try compiler.compile(term, as: column.type, for: column.name)
@@ -114,7 +109,9 @@ struct RestrictionPlanner {
 
     private func checkType(_ relation: Relation, _ column: ColumnSchema) throws(CQLError) {
         switch relation.operator {
-        case .contains, .containsKey: return
+        case .contains, .containsKey, .notContains, .notContainsKey: return
+        case .notEqual where column.type.isMultiCell && column.type != .counter:
+            throw .invalid("Unsupported \"!=\" relation: \(relation.text)")
         default: break
         }
         if column.type.isMultiCell, column.type.isUserDefined {
@@ -131,18 +128,22 @@ struct RestrictionPlanner {
         }
     }
 
-    private mutating func addChoice(_ choice: ValueChoice, _ column: ColumnSchema) {
+    private mutating func addChoice(_ choice: ValueChoice, _ columns: [ColumnSchema], _ relation: Relation) {
+        let column: ColumnSchema = columns[0]
+        let isNegated: Bool = relation.operator == .notEqual || relation.operator == .notIn
         switch column.kind {
+        case .clustering where isNegated: slices.append(ClusteringSlice(columns: columns, test: .noneOf(choice)))
+        case _ where isNegated: addFilter(column, choice.negatedTest)
         case .partitionKey: keys[column.id] = compiler.canonicalKeyColumns.contains(column.id) ? choice.canonical(column.type) : choice
-        case .clustering: choices.append(ClusteringChoice(columns: [column], choice: choice))
-        case .regular, .static: addFilter(of: choice, column)
+        case .clustering: choices.append(ClusteringChoice(columns: columns, choice: choice))
+        case .regular, .static: addFilter(column, choice.test)
         }
     }
 
     private mutating func addBound(_ comparison: Comparison, _ value: Expression, _ column: ColumnSchema) {
         // Partitions lie in the order of their tokens: a slice of their keys is a filter.
         guard column.kind == .clustering else { return addFilter(column, .compare(comparison, value)) }
-        slices.append(ClusteringSlice(columns: [column], comparison: comparison, values: [value]))
+        slices.append(ClusteringSlice(columns: [column], test: .compare(comparison, [value])))
     }
 
     private mutating func addFilter(_ column: ColumnSchema, _ test: Filter.Test) {
@@ -166,12 +167,14 @@ struct RestrictionPlanner {
             throw .invalid("Map-entry equality predicates on frozen map column \(column.name) are not supported")
         }
         guard case .term(let term) = relation.operand,
-            relation.operator == .equal || relation.operator.comparison != nil
+            relation.operator == .equal || relation.operator == .notEqual || relation.operator.comparison != nil
         else { throw .notYet("the relation \(relation.operator.rawValue) on a map entry") }
         try rules.add(relation, [column])
         let key = try compiler.compile(key, as: keyType, for: "key(\(column.name))")
         let value = try compiler.compile(term, as: valueType, for: "value(\(column.name))")
-        addFilter(column, .element(key: key, relation.operator.comparison, value))
+        guard relation.operator == .notEqual else { return addFilter(column, .element(key: key, relation.operator.comparison, value)) }
+        addFilter(column, .containsKey(key))
+        addFilter(column, .elementIn(key: key, [value], isNegated: true))
     }
 
     private mutating func addMultiColumn(
@@ -203,24 +206,27 @@ struct RestrictionPlanner {
         let tupleType = CQLType.tuple(columns.map(\.type))
         let name = "(" + names.map(\.name).joined(separator: ",") + ")"
         switch (relation.operator, relation.operand) {
-        case (.equal, .term(let term)):
-            let values = try tuple(term, columns, name, tupleType)
-            choices.append(ClusteringChoice(columns: columns, choice: .one(values)))
-        case (.in, .list(let terms)):
+        case (.equal, .term(let term)), (.notEqual, .term(let term)):
+            addChoice(.one(try tuple(term, columns, name, tupleType)), columns, relation)
+        case (.in, .list(let terms)), (.notIn, .list(let terms)):
             var values: [[Expression]] = []
             for term in terms { values.append(try tuple(term, columns, name, tupleType)) }
-            choices.append(ClusteringChoice(columns: columns, choice: ValueChoice(values)))
-        case (.in, .term(let term)):
+            addChoice(ValueChoice(values), columns, relation)
+        case (.in, .term(let term)), (.notIn, .term(let term)):
             let type = CQLType.list(tupleType, frozen: true)
             let list = try compiler.compile(term, as: type, for: "in\(name)")
-            choices.append(ClusteringChoice(columns: columns, choice: .tuples(list)))
+            addChoice(.tuples(list), columns, relation)
+        case (.between, .range(let low, let high)):
+            for (comparison, term) in [(Comparison.greaterOrEqual, low), (.lessOrEqual, high)] {
+                slices.append(ClusteringSlice(columns: columns, test: .compare(comparison, try tuple(term, columns, name, tupleType))))
+            }
         case (_, .term(let term)):
             guard let comparison = relation.operator.comparison else {
                 throw Self.ungrammatical(
                     relation, "\(relation.operator.rawValue) cannot be used for multi-column relations")
             }
             let values = try tuple(term, columns, name, tupleType)
-            slices.append(ClusteringSlice(columns: columns, comparison: comparison, values: values))
+            slices.append(ClusteringSlice(columns: columns, test: .compare(comparison, values)))
         default: throw .notYet("the relation \(relation.operator.rawValue) on several columns")
         }
     }
@@ -272,16 +278,18 @@ struct RestrictionPlanner {
                     + table.partitionKey.map(\.name).joined(separator: ", ")
             )
         }
-        guard case .term(let term) = relation.operand,
-            relation.operator == .equal || relation.operator.comparison != nil
-        else {
-            throw Self.ungrammatical(relation, "\(relation.operator.rawValue) cannot be used with the token function")
+        let bounds: [(Comparison?, Term)]
+        switch relation.operand {
+        case .term(let term) where relation.operator == .equal || relation.operator.comparison != nil:
+            bounds = [(relation.operator.comparison, term)]
+        case .range(let low, let high): bounds = [(.greaterOrEqual, low), (.lessOrEqual, high)]
+        default: throw Self.ungrammatical(relation, "\(relation.operator.rawValue) cannot be used with the token function")
         }
         try rules.addToken(relation, table.partitionKey)
-        let value = try compiler.compile(term, as: .bigint, for: "partition key token")
-        restrictions.token.append(
-            TokenBound(comparison: relation.operator.comparison, value: value)
-        )
+        for (comparison, term) in bounds {
+            let value = try compiler.compile(term, as: .bigint, for: "partition key token")
+            restrictions.token.append(TokenBound(comparison: comparison, value: value))
+        }
     }
 
     // MARK: Keys
@@ -293,7 +301,7 @@ struct RestrictionPlanner {
             return
         }
         for column in table.partitionKey {
-            if let choice = keys[column.id] { addFilter(of: choice, column) }
+            if let choice = keys[column.id] { addFilter(column, choice.test) }
         }
     }
 
@@ -310,8 +318,8 @@ struct RestrictionPlanner {
         for slice in slices {
             if slice.columns[0].position == prefixCount {
                 restrictions.slices.append(slice)
-            } else if slice.columns.count == 1 {
-                addFilter(slice.columns[0], .compare(slice.comparison, slice.values[0]))
+            } else if let filter = slice.filter {
+                restrictions.filters.append(filter)
             } else {
                 throw .invalid("Multi-column slice restrictions cannot be used for filtering.")
             }
@@ -319,16 +327,8 @@ struct RestrictionPlanner {
     }
 
     /// A choice that can't name rows is checked on each.
-    private mutating func addFilter(of choice: ValueChoice, _ column: ColumnSchema) {
-        switch choice {
-        case .one(let values): addFilter(column, .equal(values[0]))
-        case .many(let values): addFilter(column, .in(values.map { $0[0] }))
-        case .list(let list), .tuples(let list): addFilter(column, .inList(list))
-        }
-    }
-
     private mutating func addFilters(of choice: ClusteringChoice) throws(CQLError) {
-        if choice.columns.count == 1, !choice.choice.isOfTuples { return addFilter(of: choice.choice, choice.columns[0]) }
+        if choice.columns.count == 1, !choice.choice.isOfTuples { return addFilter(choice.columns[0], choice.choice.test) }
         guard case .one(let values) = choice.choice else {
             throw .invalid("Multicolumn IN filters are not supported")
         }

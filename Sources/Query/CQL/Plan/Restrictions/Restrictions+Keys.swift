@@ -102,27 +102,12 @@ extension Restrictions {
             try charge(32 + prefix.count / 8)
             var within = [ClusteringEncoding.range(prefix: prefix, isWhole: isWhole)]
             for slice in slices {
-                if isRead, let column = slice.columns.first, slice.columns.count == 1,
-                    try slice.values[0].given(column.name, bindings) == nil
-                {
-                    if slice.comparison.isLower == column.isDescending { within = [] }
-                    continue
-                }
-                var values: [[UInt8]] = []
-                for (expression, column) in zip(slice.values, slice.columns) {
-                    values.append(try expression.required(column.name, bindings))
-                }
-                try PartitionKeyEncoding.checkClustering(values.reduce(0) { $0 + $1.count })
-                try ClusteringEncoding.charge(for: values, slice.columns)
-                within = EndingRange.intersection(
-                    within,
-                    ClusteringEncoding.slices(
-                        prefix: prefix,
-                        values,
-                        slice.columns,
-                        slice.comparison
-                    )
-                )
+                let allowed: [EndingRange] = try slice.ranges(after: prefix, bindings, isRead: isRead)
+                try charge(within.count * allowed.count)
+                within = EndingRange.intersection(within, allowed)
+            }
+            guard ranges.count + within.count <= 16 * CombinationSize.countMax else {
+                throw .invalid("the restrictions name more than \(16 * CombinationSize.countMax) ranges of rows; name fewer values")
             }
             ranges += within
         }
@@ -164,6 +149,42 @@ extension Restrictions {
             }
         }
         return first <= last ? TokenRange(Model.Token(first), Model.Token(last)) : nil
+    }
+}
+
+extension ClusteringSlice {
+    /// The runs of key endings that pass, among those that begin with `prefix`.
+    fileprivate func ranges(after prefix: [UInt8], _ bindings: borrowing Bindings, isRead: Bool) throws(CQLError) -> [EndingRange] {
+        switch test {
+        case .compare(let comparison, let expressions):
+            if isRead, columns.count == 1, try expressions[0].given(columns[0].name, bindings) == nil {
+                return comparison.isLower == columns[0].isDescending ? [] : [.all]
+            }
+            let values: [[UInt8]] = try ValueChoice.one(expressions).values(columns, bindings)[0]
+            try check(values)
+            return ClusteringEncoding.slices(prefix: prefix, values, columns, comparison)
+        case .noneOf(let choice):
+            var excluded: [[UInt8]] = []
+            var size: CombinationSize = CombinationSize(bindings)
+            let all: [[[UInt8]]] = try choice.values(columns, bindings)
+            try size.multiply(by: 1, bytes: prefix.count, "rows")
+            try size.multiply(by: all, "rows")
+            for values in all {
+                try check(values)
+                excluded.append(prefix + ClusteringEncoding.prefix(values, columns))
+            }
+            var gaps: [EndingRange] = [.all]
+            for start in try excluded.meteredSorted(by: { (a, b) throws(CQLError) in a.lexicographicallyPrecedes(b) }) {
+                gaps[gaps.count - 1].upper = start + [Key.endBefore]
+                gaps.append(EndingRange(lower: start + [Key.endAfter], upper: EndingRange.all.upper))
+            }
+            return gaps
+        }
+    }
+
+    private func check(_ values: [[UInt8]]) throws(CQLError) {
+        try PartitionKeyEncoding.checkClustering(values.reduce(0) { $0 + $1.count })
+        try ClusteringEncoding.charge(for: values, columns)
     }
 }
 

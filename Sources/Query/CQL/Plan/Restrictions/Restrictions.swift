@@ -26,6 +26,24 @@ enum ValueChoice: Sendable {
         if case .tuples = self { return true }
         return false
     }
+
+    /// The test that a column has one of the values.
+    var test: Filter.Test {
+        switch self {
+        case .one(let values): .equal(values[0])
+        case .many(let values): .in(values.map { $0[0] })
+        case .list(let list), .tuples(let list): .inList(list)
+        }
+    }
+
+    /// The test that it has another value. Unlike the `!=` of a condition, it fails for null.
+    var negatedTest: Filter.Test {
+        switch self {
+        case .one(let values): .notIn(values)
+        case .many(let values): .notIn(values.map { $0[0] })
+        case .list(let list), .tuples(let list): .notInList(list)
+        }
+    }
 }
 
 /// A restriction of the clustering columns from `first` on.
@@ -36,9 +54,23 @@ struct ClusteringChoice: Sendable {
 
 /// An inequality over one or several clustering columns.
 struct ClusteringSlice: Sendable {
+    enum Test: Sendable {
+        case compare(Comparison, [Expression])
+        /// `!=` and `NOT IN`.
+        case noneOf(ValueChoice)
+    }
+
     let columns: [ColumnSchema]
-    let comparison: Comparison
-    let values: [Expression]
+    let test: Test
+
+    /// The same as a test of each row; nil if it is over a tuple.
+    var filter: Filter? {
+        guard columns.count == 1 else { return nil }
+        switch test {
+        case .compare(let comparison, let values): return Filter(column: columns[0], test: .compare(comparison, values[0]))
+        case .noneOf(let choice): return choice.isOfTuples ? nil : Filter(column: columns[0], test: choice.negatedTest)
+        }
+    }
 }
 
 /// A condition that is checked on each row.
@@ -46,13 +78,13 @@ struct Filter: Sendable {
     enum Test: Sendable {
         case equal(Expression), notEqual(Expression)
         case compare(Comparison, Expression)
-        case `in`([Expression]), inList(Expression), notIn([Expression])
-        case contains(Expression), containsKey(Expression)
+        case `in`([Expression]), inList(Expression), notIn([Expression]), notInList(Expression)
+        case contains(Expression), containsKey(Expression), notContains(Expression), notContainsKey(Expression)
         /// `m[k] op v`; in conditions of IF also `u.f op v`, of which the key is the path of the field's cell.
         case element(key: Expression, Comparison?, Expression)
-        /// `m[k] IN (…)`; negated with one value `m[k] != v`. Only in conditions of IF.
+        /// `m[k] IN (…)`; negated with one value `m[k] != v`, which an absent element passes.
         case elementIn(key: Expression, [Expression], isNegated: Bool)
-        /// `m[k] IN ?`, as the one before.
+        /// `m[k] IN ?`, only in conditions of IF.
         case elementInList(key: Expression, Expression)
         case like(Expression)
         /// `c : v`, with the analyzer of the column's index.
@@ -67,7 +99,7 @@ struct Filter: Sendable {
         /// Whether it asks for a value or key inside of a collection.
         var isContained: Bool {
             switch self {
-            case .contains, .containsKey: true
+            case .contains, .containsKey, .notContains, .notContainsKey: true
             default: false
             }
         }

@@ -18,7 +18,10 @@ extension SelectPlan {
     var hasSimpleKeys: Bool {
         (restrictions.partition + restrictions.clustering.map(\.choice)).allSatisfy { choice in
             if case .one(let values) = choice { values.allSatisfy(\.isSimple) } else { false }
-        } && restrictions.slices.allSatisfy { $0.values.allSatisfy(\.isSimple) } && limit?.isSimple != false
+        } && limit?.isSimple != false
+            && restrictions.slices.allSatisfy { slice in
+                if case .compare(_, let values) = slice.test { values.allSatisfy(\.isSimple) } else { false }
+            }
     }
 }
 

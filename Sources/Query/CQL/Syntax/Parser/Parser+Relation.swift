@@ -49,7 +49,7 @@ extension Parser {
         return .column(column)
     }
 
-    private mutating func comparison() throws(SyntaxError) -> Relation.Operator {
+    mutating func comparison() throws(SyntaxError) -> Relation.Operator {
         let comparison: Relation.Operator
         switch (token.kind, token.keyword) {
         case (.equal, _): comparison = .equal

@@ -41,11 +41,27 @@ extension Parser {
             try expect(.filtering)
             select.allowsFiltering = true
         }
+        if at(.with), try lexer.spells(lookAhead(), "ann_options") == false { try indexHints(&select) }
         if try accept(.bypass) {
             try expect(.cache)
             select.bypassesCache = true
         }
         if at(.using) { select.using = try usingClause(.timeoutAlone) }
+    }
+
+    /// `WITH included_indexes = {a, b} AND excluded_indexes = {c}`.
+    private mutating func indexHints(_ select: inout SelectStatement) throws(SyntaxError) {
+        try advance()
+        repeat {
+            let isIncluded: Bool = try accept(word: "included_indexes")
+            if !isIncluded, try !accept(word: "excluded_indexes") { throw expected("included_indexes or excluded_indexes") }
+            try expect(.equal, "=")
+            try expect(.leftBrace, "{")
+            let names: [QualifiedName] =
+                at(.rightBrace) ? [] : try commaSeparated { (parser) throws(SyntaxError) in try parser.qualifiedName("an index name") }
+            try expect(.rightBrace, "}")
+            if isIncluded { select.includedIndexes += names } else { select.excludedIndexes += names }
+        } while try accept(.and)
     }
 
     /// `JSON` or `DISTINCT`, which are also names of columns: the word is meant when a selector

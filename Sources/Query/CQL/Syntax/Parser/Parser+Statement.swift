@@ -45,6 +45,7 @@ extension Parser {
         case .list: return .access(try listStatement())
         case .add: return .access(try addIdentityStatement())
         default:
+            if let label = try labelStatement() { return .label(label) }
             if let bulk = try bulkStatement() { return .bulk(bulk) }
             if at(.endOfText) { throw SyntaxError("there is no statement", at: position) }
             throw expected("a statement such as SELECT, INSERT or CREATE")
@@ -55,7 +56,7 @@ extension Parser {
         try advance()
         switch token.keyword {
         case .keyspace, .schema: return .createKeyspace(try createKeyspace())
-        case .table, .columnfamily: return .createTable(try createTable())
+        case .table, .columnfamily: return try createTable()
         case .custom, .index: return .createIndex(try createIndex())
         case .type: return .createType(try createType())
         case .materialized: return .createView(try createView())

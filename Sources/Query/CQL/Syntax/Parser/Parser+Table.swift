@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Model
+
 /// Keyspaces and tables.
 extension Parser {
     // MARK: Keyspaces
@@ -67,10 +69,11 @@ extension Parser {
 
     // MARK: Tables
 
-    mutating func createTable() throws(SyntaxError) -> CreateTableStatement {
+    mutating func createTable() throws(SyntaxError) -> Statement {
         try advance()
         let ifNotExists = try ifNotExists()
         let name = try tableName()
+        if try accept(.like) { return .copyTable(try copyTable(name, ifNotExists: ifNotExists)) }
         var columns: [ColumnDefinition] = []
         var primaryKeys: [PrimaryKeyDefinition] = []
         try expect(.leftParenthesis, "(")
@@ -93,16 +96,36 @@ extension Parser {
         } while try accept(.comma)
         guard at(.rightParenthesis) else { throw expected("',' or ')'") }
         try advance()
-        return CreateTableStatement(
+        return .createTable(CreateTableStatement(
             table: name, ifNotExists: ifNotExists, columns: columns, primaryKeys: primaryKeys,
-            options: try tableOptions())
+            options: try tableOptions()))
+    }
+
+    private mutating func copyTable(_ name: QualifiedName, ifNotExists: Bool) throws(SyntaxError) -> CopyTableStatement {
+        var copy: CopyTableStatement = CopyTableStatement(table: name, ifNotExists: ifNotExists, source: try tableName())
+        guard try accept(.with) else { return copy }
+        repeat {
+            if try accept(word: "indexes") {
+                copy.copiesIndexes = true
+            } else if try accept(word: "comments") {
+                copy.copiedLabels.append(.comment)
+            } else if try accept(word: "security") {
+                try expect(word: "labels")
+                copy.copiedLabels.append(.securityLabel)
+            } else {
+                copy.properties.append(try property())
+            }
+        } while try accept(.and)
+        return copy
     }
 
     private mutating func columnDefinition() throws(SyntaxError) -> ColumnDefinition {
         let name = try columnName()
         let type = try type()
         let isStatic = try accept(.static)
-        return ColumnDefinition(name: name, type: type, isStatic: isStatic, mask: try columnMask())
+        let notNull: [ConstraintDefinition] = at(.not) ? [try constraint()] : []
+        let mask: ColumnMask? = try columnMask()
+        return ColumnDefinition(name: name, type: type, isStatic: isStatic, mask: mask, constraints: try notNull + constraints())
     }
 
     private mutating func columnMask() throws(SyntaxError) -> ColumnMask? {
@@ -235,11 +258,13 @@ extension Parser {
         let ifExists = try ifExists()
         let column = try columnName()
         if at(.masked) { return .mask(column, try columnMask(), ifExists: ifExists) }
+        if case let constraints = try constraints(), !constraints.isEmpty { return .constrain(column, constraints, ifExists: ifExists) }
         if try accept(.drop) {
+            if try accept(word: "check") { return .constrain(column, [], ifExists: ifExists) }
             try expect(.masked)
             return .mask(column, nil, ifExists: ifExists)
         }
-        guard try accept(.type) else { throw expected("TYPE, MASKED or DROP MASKED") }
+        guard try accept(.type) else { throw expected("TYPE, MASKED, CHECK or DROP") }
         return .alterType(column, try type())
     }
 }

@@ -16,11 +16,9 @@ extension SelectExecution {
         } catch {
             return complete(StatementOutcome(.failure(error)))
         }
-        // As in Cassandra, a page of an index that is full may be followed by an empty one: clients go on
+        // As in Cassandra, a page that is full may be followed by an empty one: clients go on
         // until a page isn't full.
-        let isFull =
-            !conditions.isEmpty && !plan.isAggregate && !plan.isMerged
-            && rowCount == pageSize && remaining > 0
+        let isFull = !plan.isAggregate && !plan.isMerged && rowCount == pageSize && remaining > 0
         var state: [UInt8]?
         if hasMore || isFull {
             state = PagingState(

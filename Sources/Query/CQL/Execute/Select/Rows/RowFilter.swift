@@ -12,7 +12,7 @@ struct RowFilter: Sendable {
         case equal([UInt8]?), notEqual([UInt8]?)
         case compare(Comparison, [UInt8]?)
         case anyOf([[UInt8]?]), noneOf([[UInt8]?])
-        case contains([UInt8]), containsKey([UInt8])
+        case contains([UInt8]), containsKey([UInt8]), notContains([UInt8]), notContainsKey([UInt8])
         case element(key: [UInt8], Comparison?, [UInt8]?)
         case elementIn(key: [UInt8], [[UInt8]?], isNegated: Bool)
         /// `LIKE 'prefix%'`.
@@ -67,6 +67,12 @@ struct RowFilter: Sendable {
             given = .contains(try Self.contained(expression, "CONTAINS", name, bindings, allowsNull))
         case .containsKey(let expression):
             given = .containsKey(try Self.contained(expression, "CONTAINS KEY", name, bindings, allowsNull))
+        case .notInList(let expression):
+            given = .noneOf(try Self.elements(expression, name, bindings, allowsNull))
+        case .notContains(let expression):
+            given = .notContains(try Self.contained(expression, "NOT CONTAINS", name, bindings, allowsNull))
+        case .notContainsKey(let expression):
+            given = .notContainsKey(try Self.contained(expression, "NOT CONTAINS KEY", name, bindings, allowsNull))
         case .like(let expression):
             guard let search = filter.search else { throw .notYet("LIKE on \(name) in this place") }
             given = try search.test(Self.required(expression, "value", name, bindings))
@@ -216,16 +222,9 @@ struct RowFilter: Sendable {
         case .anyOf(let wanted): return try isAny(value, of: wanted, type)
         case .noneOf(let unwanted):
             return value == nil ? false : try !isAny(value, of: unwanted, type)
-        case .contains(let wanted):
-            guard let value else { return false }
-            switch type {
-            case .list(let element, _), .set(let element, _):
-                for found in try CQLType.elements(of: value) where try equal(found, wanted, element) { return true }
-            case .map(_, let element, _):
-                for entry in try CQLType.entries(of: value) where try equal(entry.value, wanted, element) { return true }
-            default: break
-            }
-            return false
+        case .contains(let wanted): return try contains(wanted, in: value)
+        case .notContains(let unwanted): return value == nil ? false : try !contains(unwanted, in: value)
+        case .notContainsKey(let unwanted): return value == nil ? false : try element(unwanted, of: value).found == nil
         case .containsKey(let wanted): return try element(wanted, of: value).found != nil
         case .prefix(let prefix):
             guard let value else { return false }
@@ -242,6 +241,18 @@ struct RowFilter: Sendable {
             let (element, type) = try self.element(key, of: value)
             return try passes(element: element, type)
         }
+    }
+
+    private func contains(_ wanted: [UInt8], in collection: ByteView?) throws(CQLError) -> Bool {
+        guard let collection else { return false }
+        switch column.type {
+        case .list(let element, _), .set(let element, _):
+            for found in try CQLType.elements(of: collection) where try equal(found, wanted, element) { return true }
+        case .map(_, let element, _):
+            for entry in try CQLType.entries(of: collection) where try equal(entry.value, wanted, element) { return true }
+        default: break
+        }
+        return false
     }
 
     private func matches(_ text: ByteView, _ patterns: [LikeMatcher]) throws(CQLError) -> Bool {
