@@ -19,7 +19,7 @@ final class PostingSorter {
     private(set) var count: Int = 0
     /// Each key is followed by its row's address, so that a sort need not move that.
     private var bytes: ByteWriter
-    private var records: [Record] = []
+    private var records: [PostingRecord] = []
     private var runs: [PostingRun] = []
     private var fileCount: Int = 0
     /// One for each run, once the merge has begun.
@@ -27,16 +27,6 @@ final class PostingSorter {
     /// The next posting of each run, the least one last.
     private var heads: [(key: ByteView, number: Int)] = []
     private var lastKey: ByteWriter = ByteWriter(capacity: 256)
-
-    private struct Record {
-        let offset: Int
-        let count: UInt32
-        let placeOffset: UInt32
-        /// The eight bytes of the key by which it is being sorted.
-        var word: UInt64 = 0
-
-        func key(in bytes: ByteView) -> ByteView { ByteView(bytes.base + offset, count: Int(count)) }
-    }
 
     /// A sorter that writes its runs beside `path` when it holds more than `memoryMax` bytes.
     init(fileSystem: any FileSystem, path: String, memoryMax: Int) {
@@ -49,7 +39,7 @@ final class PostingSorter {
     /// Takes a posting.
     func add(_ key: ByteView, placeOffset: Int, address: RowAddress) throws(StorageError) {
         records.append(
-            Record(
+            PostingRecord(
                 offset: bytes.count,
                 count: UInt32(truncatingIfNeeded: key.count),
                 placeOffset: UInt32(truncatingIfNeeded: placeOffset)
@@ -58,7 +48,7 @@ final class PostingSorter {
         bytes.append(key)
         bytes.appendLittleEndian(address.bits)
         count += 1
-        if bytes.count + records.count * MemoryLayout<Record>.stride > memoryMax {
+        if bytes.count + records.count * MemoryLayout<PostingRecord>.stride > memoryMax {
             try spill()
             try mergeRuns()
         }
@@ -136,7 +126,7 @@ final class PostingSorter {
         _ body: (_ key: ByteView, _ placeOffset: Int, RowAddress) throws(StorageError) -> Void
     ) throws(StorageError) {
         let view = bytes.view
-        records.withUnsafeMutableBufferPointer { Self.sort($0, in: view) }
+        records.withUnsafeMutableBufferPointer { PostingRecord.sort($0, in: view) }
         var last = ByteView.empty
         for (index, record) in records.enumerated() {
             prefetch(view.base + records[min(index + 8, records.count - 1)].offset, lines: 2)
@@ -148,20 +138,6 @@ final class PostingSorter {
         }
         records.removeAll(keepingCapacity: true)
         bytes.removeAll()
-    }
-
-    /// Sorts by the first eight bytes in which keys differ, and then each run of ties, so that comparisons miss no cache.
-    private static func sort(_ records: UnsafeMutableBufferPointer<Record>, in bytes: ByteView, depth: Int = 0) {
-        var records: UnsafeMutableBufferPointer<Record> = records
-        guard records.count > 16, depth < 8 else { return records.sort { $0.key(in: bytes).compare($1.key(in: bytes)) < 0 } }
-        let shared: ByteView = records.reduce(records[0].key(in: bytes)) { $0.prefix($0.commonPrefixCount($1.key(in: bytes))) }
-        for index in records.indices { records[index].word = records[index].key(in: bytes).leadingWord(from: shared.count) }
-        records.sort { $0.word < $1.word }
-        var start: Int = 0
-        for end in 1...records.count where end == records.count || records[end].word != records[start].word {
-            if end - start > 1 { sort(UnsafeMutableBufferPointer(rebasing: records[start..<end]), in: bytes, depth: depth + 1) }
-            start = end
-        }
     }
 
     private func spill() throws(StorageError) {
