@@ -172,6 +172,8 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case ignoreKeptViews = "ignore-kept-views"
     /// A report takes the summary of an SSTable whose rows another source has deleted or replaced.
     case summarizeDeletedRow = "summarize-deleted-row"
+    /// A file's range of ids leaves out its highest.
+    case narrowIDRange = "narrow-id-range"
 }
 
 /// A set of planted bugs in two words, so that asking for one costs next to nothing.

@@ -11,7 +11,7 @@ import Testing
 ///
 /// A case is a strategy's class, its options, and files: `NUMBER size MIB [tokens PERCENT..PERCENT]
 /// [written SECONDS..SECONDS] [dead SECONDS] [deletions SECONDS] [blocks N] [dead N] [expiring PERCENT] [ends SECONDS]
-/// [age SECONDS] [rows N] [deletes N] [busy]`.
+/// [age SECONDS] [rows N] [deletes N] [replacing PERCENT] [busy]`.
 /// With `REWRITE=1` in the environment the answers are written instead of compared.
 @Suite struct CompactionStrategyTests {
     static let now: Int64 = 1_700_000_000
@@ -133,6 +133,7 @@ struct CompactionCase {
             case "age": facts.createdAt = seconds
             case "rows": facts.rowCount = Int(value) ?? 0
             case "deletes": facts.deletedRowCount = Int(value) ?? 0
+            case "replacing": facts.replacingShare = (Double(value) ?? 0) / 100
             default: throw Malformed(line: line)
             }
         }
@@ -184,6 +185,7 @@ struct CompactionCase {
             facts.blockCount = 10
             facts.deadBlockCount = Int(random.next(upperBound: 10 as UInt64))
             facts.isBusy = random.next(upperBound: 10 as UInt64) == 0
+            if facts.size.trailingZeroBitCount % 3 != 0 { facts.replacingShare = Double(index % 4) / 100 }
             return facts
         }
     }

@@ -34,6 +34,7 @@ struct SSTableFixtureTests {
         "1.6": ["stripe"],
         "1.7": ["columns", "columns-of-documents"],
         "1.8": ["libraries"],
+        "1.9": ["ids"],
     ]
 
     /// All that there are, without what their names end in.
@@ -84,6 +85,8 @@ struct SSTableFixtureTests {
             "clustering \(hex(statistics.minClustering)) to \(hex(statistics.maxClustering))",
         ]
         if let stripe = statistics.stripe { lines.append("stripe of \(stripe.ignoredBits) bits, \(stripe.lowest) to \(stripe.highest)") }
+        if let ids = statistics.ids { lines.append("ids \([ids.lowest.high, ids.lowest.low]) to \([ids.highest.high, ids.highest.low])") }
+        if let share = statistics.replacingShare { lines.append("replacing \(share) of 1000") }
         for entry in try entries(reader) {
             let open = entry.open.map { " \($0.timestamp)/\($0.localTime)" } ?? ""
             lines.append("\(hex(entry.key)) \(hex(entry.value))\(open)")

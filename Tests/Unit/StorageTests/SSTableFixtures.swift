@@ -2,7 +2,8 @@
 
 import Bytes
 import Model
-import Storage
+
+@testable import Storage
 
 /// What the files in `fixtures` were made of, for making those of the next version.
 ///
@@ -457,6 +458,11 @@ struct SSTableFixture {
         SSTableFixture("stripe", (0..<5).map { (ByteTerms.key("\($0)"), TestEntries.value([UInt8($0)], timestamp: moment)) }) {
             $0.schema = encoded(ByteTerms.table)
             $0.stripeBits = 10
+        },
+        SSTableFixture("ids", (0..<20).map { (ByteTerms.key("document \($0)"), TestEntries.value([UInt8($0)], timestamp: moment)) }) {
+            $0.schema = encoded(ByteTerms.table)
+            $0.recordsIDs = true
+            $0.sample = ReplacementSample.Source(entryCount: 20) { [] }
         },
         columns("columns", ColumnSamples(seed: 21, isCollection: false, oddness: 150), count: 100),
         columns("columns-of-documents", ColumnSamples(seed: 10, isCollection: true, oddness: 150), count: 100),

@@ -38,6 +38,8 @@ struct CompactionPlan: Sendable {
     var vintage: UInt64?
     /// Set on a nearly full disk. It then fails before fewer bytes are free, and deletes each input as early as it can.
     var freeSpaceMin: Int?
+    /// Whether the outputs get a `SSTableStatistics.replacingShare`.
+    var isSampled: Bool = false
 }
 
 /// Merges SSTables of one table in one shard into new ones, without what can be purged: one output for
@@ -400,12 +402,24 @@ final class CompactionJob: @unchecked Sendable {  // Owner: the background step 
                     origin: .compaction,
                     level: plan.reason.outputLevel,
                     compression: compression(files),
-                    replacedShare: plan.replacedShare
+                    replacedShare: plan.replacedShare,
+                    sample: plan.isSampled ? sample : nil
                 )
             }
             try output?.writer.add(key: key, value: value)
         }
         return spent
+    }
+
+    private var sample: ReplacementSample.Source {
+        // The inputs that the merge has come to have their entries spread over their tokens, as the output will.
+        let density: Double = left.reduce(0) {
+            $0 + plan.space.density(of: $1.sstable.reader.statistics.entryCount, in: $1.sstable.tokens ?? .all)
+        }
+        let entryCount: Int = (left + waiting).reduce(0) { $0 + $1.sstable.reader.statistics.entryCount }
+        return ReplacementSample.Source(entryCount: min(Int(density) / plan.sliceCount, entryCount)) { [weak self] in
+            self?.others.withLock { $0.map(\.reader) } ?? []
+        }
     }
 
     private func compression(_ files: TableFiles) -> FileCompression {

@@ -30,7 +30,11 @@ package struct CompactionStrategy: Sendable {
         switch settings.kind {
         case .unified:
             take(levels.replaced(left))
-            choices += pools(of: left).flatMap { levels.choose($0, of: left) }
+            for pool in pools(of: left) {
+                let (waiting, others) = separatingWaiting(pool)
+                choices += levels.choose(others, of: left)
+                if waiting.count > 1 { choices += FreshFiles.levels(settings, conditions).choose(waiting, of: left) }
+            }
         case .timeWindow: choices += TimeWindows(settings, levels, now: conditions.now).choose(left)
         }
         // What is about to be merged may have what a file's deletions hide, for which they would have to stay.
@@ -47,6 +51,16 @@ package struct CompactionStrategy: Sendable {
         return RepairMarks.Kind.allCases.map { kind in files.filter { $0.repairKind == kind } }
     }
 
+    /// The `FreshFiles` that wait, and the others.
+    private func separatingWaiting(_ files: [SSTableFacts]) -> (waiting: [SSTableFacts], others: [SSTableFacts]) {
+        let waiting: [SSTableFacts] = files.filter { FreshFiles.isWaiting($0, conditions) }
+        // While all is in level 0, only the merges of that level free what is replaced.
+        guard !waiting.isEmpty, files.allSatisfy(FreshFiles.isFresh) || Levels(settings, conditions).exceedsFirstLevel(files) else {
+            return ([], files)
+        }
+        return (waiting, files.filter { !FreshFiles.isWaiting($0, conditions) })
+    }
+
     /// Whether it is worth a look: of one file alone there is nothing to merge, and without deletions and TTLs nothing to drop.
     private func mayChoose(_ files: [SSTableFacts]) -> Bool {
         files.count > 1 || files.contains { $0.deadAt != nil || $0.oldestDeletion != nil }
@@ -59,9 +73,11 @@ package struct CompactionStrategy: Sendable {
         // No more of them overlap than there are.
         guard Backlog.files(depth: files.count, threshold: threshold) > 0 else { return 0 }
         let levels = Levels(settings, conditions)
+        let (waiting, others) = separatingWaiting(files)
         let depth =
             switch settings.kind {
-            case .unified: levels.overlapMax(files)
+            // More of the waiting files gather for each merge, so each counts less.
+            case .unified: levels.overlapMax(others) + levels.overlapMax(waiting) * min(threshold, FreshFiles.fanout) / FreshFiles.fanout
             case .timeWindow: TimeWindows(settings, levels, now: conditions.now).overlapMax(files)
             }
         return Backlog.files(depth: depth, threshold: threshold)

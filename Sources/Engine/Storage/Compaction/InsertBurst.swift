@@ -40,9 +40,9 @@ extension ShardStore {
     func noteFlushForBurst(of table: TableStore, size: Int) {
         let wasRead = exchange(&table.burst.isRead, with: false)
         table.burst.lastFlush = nil
-        // Internal tables are overwritten without a read. An operator's own strategy is obeyed, and so is a flush on request.
-        guard !wasRead, size >= options.memtableSpace / 8, table.schema.collection != nil, !table.isInternal,
-            table.compaction == CompactionSettings(TableOptions()), table.flushWaiters.isEmpty
+        // A flush on request ends it.
+        guard !wasRead, size >= options.memtableSpace / 8, table.schema.collection != nil, table.mayPutOffMerges,
+            table.flushWaiters.isEmpty
         else { return }
         table.burst.flushCount += 1
         table.burst.lastFlush = table.burst.flushCount

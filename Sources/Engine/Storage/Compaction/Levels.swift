@@ -119,11 +119,12 @@ package struct Levels: Sendable {
         // It is being merged already.
         guard !largest.contains(where: \.isBusy) else { return nil }
         let idle = files.filter { !$0.isBusy }
-        let size = largest.reduce(0) { $0 + $1.weight }
         let above = idle.filter { !isLargest.contains($0.number) }
-        let deletedSize = deletedShare(of: largest, by: above) * Double(size)
+        let lasting: [SSTableFacts] = lasting(files, beside: largest)
+        let size = lasting.reduce(0) { $0 + $1.weight }
+        let deletedSize = deletedShare(of: lasting, by: above) * Double(size)
         let upperSize = above.reduce(Int(deletedSize)) { $0 + $1.weight }
-        guard Double(upperSize) * expectedShare > bound * Double(size) else { return nil }
+        guard replacingSize(above) + deletedSize * expectedShare > bound * Double(size) else { return nil }
         // An unproven input would make the next repair read everything. It waits if the proven ones free enough space.
         let provenSize = above.reduce(0) { $0 + ($1.repairKind == .proven ? $1.weight : 0) }
         let keepsProof = provenSize * 2 >= upperSize && largest.allSatisfy { $0.repairKind == .proven }
@@ -158,8 +159,7 @@ package struct Levels: Sendable {
     /// Where the tokens of the data lie in few places, a file with two of them is much less dense than one with a part of
     /// one. Both are of the run.
     private func largestRun(_ files: [SSTableFacts]) -> [SSTableFacts]? {
-        let most = files.reduce(0) { max($0, density($1)) }
-        guard !files.isEmpty, level(most, flushSize: flushSize(files)) > 0 else { return nil }
+        guard exceedsFirstLevel(files) else { return nil }
         let sorted = files.map { (file: $0, density: density($0)) }
             .sorted { ($0.density, $1.file.number) > ($1.density, $0.file.number) }
         var run: [SSTableFacts] = []
@@ -167,8 +167,24 @@ package struct Levels: Sendable {
         return run
     }
 
+    /// Whether one of the files is above level 0.
+    func exceedsFirstLevel(_ files: [SSTableFacts]) -> Bool {
+        level(files.reduce(0) { max($0, density($1)) }, flushSize: flushSize(files)) > 0
+    }
+
     /// What proved to be new data the last time needs no such hurry; but it may be otherwise now.
     private var expectedShare: Double { max(conditions.replacedShare ?? 1, Levels.replacedShareMin) }
+
+    /// The bytes of some files that may replace something. Their own samples tell that better than the table's last merge.
+    private func replacingSize(_ files: [SSTableFacts]) -> Double {
+        files.reduce(0) { $0 + Double($1.weight) * min($1.replacingShare ?? 1, expectedShare) }
+    }
+
+    /// The largest run, and the waiting `FreshFiles`, which add to it.
+    private func lasting(_ files: [SSTableFacts], beside run: [SSTableFacts]) -> [SSTableFacts] {
+        let isLargest: Set<UInt64> = Set(run.map(\.number))
+        return files.filter { isLargest.contains($0.number) || FreshFiles.isWaiting($0, conditions) }
+    }
 
     /// The part of the largest run that all others may replace, those that are being merged included; nil
     /// while the largest is so small that it is no measure.
@@ -178,8 +194,8 @@ package struct Levels: Sendable {
         guard Double(largest) > 16 * flushSize(files) else { return nil }
         // To delay the clients' writes would not slow down a load, which brings much at once.
         let isLargest = Set(run.map(\.number))
-        let above = files.reduce(0) { $0 + ($1.isStreamed || isLargest.contains($1.number) ? 0 : $1.weight) }
-        return Double(above) * expectedShare / Double(largest)
+        let above: [SSTableFacts] = files.filter { !$0.isStreamed && !isLargest.contains($0.number) }
+        return replacingSize(above) / Double(lasting(files, beside: run).reduce(0) { $0 + $1.weight })
     }
 
     /// However new the data was the last time, at least this part is taken to replace something.

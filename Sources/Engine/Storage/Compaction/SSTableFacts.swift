@@ -44,6 +44,8 @@ package struct SSTableFacts: Sendable, Equatable {
     package var deadBlockCount = 0
     /// Whether none may have it now: one is reading it, it is damaged, or one with it has just failed.
     package var isBusy = false
+    /// About what part of it deletes or replaces something in older files, from 0 to 1; nil if that is not known.
+    package var replacingShare: Double?
 
     /// About what part of its data blocks is mostly deletions of before `time`, from 0 to 1. None of them is later than the
     /// file, however long its TTLs are.

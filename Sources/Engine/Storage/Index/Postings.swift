@@ -166,6 +166,7 @@ extension TableStore {
         let inMemory = memtablePostingSources
         let sourceCount = inMemory.count + sstables.count
         guard condition.terms.count * sourceCount <= indexLimits.streamsMax else { return nil }
+        readDebt.note(seeks: sstables.count)
         let pool = blocks.indexReads
         let postings = pool.takePostings(namesPartitions: condition.namesPartitions)
         func source(_ number: Int) -> PostingSource {
@@ -183,6 +184,7 @@ extension TableStore {
     }
 
     func postingSources(of index: UInt32) -> [PostingSource] {
+        readDebt.note(seeks: sstables.count)
         var sources = memtablePostingSources
         for sstable in sstables { sources.append(.sstable(sstable.holder(of: index), blocks)) }
         return sources

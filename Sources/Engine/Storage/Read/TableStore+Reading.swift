@@ -40,12 +40,14 @@ private struct SoughtRow {
     let token: Token
     /// The `PartitionFilter.hash`.
     let hash: UInt64
+    let rank: PartitionRank
 
     init(_ key: ByteView, in partition: ByteView) {
         self.key = key
         self.partition = partition
         token = Key.token(of: key)
         hash = PartitionFilter.hash(partition: partition)
+        rank = PartitionRank(partition)
     }
 
     var isStatic: Bool { key[partition.count] == Key.staticRow }
@@ -125,7 +127,7 @@ extension TableStore {
         let rank = PartitionRank(partition)
         guard unreadable.isEmpty, active?.mayHold(partition) != true else { return true }
         return flushing.indices.contains { flushing[$0].mayHold(partition) }
-            || byTimestamp.indices.contains { byTimestamp[$0].highestRank.map { $0 >= rank } ?? true }
+            || byTimestamp.indices.contains { byTimestamp[$0].ids.contains(rank) }
     }
 
     /// Has the processor fetch what the lookup of a key needs that is probably new, and what its write needs if one follows.
@@ -149,6 +151,9 @@ extension TableStore {
         _ result: inout ByteView?
     ) throws(StorageError) {
         var next = place(of: row.token, from: 0)
+        var filterCount: Int = 0
+        // The search for a new key is a part of its insert, which a merge would not make cheaper.
+        defer { if result != nil { readDebt.note(seeks: fileCount, glances: filterCount) } }
         while next < spans.count {
             // Who reads what was written just now finds it in memory, and needs no filter for that.
             if let result {
@@ -156,6 +161,7 @@ extension TableStore {
                 if try isSettled(result, shadow, after: latest, wanted) { return }
             }
             next = gatherCandidates(row, from: next, shadow)
+            filterCount += candidateFiles.count
             // A row that no file so far has is most likely in the last one: so its top index is searched while the memory of the
             // filters is on its way. If the last filter says no, that was for nothing.
             let last = result == nil && next == spans.count ? candidateFiles.last?.place : nil
@@ -208,7 +214,7 @@ extension TableStore {
         while next < spans.count, candidateFiles.count < TableStore.candidatesMax {
             let index = next
             next = place(of: row.token, from: index + 1)
-            if let highest = byTimestamp[index].highestRank, highest < PartitionRank(row.partition) { continue }
+            guard byTimestamp[index].ids.contains(row.rank) else { continue }
             let reader = byTimestamp[index].reader
             // All that come now are at most as late.
             if let shadow, shadow.timestamp >= reader.statistics.maxTimestamp { return spans.count }
@@ -347,13 +353,15 @@ extension TableStore {
     ///
     /// Backward, both bounds must be of one partition. Rows that certainly don't meet `conditions` may be
     /// left out, as are those of which nothing is live at `now`, in seconds since 1970, if that is given.
+    /// With `ids`, it reads only the files that may have those. The caller must drop all other rows, which may be out of date.
     package func cursor(
         lower: [UInt8],
         upper: [UInt8],
         isReversed: Bool = false,
         emitsDeletions: Bool = false,
         conditions: [ColumnBounds] = [],
-        now: Int64? = nil
+        now: Int64? = nil,
+        ids: IDRange = .all
     ) throws(StorageError) -> MergeCursor {
         // A read within one partition is spared the files whose filter doesn't have it.
         let partitionLength = TableStore.commonPartitionLength(lower, upper)
@@ -361,7 +369,7 @@ extension TableStore {
         var lower = lower
         var upper = upper
         var skipsDeadRange = false
-        if let now, let partitionLength, !emitsDeletions, conditions.isEmpty, unreadable.isEmpty,
+        if let now, let partitionLength, !emitsDeletions, conditions.isEmpty, unreadable.isEmpty, ids == .all,
             lower.count > partitionLength, lower[partitionLength] == Key.clustered
         {
             skipsDeadRange = true
@@ -395,7 +403,7 @@ extension TableStore {
         // By their places, so that no reference is counted for those out of the range.
         let files = sstables
         for index in files.indices {
-            guard let tokens = files[index].tokens, tokens.intersection(range) != nil else { continue }
+            guard let tokens = files[index].tokens, tokens.intersection(range) != nil, files[index].ids.overlaps(ids) else { continue }
             let sstable = files[index]
             let reader = sstable.reader
             if let length = partitionLength, !reader.mayHold(lower, upper, partitionLength: length) { continue }
@@ -419,6 +427,7 @@ extension TableStore {
             }
         }
         self.fileCount = fileCount - (later.map { sources.count - $0.start } ?? 0)
+        readDebt.note(seeks: hash == nil ? 0 : self.fileCount, glances: hash == nil ? min(fileCount, openedEnd) : files.count)
         var bounds = (lower: lower, upper: upper)
         if !conditions.isEmpty {
             guard let left = candidates(conditions, lower: lower, upper: upper, isReversed: isReversed, readers) else {

@@ -124,7 +124,11 @@ package final class DigestScan: @unchecked Sendable {  // Owner: `shard`.
         _ range: TokenRange,
         _ store: ShardStore
     ) throws(StorageError) -> MergeCursor? {
-        guard let proof else { return try table.cursor(lower: position, upper: upper, emitsDeletions: true) }
+        guard let proof else {
+            return try table.withoutDebt { () throws(StorageError) in
+                try table.cursor(lower: position, upper: upper, emitsDeletions: true)
+            }
+        }
         try table.checkServed(range)
         let marks = store.files.manifest.marks(of: storageID)
         guard let known = marks.proof(of: range), known.repair == proof, !store.isDamaged(table) else { return nil }

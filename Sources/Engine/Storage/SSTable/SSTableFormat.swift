@@ -19,8 +19,10 @@ package enum SSTableFormat {
     /// A reader refuses a greater major version.
     package static let majorVersion: UInt16 = 1
     /// A greater minor version only adds what older readers may pass over.
-    package static let minorVersion: UInt16 = 8
-    /// That of a file that has no index of words.
+    package static let minorVersion: UInt16 = 9
+    /// That of a file without `SSTableStatistics.ids` and `replacingShare`.
+    static let minorVersionWithoutIDs: UInt16 = 8
+    /// That of one that has no index of words either.
     static let minorVersionWithoutWords: UInt16 = 7
     /// That of one that is written without the column codec too.
     static let minorVersionWithoutColumns: UInt16 = 6

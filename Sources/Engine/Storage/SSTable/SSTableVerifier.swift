@@ -90,6 +90,7 @@ package final class SSTableVerifier {
             ? StatisticsBuilder()
             : StatisticsBuilder(schema: reader.schema, coarse: reader.statistics.coarseRanges)
         builder.gatherStripe(ignoredBits: reader.statistics.stripe?.ignoredBits)
+        builder.gathersIDs = reader.statistics.ids != nil
         report = SSTableVerification(path: reader.path)
     }
 
@@ -162,6 +163,7 @@ package final class SSTableVerifier {
         expected.createdBy = stated.createdBy
         expected.identity = stated.identity
         expected.replacedPercentage = stated.replacedPercentage
+        expected.replacingShare = stated.replacingShare
         expected.paxos = stated.paxos
         // Files of older versions don't say it.
         if stated.deadEntries == nil { expected.deadEntries = nil }
@@ -173,6 +175,9 @@ package final class SSTableVerifier {
         }
         guard expected != stated else { return }
         let section = reader.sections.first { $0.id == SectionID.statistics.rawValue }
+        guard expected.ids == stated.ids else {
+            return note(section?.handle ?? reader.directory, "a range of ids from the file's lowest to its highest", "another")
+        }
         note(
             section?.handle ?? reader.directory,
             "statistics of \(expected.entryCount) entries as they are in the file",

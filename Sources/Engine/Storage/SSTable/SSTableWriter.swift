@@ -43,6 +43,11 @@ package struct SSTableWriterOptions: Sendable {
     package var writesAddresses: Bool = false
     /// Set to record `SSTableStatistics.stripe`, for a `ShardMap` that ignores so many bits.
     package var stripeBits: Int?
+    /// Whether to record `SSTableStatistics.ids`.
+    package var recordsIDs: Bool = false
+    /// Set to record `SSTableStatistics.replacingShare`.
+    var sample: ReplacementSample.Source?
+    var planted: PlantedBugs = []
 
     package init() {}
 }
@@ -87,7 +92,7 @@ package final class SSTableWriter {
     private var firstKey: [UInt8] = []
     private var lastKey = ByteWriter(capacity: 256)
     private var hasEntries = false
-    private(set) var highestRank: PartitionRank = PartitionRank(.empty)
+    private let sample: ReplacementSample?
     /// The range deletion that is open after the last entry.
     private var openDeletion: Deletion?
     /// That of the last entry's partition.
@@ -145,7 +150,9 @@ package final class SSTableWriter {
             postings?.writesAddresses == true ? SSTableFormat.minorVersionWithoutStripe : SSTableFormat.minorVersionWithoutAddresses
         let rowVersion: UInt16 = options.stripeBits == nil ? plainVersion : SSTableFormat.minorVersionWithoutColumns
         let wordlessVersion: UInt16 = options.columns == nil ? rowVersion : SSTableFormat.minorVersionWithoutWords
-        minorVersion = postings?.hasWords == true ? SSTableFormat.minorVersion : wordlessVersion
+        let wordVersion: UInt16 = postings?.hasWords == true ? SSTableFormat.minorVersionWithoutIDs : wordlessVersion
+        minorVersion = options.recordsIDs || options.sample != nil ? SSTableFormat.minorVersion : wordVersion
+        sample = options.sample.map(ReplacementSample.init)
         filter = FilterBuilder(fileSystem: fileSystem, path: path, memory: options.postingMemory)
         data = BlockBuilder(
             restartInterval: SSTableFormat.dataRestartInterval,
@@ -156,6 +163,7 @@ package final class SSTableWriter {
         paxos = options.table?.holdsPaxosStates == true ? PaxosSummary.Builder() : nil
         output = BlockOutput(file, salt: SSTableFormat.salt(identity: options.identity), minor: minorVersion)
         statistics.gatherStripe(ignoredBits: options.stripeBits)
+        statistics.gathersIDs = options.recordsIDs
     }
 
     /// How many bytes the file has so far, the blocks that are being built included: for a caller that
@@ -208,6 +216,7 @@ package final class SSTableWriter {
                 malformed: { malformedEntry(key, $0) }
             )
         }
+        sample?.add(key: key, partitionLength: statistics.currentPartitionLength, size: count, facts)
         dataEntry.add(facts)
         data.append(key: key, shared: shared, value: value)
         lastKey.truncate(to: shared)
@@ -243,7 +252,6 @@ package final class SSTableWriter {
         }
         statistics.beginPartition(key)
         partitionDeletion = nil
-        highestRank = max(highestRank, PartitionRank(key.prefix(statistics.currentPartitionLength)))
         guard openDeletion == nil else { throw misplaced(key, SSTableWriter.ending) }
         if options.filterFalsePositiveChance < 1 {
             let partition = key.prefix(statistics.currentPartitionLength)
@@ -462,6 +470,8 @@ package final class SSTableWriter {
         result.createdBy = options.createdBy
         result.identity = options.identity
         result.replacedPercentage = options.replacedPercentage
+        result.replacingShare = sample?.share
+        if options.planted.contains(.narrowIDRange) { result.ids = result.ids?.narrowed }
         result.paxos = paxos?.finished()
         if filter.count > 0 {
             let shape = FilterShape(

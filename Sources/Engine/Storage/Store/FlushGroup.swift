@@ -19,7 +19,7 @@ struct FlushGroup {
     private var outcomes: [Outcome?]
     /// The indexes of the jobs that take the next step.
     private var running: [Int]
-    private var written: [Int: (number: UInt64, path: String, highestRank: PartitionRank)] = [:]
+    private var written: [Int: (number: UInt64, path: String)] = [:]
 
     private init(_ jobs: [FlushJob], _ files: TableFiles, _ volume: any Volume) {
         self.jobs = jobs
@@ -71,7 +71,7 @@ struct FlushGroup {
         sync()
         forEachJob { (group, index) throws(StorageError) in
             let output = try group.jobs[index].writeUnsynced(group.files)
-            group.written[index] = (output.number, output.path, output.writer.highestRank)
+            group.written[index] = (output.number, output.path)
             group.files.markPending(output.path)
         }
         sync()
@@ -90,8 +90,7 @@ struct FlushGroup {
         forEachJob { (group, index) throws(StorageError) in
             guard let file = group.written[index] else { return }
             let job = group.jobs[index]
-            var sstable = LiveSSTable(number: file.number, reader: try group.files.open(file.number, at: file.path))
-            if job.schema.collection != nil { sstable.highestRank = file.highestRank }
+            let sstable = LiveSSTable(number: file.number, reader: try group.files.open(file.number, at: file.path))
             edits += job.ranges.map { .add(file: file.number, table: job.schema.storageID, range: $0) }
             group.outcomes[index] = .success([sstable])
         }

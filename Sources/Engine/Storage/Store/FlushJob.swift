@@ -11,6 +11,7 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
     private let exactPostings: MemtablePostings?
     let schema: TableSchema
     private let replacedShare: Double?
+    private let sample: ReplacementSample.Source?
     let ranges: [TokenRange]
     private var output: TableFiles.Output?
     private let hasWindows: Bool
@@ -21,7 +22,8 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
     private var entryCount: Int = 0
     private let arrivals: DeletionArrivals?
 
-    init(_ memtable: Memtable, of table: TableStore, ranges: [TokenRange]) {
+    init(_ memtable: Memtable, of table: TableStore, ranges: [TokenRange], sample: ReplacementSample.Source? = nil) {
+        self.sample = sample
         self.memtable = memtable
         arrivals = memtable.arrivals
         cursor = MemtableCursor(memtable)
@@ -108,6 +110,7 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
             level: 0,
             compression: try prepare(files),
             replacedShare: replacedShare,
+            sample: sample,
             syncsFolder: syncsFolder
         )
         if let exactPostings { output.writer.adopt(exactPostings, rowCount: memtable.rows.count) }

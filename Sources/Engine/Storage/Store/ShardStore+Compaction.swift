@@ -63,7 +63,7 @@ extension ShardStore {
         measureBacklog(table, settings, conditions, facts, mergesOnlyLevels: lacksRoom || isLoaded)
         // Files are left alone that are about to be merged with all others.
         guard settings.isEnabled, !facts.isEmpty, !isRequested(table) else { return }
-        for choice in CompactionStrategy(settings, conditions).choose(facts) {
+        for choice in chooseCompactions(of: table, CompactionStrategy(settings, conditions), facts) {
             guard choice.reason == .expired || compactionSizeMax >= 0 else {
                 // Of time windows there may be thousands, none of which can begin now.
                 tablesToCompact.insert(table.schema.storageID)
@@ -250,12 +250,14 @@ extension ShardStore {
 
     /// The table's SSTables as strategies see them.
     func facts(_ table: TableStore) -> [SSTableFacts] {
-        var facts = table.lastingFacts ?? table.sstables.compactMap { lastingFacts($0) }
+        var facts = table.lastingFacts ?? table.sstables.compactMap { lastingFacts($0, among: table.sstables) }
         table.lastingFacts = facts
         let now = environment.clock.monotonicNanoseconds()
         let marks = files.manifest.marks(of: table.schema.storageID)
+        let keepsFresh: Bool = table.keepsFreshFiles
         for index in facts.indices {
             let number = facts[index].number
+            if !keepsFresh { facts[index].replacingShare = nil }
             facts[index].repairKind = marks.kind(of: number)
             // A compaction would fail at a damaged file, again and again.
             facts[index].isBusy =
@@ -265,7 +267,7 @@ extension ShardStore {
     }
 
     /// What holds for a file as long as it is live in the same tokens; nil if the shard has none of them.
-    private func lastingFacts(_ sstable: LiveSSTable) -> SSTableFacts? {
+    private func lastingFacts(_ sstable: LiveSSTable, among all: [LiveSSTable] = []) -> SSTableFacts? {
         guard let (tokens, share) = part(of: sstable) else { return nil }
         let statistics = sstable.reader.statistics
         var facts = SSTableFacts(
@@ -289,6 +291,9 @@ extension ShardStore {
         facts.deletedRowCount = live(statistics.rowDeletionCount)
         facts.deletedPartitionCount = live(statistics.partitionDeletionCount)
         facts.largestPartition = statistics.largestPartitionSize
+        if let share = FreshFiles.replacingShare(statistics), !FreshFiles.mayRepeat(sstable, in: tokens, oneOf: all) {
+            facts.replacingShare = share
+        }
         facts.blockCount = statistics.dataBlockCount
         facts.deadBlockCount = statistics.deletedBlockCount
         return facts
@@ -354,6 +359,7 @@ extension ShardStore {
         let facts = facts(table).filter { numbers.contains($0.number) }
         let size = facts.reduce(0) { $0 + $1.size }
         var plan = plan(choice, of: table, facts)
+        plan.isSampled = table.keepsFreshFiles
         // The rest is for deletions.
         if isTight { plan.freeSpaceMin = min(options.diskReserve, disk.free) / 4 }
         table.busy.formUnion(numbers)

@@ -132,7 +132,7 @@ extension ShardStore {
         guard !table.isFlushRunning, let memtable = table.flushing.first else { return body(nil) }
         table.isFlushRunning = true
         backgroundJobs += 1
-        let job = FlushJob(memtable, of: table, ranges: spans)
+        let job = FlushJob(memtable, of: table, ranges: spans, sample: sample(forFlushOf: memtable, in: table))
         let task = makeTask(.flush, on: table, total: memtable.byteCount, predictedSize: memtable.byteCount)
         whenLogged(memtable) { [self] error in
             if let error {

@@ -12,7 +12,8 @@ enum FileCompression {
 extension TableFiles {
     /// How a file of a level is compressed; nil is the last one.
     ///
-    /// Flushes and their first merges are soon merged again, and keep LZ4. But the first merge of documents already pays.
+    /// Flushes and their first merges are soon merged again, and keep LZ4. But the first merge of documents already pays,
+    /// and so does that of `FreshFiles`.
     /// A merge of columns has columns too, or it would outgrow the room that was planned for it.
     ///
     /// - Parameters:
@@ -25,7 +26,8 @@ extension TableFiles {
         train: () -> TrainedDictionary? = { nil }
     ) -> FileCompression {
         let mergesColumns: Bool = inputs.contains { $0.statistics.columns.blockCount > 0 }
-        let isLasting: Bool = mergesColumns || level ?? .max >= (table.collection == nil ? 2 : 1)
+        let staysLong: Bool = table.collection != nil || FreshFiles.areMost(of: inputs)
+        let isLasting: Bool = mergesColumns || level ?? .max >= (staysLong ? 1 : 2)
         let columns: ColumnOptions? =
             ColumnOptions(table, level: level, isLasting: isLasting)
             ?? (mergesColumns ? ColumnOptions(table, level: nil, isLasting: true) : nil)

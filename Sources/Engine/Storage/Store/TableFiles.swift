@@ -104,6 +104,7 @@ package final class TableFiles: Sendable {
     ///   - level: that of the file; nil for the lowest.
     ///   - compression: nil for a file that is made of no others.
     ///   - replacedShare: `TableStore.replacedShare`, for a restart.
+    ///   - sample: set to measure what part of the file replaces something.
     ///   - syncsFolder: false if the caller makes the folder durable.
     func makeWriter(
         _ schema: TableSchema,
@@ -111,6 +112,7 @@ package final class TableFiles: Sendable {
         level: Int?,
         compression: FileCompression? = nil,
         replacedShare: Double? = nil,
+        sample: ReplacementSample.Source? = nil,
         syncsFolder: Bool = true,
         among writerCount: Int = 1
     ) throws(StorageError) -> Output {
@@ -118,6 +120,7 @@ package final class TableFiles: Sendable {
         var options = writerOptions(schema, origin: origin, level: level, compression ?? self.compression(of: schema, level: level))
         options.postingMemory /= writerCount
         options.replacedPercentage = replacedShare.map { Int($0 * 100) }
+        options.sample = sample
         let writer = try SSTableWriter(
             fileSystem: environment.fileSystem,
             path: path,
@@ -150,6 +153,8 @@ package final class TableFiles: Sendable {
         options.termExtractors = termExtractors
         options.writesAddresses = true
         options.stripeBits = stripeBits
+        options.recordsIDs = schema.collection != nil
+        options.planted = environment.planted
         options.origin = origin
         options.createdAt = environment.clock.microsecondsSinceEpoch()
         return options
@@ -255,7 +260,6 @@ package final class TableFiles: Sendable {
             assert(vintage ?? 0 < output.number, "rule 1 of RepairMarks: an output is newer than its inputs")
             if let vintage { edits.append(.vintage(file: output.number, vintage)) }
             result = LiveSSTable(number: output.number, reader: reader)
-            if schema.collection != nil { result?.highestRank = output.writer.highestRank }
         } else {
             output?.writer.abandon()
         }

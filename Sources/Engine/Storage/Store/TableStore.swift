@@ -15,8 +15,8 @@ package struct LiveSSTable: Sendable {
     package let ranges: [TokenRange]?
     /// From the first to the last token of its keys; nil without any.
     let tokens: TokenRange?
-    /// Known only for files of documents that this process has written.
-    var highestRank: PartitionRank?
+    /// No key of it has a rank outside this range.
+    package let ids: IDRange
     /// The postings of the indexes that the file lacks.
     package internal(set) var companions: [Companion] = []
 
@@ -25,6 +25,7 @@ package struct LiveSSTable: Sendable {
         self.reader = reader
         self.ranges = ranges
         tokens = reader.statistics.tokens
+        ids = reader.statistics.ids ?? .all
     }
 
     /// A file as a shard sees it; nil if it has no keys there.
@@ -235,6 +236,7 @@ package final class TableStore: @unchecked Sendable {  // Owner: the shard's exe
     var rowVersions: RowVersions?
     /// Nil until a report asks for the summaries of a time series collection.
     var summaries: TableSummaries?
+    @ShardOwned var readDebt: ReadDebt = ReadDebt()
 
     private var heededArrivals: DeletionArrivals? { schema.purging.heedsAbsences ? arrivals : nil }
 

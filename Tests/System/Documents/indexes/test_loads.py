@@ -5,6 +5,7 @@ import json
 import random
 
 import pytest
+from cql_frames import Connection
 from nodes import wait_for
 from pymongo.errors import OperationFailure
 
@@ -66,6 +67,51 @@ def test_an_index_build_is_the_only_merge_after_a_load(loader):
         assert sum(each["bytes_in"] for each in merges(loader)) < 1.5 * 8000 * count
         found = [each["_id"] for each in client.d.c.find({"group": 3}, {"_id": 1}).hint("group_1")]
         assert found == list(range(3, count, 7))
+
+
+def flush_rounds(node, write, rounds):
+    """Flushes after each write, and returns how many times each byte was merged."""
+    for number in rounds:
+        write(range(50 * number, 50 * number + 50))
+        node.admin("flush", "d", "c")
+        wait_for(lambda: is_idle(node), "the end of all merges")
+    return sum(each["bytes_in"] for each in merges(node)) / (8000 * 50 * rounds.stop)
+
+
+def test_new_documents_are_merged_once_until_index_reads_pay_for_more(new_node):
+    node = new_node(num_shards=1, memtable_space="2MiB").start()
+    with node.connect() as client:
+        collection = client.d.c
+        collection.create_index("group")
+
+        def insert(numbers):
+            # The ids do not ascend, so the files' ranges overlap.
+            collection.insert_many([each | {"_id": each["_id"] * 7919 % 1009} for each in documents(numbers)])
+
+        assert flush_rounds(node, insert, range(16)) < 1.1
+        assert len(list(collection.find({}, {"_id": 1}))) == 800
+        assert is_idle(node) and len(merges(node)) == files(node) == 4
+        for _ in range(200):
+            assert collection.find_one({"group": {"$gt": 5}}, sort=[("group", 1)])["group"] == 6
+        wait_for(lambda: is_idle(node) and len(merges(node)) == 5, "the merge that the reads have paid for")
+        assert files(node) == 1
+
+
+@pytest.mark.parametrize("partition_count", [1, 1000])
+def test_appended_rows_are_merged_once_until_they_are_overwritten(new_node, partition_count):
+    node = new_node(num_shards=1, memtable_space="2MiB").start()
+    connection = Connection(node.cql_port)
+    connection.query("CREATE KEYSPACE d WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+    connection.query("CREATE TABLE d.c (k int, c int, text blob, PRIMARY KEY (k, c))")
+
+    def insert(numbers):
+        for number in numbers:
+            key = f"{number % 800 % partition_count}, {number % 800 * 7919 % 1009}"
+            connection.query(f"INSERT INTO d.c (k, c, text) VALUES ({key}, 0x{TEXT[number * 100 :][:8000].hex()})")
+
+    assert flush_rounds(node, insert, range(16)) < 1.1
+    flush_rounds(node, insert, range(16, 25))
+    assert sum(path.stat().st_size for path in node.data.glob("data/d/c-*/*.sst")) < 1.5 * 8000 * 800
 
 
 @pytest.mark.parametrize("is_flushed", [False, True])

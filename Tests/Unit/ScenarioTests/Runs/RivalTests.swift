@@ -18,6 +18,7 @@ import Testing
         (.loadWinningClaim, .collectionLoad, 3, 6, [.slowDisk]),
         (.filterCompanionBySSTable, .companion, 1, 10, []),
         (.summarizeDeletedRow, .series, 1, 4, []),
+        (.narrowIDRange, .companion, 1, 4, []),
         (.keepDeletedWords, .search, 1, 6, []),
         (.keepReplacedWords, .search, 1, 6, []),
         (.skipViewFreeze, .page, 3, 6, []),

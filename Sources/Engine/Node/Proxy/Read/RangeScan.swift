@@ -4,7 +4,7 @@ package import Bytes
 internal import Cluster
 internal import Environment
 package import Model
-internal import Storage
+package import Storage
 
 /// Asks for one page of a scan.
 ///
@@ -66,6 +66,11 @@ package struct ScanPage: Sendable {
     package internal(set) var remaining: KeyBounds?
     /// The CQL partition of which a sink has got only a part from a shard.
     var view: ReadView?
+}
+
+/// A sink that drops every row outside a range of ids, so that a shard need not read the files without any of those.
+package protocol IDRangeSink: RowSink {
+    var ids: IDRange { get }
 }
 
 /// Reads one page of a scan, from the shard or the replicas that own its first key.
@@ -138,7 +143,8 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
             do throws(StorageError) {
                 let upper = shardEnd ?? request.bounds.upper
                 let window = try view?.window(of: table, lower: lower, upper: upper)
-                let cursor = try (window?.table ?? table).cursor(lower: lower, upper: window?.end ?? upper, now: now)
+                let ids: IDRange = (request.sink as? any IDRangeSink)?.ids ?? .all
+                let cursor = try (window?.table ?? table).cursor(lower: lower, upper: window?.end ?? upper, now: now, ids: ids)
                 try fill(from: cursor, upTo: window?.end.map { $0 + [0] } ?? shardEnd, shard)
                 page.view = page.remaining.flatMap { view(ofPartitionAt: $0.lower, in: table) }
             } catch {

@@ -3,6 +3,12 @@
 package import Bytes
 package import Model
 
+/// An extractor that may be that of `_id_`.
+package protocol IDExtractor: TermExtractor {
+    /// Whether a row's key in the index is its partition key.
+    var isID: Bool { get }
+}
+
 /// Finds where a merged row belongs in an `OrderedScan`, by extracting its terms again.
 ///
 /// Used by one thread.
@@ -15,6 +21,8 @@ package final class IndexTermReader {
     private var rebuiltRow: ByteWriter = ByteWriter(capacity: 0)
     private var terms = TermList()
     private var partitionKey = ByteWriter(capacity: 64)
+    /// Whether each term begins with its row's partition key.
+    private(set) lazy var isOfIDs: Bool = (extractor as? any IDExtractor)?.isID == true
 
     /// Nil unless the index has a definition that `extractors` understands.
     package init?(_ index: IndexSchema, extractors: TermExtractorFactory?) {

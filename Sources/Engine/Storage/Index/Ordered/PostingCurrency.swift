@@ -78,10 +78,11 @@ final class PostingCurrency {
                 oldest = facts.minTimestamp
             }
             let tokens: TokenRange = origin.file?.tokens ?? .all
+            let ids: IDRange = ownPlace.map { files[$0].ids } ?? .all
             let start: Int = rivals.count
             for place in files.indices where files[place].tokens?.intersection(tokens) != nil {
                 guard files[place].reader.statistics.maxTimestamp >= oldest else { break }
-                if place != ownPlace { rivals.append(File(at: place, of: files)) }
+                if place != ownPlace, files[place].ids.overlaps(ids) { rivals.append(File(at: place, of: files)) }
             }
             origin.rivals = start..<rivals.count
             return origin

@@ -95,6 +95,22 @@ struct TermFilter {
     }
 }
 
+extension IDRange {
+    /// The ranks of the terms of `_id_` in some ascending ranges.
+    init(termsIn ranges: [KeyBounds]) {
+        let (lower, upper): ([UInt8], [UInt8]) = (ranges.first?.lower ?? [], ranges.last?.upper ?? [])
+        self.init(
+            lower.withView { PartitionRank(partitionKey: $0) },
+            upper.isEmpty ? .max : upper.withView { PartitionRank(partitionKey: $0) }
+        )
+    }
+
+    /// Whether one of its ids may be the start of a term with one of some ranks.
+    func mayBegin(termIn terms: IDRange) -> Bool {
+        lowest <= terms.highest && (terms.lowest <= highest || terms.lowest <= highest.extended)
+    }
+}
+
 extension TableStore {
     /// The sources that may have postings in some ranges of an index.
     func postingSources(of index: UInt32, in ranges: [KeyBounds], _ terms: IndexTermReader) throws(StorageError) -> [PostingSource]
@@ -112,14 +128,25 @@ extension TableStore {
         to sources: inout [PostingSource]
     ) throws(StorageError) {
         sources += memtablePostingSources
+        let ids: IDRange = sstables.count > 1 && terms.isOfIDs ? IDRange(termsIn: ranges) : .all
+        let start: Int = sources.count
+        var filterCount: Int = 0
+        // A merge would scatter the neighbours in `_id_`, which files by age keep together.
+        defer {
+            terms.isOfIDs
+                ? readDebt.note(glances: sources.count - start) : readDebt.note(seeks: sources.count - start, glances: filterCount)
+        }
         // With many keys nearly every file has one of them.
         guard !sstables.isEmpty, ranges.count <= 32, ranges.allSatisfy(terms.isOneKey) else {
-            for sstable in sstables { sources.append(.sstable(sstable.holder(of: index), blocks)) }
+            for sstable in sstables where sstable.ids.mayBegin(termIn: ids) {
+                sources.append(.sstable(sstable.holder(of: index), blocks))
+            }
             return
         }
         let hashes: [UInt64] = ranges.map { $0.lower.withView { TermFilter.hash(key: $0, index: index) } }
         var isBlocked = false
-        for sstable in sstables {
+        for sstable in sstables where sstable.ids.mayBegin(termIn: ids) {
+            filterCount += 1
             let holder: SSTableReader = sstable.holder(of: index)
             let filtered: SSTableReader = planted.contains(.filterCompanionBySSTable) ? sstable.reader : holder
             do throws(StorageError) {

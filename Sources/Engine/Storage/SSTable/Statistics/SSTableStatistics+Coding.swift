@@ -39,6 +39,8 @@ private enum Field: UInt64 {
     case paxos = 26
     case stripe = 27
     case columns = 28
+    case ids = 29
+    case replacingShare = 30
 }
 
 extension SSTableStatistics {
@@ -143,6 +145,14 @@ extension SSTableStatistics {
             for count in [columns.blockCount, columns.savedSize, columns.mismatchCount] { field.appendVarint(count) }
             put(.columns, &writer, &field)
         }
+        if let ids {
+            ids.append(to: &field)
+            put(.ids, &writer, &field)
+        }
+        if let replacingShare {
+            field.appendVarint(replacingShare)
+            put(.replacingShare, &writer, &field)
+        }
     }
 
     /// Appends a field with what `field` holds, and empties that for the next one.
@@ -211,6 +221,8 @@ extension SSTableStatistics {
         case .coarseRanges: coarseRanges = try ColumnRanges(content)
         case .minLiveness: minLiveness = try field.readSignedVarint()
         case .replaced: replacedPercentage = try field.readSize()
+        case .ids: ids = try IDRange(from: &field)
+        case .replacingShare: replacingShare = try field.readCount(max: 1000)
         case .paxos: paxos = try PaxosSummary(from: &field)
         case .stripe: stripe = try field.readStripe()
         case .columns:

@@ -128,6 +128,12 @@ package struct SSTableStatistics: Sendable, Equatable {
     /// What is said of its table, not of the file: how much of what was last merged into the largest level had replaced something
     /// there, in percent. Nil if that wasn't known.
     package var replacedPercentage: Int?
+    /// The range of all keys of a collection's file, tombstones included; nil in other files, and before version 1.9.
+    package var ids: IDRange?
+    /// About how many thousandths of its bytes were deletions, or had an older version in another file; nil if not measured.
+    ///
+    /// It comes from a sample, so it may steer compaction and nothing else.
+    package var replacingShare: Int?
 
     package init() {}
 

@@ -23,6 +23,8 @@ struct StatisticsBuilder {
     /// By column id; at least as many as `addPlainCells` counts without looking.
     private var columnCounts = [Int](repeating: 0, count: 128)
     private var ranges = ColumnRangeBuilder()
+    /// Whether it gathers `SSTableStatistics.ids`. Set it before the first entry.
+    var gathersIDs: Bool = false
 
     private static let largestPartitionsMax = 10
     /// Column ids from here on are not counted one by one.
@@ -61,6 +63,8 @@ struct StatisticsBuilder {
         partitionHasClustering = false
         statistics.partitionCount += 1
         statistics.stripe?.add(Token(biased: key.leadingWord()))
+        guard gathersIDs, case let rank = PartitionRank(key.prefix(partitionLength)) else { return }
+        if statistics.ids?.add(rank) == nil { statistics.ids = IDRange(rank, rank) }
     }
 
     /// Ends the partition whose last key is `lastKey`.
