@@ -74,6 +74,9 @@ final class DocumentSink: ScanProgram, @unchecked Sendable {  // Owner: the shar
         isSimple = self.filter.isSimple && fold?.isSimple ?? true
     }
 
+    /// The files outside the window need not be read.
+    var ids: IDRange { window?.ids ?? .all }
+
     func take(key: ByteView, fragment: ByteView) -> Bool {
         guard !hasFailed else { return false }
         do throws(DocumentError) {

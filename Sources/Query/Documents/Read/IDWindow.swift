@@ -2,6 +2,9 @@
 
 internal import BSON
 internal import Bytes
+internal import Model
+internal import Node
+internal import Storage
 
 /// The `_id`s, or the record ids, that one pass over a collection's files keeps.
 ///
@@ -37,9 +40,19 @@ final class IDWindow: Sendable {
         ["lower": .binary(subtype: 0, lower), "upper": .binary(subtype: 0, upper), "records": .bool(isOfRecords)]
     }
 
+    /// Those of all rows that it contains.
+    var ids: IDRange {
+        func rank(_ bound: [UInt8]) -> PartitionRank {
+            (Array(repeating: 0, count: 8) + bound).withView { PartitionRank(Key.partition(of: $0)) }
+        }
+        return isOfRecords ? .all : IDRange(rank(lower), rank(upper))
+    }
+
     func contains(row key: ByteView, _ fragment: ByteView) -> Bool {
         let id = isOfRecords ? RecordKey.split(DocumentRow.record(in: fragment) ?? .empty).key : key.dropFirst(8)
         // Two nodes can give out the same record id, so that of the start is included. The reader drops what it has given.
         return lower.withView { id.compare($0) >= (isOfRecords ? 0 : 1) } && upper.withView { id.compare($0) <= 0 }
     }
 }
+
+extension DocumentSink: IDRangeSink {}

@@ -48,7 +48,7 @@ package enum CollectionTables {
         func add(_ cell: ByteView) { fields.add(RecordKey.split(cell).document) }
     }
 
-    private final class Extractor: CoveringExtractor {
+    private final class Extractor: CoveringExtractor, IDExtractor {
         lazy var coveredKey: CoveredKey? = CoveredKey(definition)
         let definition: IndexDefinition
         let plainKey: PlainKey?
