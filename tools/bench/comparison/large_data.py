@@ -2,10 +2,14 @@
 """docload's workloads on a collection that is ten times as large as the server's memory."""
 
 import contextlib
+import itertools
+import json
 import os
 import time
 from collections.abc import Iterator
 from pathlib import Path
+
+from servers import Server, Tholos
 
 from comparison.clients import connect
 from comparison.generators import docload, document_runs
@@ -38,6 +42,32 @@ def load_runs(keys: int, running: Running) -> Iterator[Run]:
         return Figures(keys / load(running, keys), keys / (time.monotonic() - start), 0)
 
     yield run
+
+
+def merges(server: Server) -> dict[str, int]:
+    """The bytes that each compaction of the collection has written, by its id."""
+    members = server.members if isinstance(server, Tholos) else []
+    history = [each for member in members for each in json.loads(member.admin("compactionhistory", "--json"))["compactions"]]
+    return {each["id"]: each["bytes_out"] for each in history if each["table"] == "people"}
+
+
+def report_reads_after_load(servers: dict[str, Running], keys: int, seconds: float) -> None:
+    """A load may leave merges to the reads that need them. This prints those, and the reads' speed before and after them."""
+    for name, (side, running) in itertools.product(("index", "range"), servers.items()):
+        server = running.server
+        with document_runs(name, running, "-A", keys=keys) as run:
+            earlier, start = merges(server), server.cpu_seconds()
+            first = run(seconds)
+            server.wait_for_compactions()
+            used = server.cpu_seconds() - start
+            caused = [size for number, size in merges(server).items() if number not in earlier]
+            later = run(seconds)
+        print(
+            f"{name} reads of {side} after the load: {first.per_second:.0f} per second, which caused {len(caused)} merges of "
+            f"{sum(caused) / 1e6:.0f} MB, for {used:.1f} CPU s with the reads; then {later.per_second:.0f} per second, "
+            f"and {later.per_cpu_second:.0f} per CPU second",
+            flush=True,
+        )
 
 
 def evict(folder: Path) -> None:
