@@ -28,10 +28,31 @@ package final class ColumnDecoder {
     {
         guard target.count <= blockSizeMax, let base = target.baseAddress?.assumingMemoryBound(to: UInt8.self) else { return false }
         let decoder: ColumnDecoder = threads.object { ColumnDecoder() }
-        return (try? decoder.decode(payload, into: base, size: target.count, dictionary: dictionary)) != nil
+        return (try? decoder.decode(payload, into: base, size: target.count, dictionary: dictionary, dropper: nil)) != nil
     }
 
-    private func decode(_ source: ByteView, into block: BytePointer, size: Int, dictionary: ZstdDictionary?) throws(ColumnFailure) {
+    /// The same for a block of rows, which may then lack cells of other columns than `columns`, as `CellDropper` says.
+    ///
+    /// - Returns: the size of the block, which begins `target`; nil if the payload is damaged.
+    package static func decode(
+        _ payload: ByteView,
+        narrowedTo columns: [UInt32],
+        into target: UnsafeMutableRawBufferPointer,
+        dictionary: ZstdDictionary?
+    ) -> Int? {
+        guard target.count <= blockSizeMax, let base = target.baseAddress?.assumingMemoryBound(to: UInt8.self) else { return nil }
+        let decoder: ColumnDecoder = threads.object { ColumnDecoder() }
+        let dropper: CellDropper = CellDropper(columns: columns)
+        return try? decoder.decode(payload, into: base, size: target.count, dictionary: dictionary, dropper: dropper)
+    }
+
+    private func decode(
+        _ source: ByteView,
+        into block: BytePointer,
+        size: Int,
+        dictionary: ZstdDictionary?,
+        dropper: CellDropper?
+    ) throws(ColumnFailure) -> Int {
         guard source.count <= 2 * ColumnFormat.blockSizeMax else { throw ColumnFailure() }
         UnsafeMutableRawPointer(payload.prepare(source.count)).copyMemory(from: source.base, byteCount: source.count)
         var input: PaddedReader = PaddedReader(place: payload.base, end: payload.base + source.count)
@@ -56,6 +77,9 @@ package final class ColumnDecoder {
             fieldCount: fieldCount,
             blockSize: size
         )
+        if let dropper, !narrowShapes(by: dropper, shapeCount: shapeCount, fieldCount: fieldCount) {
+            return try decode(source, into: block, size: size, dictionary: dictionary, dropper: nil)
+        }
         let strings: BytePointer = text.place
         try readColumns(&numbers, &text, fieldCount: fieldCount)
         guard numbers.input.remaining == 0, text.remaining == 0 else { throw ColumnFailure() }
@@ -71,7 +95,21 @@ package final class ColumnDecoder {
             let shape: Int = Int(truncatingIfNeeded: shapes[row])
             try writer.write(from: steps + starts[shape], to: steps + starts[shape &+ 1])
         }
+        guard dropper == nil else { return writer.closeGap(blockSize: size) }
         try writer.finish()
+        return size
+    }
+
+    /// False if some entries need a field that others drop, since its values would then go to the wrong ones.
+    private func narrowShapes(by dropper: CellDropper, shapeCount: Int, fieldCount: Int) -> Bool {
+        let (steps, starts) = (steps.base, shapeStarts.base)
+        var start: Int = 0
+        for shape in 0..<shapeCount {
+            let end: Int = starts[shape + 1]
+            starts[shape + 1] = dropper.narrow(steps + start..<steps + end, to: steps + starts[shape]) - steps
+            start = end
+        }
+        return !UnsafeBufferPointer(start: fields.base, count: fieldCount).contains { $0.isKept && $0.isDropped }
     }
 
     private func readText(
@@ -174,21 +212,39 @@ package final class ColumnDecoder {
                     guard sizes[string] <= UInt64(text.remaining) else { throw ColumnFailure() }
                     sizes[string] |= UInt64(try text.skip(Int(sizes[string])) - strings) << 32
                 }
-                if distinctCount < count {
+                if distinctCount < count, fields[index].isDropped {
+                    try numbers.skipIntegers(count: count)
+                } else if distinctCount < count {
                     try numbers.readChoices(into: next, count: count, among: sizes, distinctCount: distinctCount)
                 }
                 continue
             }
-            guard numbers.input.place.pointee & 7 == NumberEncoding.repeated.rawValue else {
-                try numbers.read(into: next, count: count)
+            guard fields[index].isDropped else {
+                try readNumbers(ofField: index, &numbers)
                 continue
             }
-            let hasOffset: Bool = try numbers.input.byte() & NumberEncoding.flag != 0
-            let source: DecodedField = fields[try numbers.input.count(max: index - 1)]
-            let offset: UInt64 = hasOffset ? try numbers.input.varint().unzigzag : 0
-            guard source.kind.hasNumbers, source.count == count else { throw ColumnFailure() }
-            for row in 0..<count { next[row] = source.next[row] &+ offset }
+            fields[index].skipped = numbers.input.place
+            try numbers.skip(count: count)
         }
+    }
+
+    private func readNumbers(ofField index: Int, _ numbers: inout NumberDecoder) throws(ColumnFailure) {
+        let fields: UnsafeMutablePointer<DecodedField> = fields.base
+        let (values, count): (WordPointer, Int) = (fields[index].next, Int(fields[index].count))
+        guard numbers.input.place.pointee & 7 == NumberEncoding.repeated.rawValue else {
+            return try numbers.read(into: values, count: count)
+        }
+        let hasOffset: Bool = try numbers.input.byte() & NumberEncoding.flag != 0
+        let source: Int = try numbers.input.count(max: index - 1)
+        let offset: UInt64 = hasOffset ? try numbers.input.varint().unzigzag : 0
+        guard fields[source].kind.hasNumbers, fields[source].count == count else { throw ColumnFailure() }
+        if let place = fields[source].skipped.take() {
+            var earlier: NumberDecoder = numbers
+            earlier.input.place = place
+            try readNumbers(ofField: source, &earlier)
+        }
+        let repeated: WordPointer = fields[source].next
+        for row in 0..<count { values[row] = repeated[row] &+ offset }
     }
 }
 
@@ -200,4 +256,9 @@ struct DecodedField: BitwiseCopyable {
     var count: UInt32
     let literalSize: UInt8
     let kind: FieldKind
+    /// Whether `CellDropper` has left it in a shape, and whether it has taken it out of one.
+    var isKept: Bool = false
+    var isDropped: Bool = false
+    /// Where its numbers are stored, as long as they are not decoded.
+    var skipped: BytePointer?
 }

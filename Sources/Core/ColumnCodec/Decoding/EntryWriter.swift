@@ -47,6 +47,13 @@ struct EntryWriter {
 
     func finish() throws(ColumnFailure) { if output != entriesEnd { throw ColumnFailure() } }
 
+    /// Ends a block whose entries are shorter than they were, and returns its size.
+    func closeGap(blockSize: Int) -> Int {
+        let trailerSize: Int = block + blockSize - entriesEnd
+        output.update(from: entriesEnd, count: trailerSize)
+        return output - block + trailerSize
+    }
+
     @inline(__always)
     mutating func write(from first: Step, to end: Step) throws(ColumnFailure) {
         var (place, limit, mark): (BytePointer, BytePointer, BytePointer) = (key, key + ColumnFormat.keySizeMax, key)

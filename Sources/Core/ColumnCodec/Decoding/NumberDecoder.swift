@@ -71,6 +71,47 @@ struct NumberDecoder {
         }
     }
 
+    /// Passes a column of any encoding, without decoding it.
+    mutating func skip(count: Int, allowsDictionary: Bool = true) throws(ColumnFailure) {
+        guard input.remaining > 0 else { throw ColumnFailure() }
+        switch NumberEncoding(rawValue: input.place.pointee & 7) {
+        case .decimals:
+            try input.skip(1)
+            try skipIntegers(count: count)
+        case .dictionary where allowsDictionary:
+            try input.skip(1)
+            try skip(count: input.count(max: count), allowsDictionary: false)
+        case .repeated where allowsDictionary:
+            let hasOffset: Bool = try input.byte() & NumberEncoding.flag != 0
+            for _ in 0..<(hasOffset ? 2 : 1) { _ = try input.varint() }
+            return
+        default: break
+        }
+        try skipIntegers(count: count)
+    }
+
+    mutating func skipIntegers(count: Int) throws(ColumnFailure) {
+        let head: UInt8 = try input.byte()
+        for _ in 0..<(head & NumberEncoding.flag != 0 ? 2 : 1) { _ = try input.varint() }
+        switch NumberEncoding(rawValue: head & ~NumberEncoding.flag) {
+        case .constant: break
+        case .offsets where count > 0: try skipPatched(count: count)
+        case .deltas where count > 1:
+            _ = try input.varint()
+            try skipPatched(count: count - 1)
+        default: throw ColumnFailure()
+        }
+    }
+
+    private mutating func skipPatched(count: Int) throws(ColumnFailure) {
+        let head: UInt8 = try input.byte()
+        try input.skip((count * Int(head & ~NumberEncoding.hasPatches) + 7) >> 3)
+        guard head & NumberEncoding.hasPatches != 0 else { return }
+        let patchCount: Int = try input.count(max: count)
+        let highWidth: Int = Int(try input.byte())
+        try input.skip((patchCount * UInt64(count - 1).width + 7) >> 3 + (patchCount * highWidth + 7) >> 3)
+    }
+
     @inline(__always)
     private mutating func readPatched(into values: WordPointer, count: Int) throws(ColumnFailure) {
         let head: UInt8 = try input.byte()

@@ -85,7 +85,8 @@ private final class CandidateRequest: @unchecked Sendable {  // Owner: the shard
         defer { if result == nil, view == nil, terms.views == nil, !table.schema.clustering.isEmpty { view = table.view(of: run.bounds) } }
         do throws(StorageError) {
             let own: TableStore? = try view?.contents(of: table)
-            result = try read.step(terms.contents(of: own ?? table, for: run, on: shard))
+            let columns: [UInt32]? = request.narrowedColumns(of: table.schema, terms)
+            result = try read.step(terms.contents(of: own ?? table, for: run, on: shard), columns: columns)
         } catch {
             hasLostView = error == .viewLost && view != nil
             throw RequestFailure(error)

@@ -64,7 +64,9 @@ extension ReplicaService {
             guard !self.isExpired(terms) else { return nil }
             guard let table = shard.store.table(storageID: storageID) else { throw RequestFailure.unknownTable(storageID) }
             do throws(StorageError) {
-                var result: ReplicaRead.Result = try ReplicaRead.read(run, of: terms.contents(of: table, for: run, on: shard))
+                let contents: TableStore = try terms.contents(of: table, for: run, on: shard)
+                let columns: [UInt32]? = request.narrowedColumns(of: table.schema, terms)
+                var result: ReplicaRead.Result = try ReplicaRead.read(run, of: contents, columns: columns)
                 result.keepView(for: run, of: table)
                 return result
             } catch {
@@ -112,6 +114,15 @@ extension ReplicaService {
                 gate.finish()
             }
         }
+    }
+}
+
+extension ReadRequest {
+    /// The only columns that need to be decoded; nil for all, as when the answer may be compared with another replica's.
+    func narrowedColumns(of table: TableSchema, _ terms: RequestTerms) -> [UInt32]? {
+        // Only a scan of this node's own store is bound to no epoch, and stays on the node.
+        guard terms.isLocal, terms.epoch == .max, !omittedColumns.isEmpty else { return nil }
+        return table.columns.map(\.id).filter { !omittedColumns.contains($0) }
     }
 }
 

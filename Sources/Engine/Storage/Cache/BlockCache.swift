@@ -235,6 +235,16 @@ package final class BlockCache {
         spareBytes = memoryCount
     }
 
+    /// Whether a block that is not cached was asked for a short while ago.
+    func wasMissed(_ handle: BlockHandle, fileNumber: UInt64) -> Bool { ghosts.contains(BlockTable.hash(fileNumber, handle.offset)) }
+
+    /// Notes a block that was read without being offered.
+    func noteMissed(_ handle: BlockHandle, fileNumber: UInt64) {
+        ghosts.insert(BlockTable.hash(fileNumber, handle.offset))
+        // The ghosts take their memory with the first.
+        while blockCount > 0, blockBytes + tableBytes > capacity { evict() }
+    }
+
     /// Adds a block that its reader has already; one that is cached already stays.
     package func insert(_ block: Block, _ handle: BlockHandle, fileNumber: UInt64) {
         insert(block, handle, fileNumber: fileNumber, uses: 0)

@@ -117,6 +117,24 @@ package final class ShardBlocks: BlockSource {
         return block
     }
 
+    /// The same for `NarrowedBlocks`. A block that scans come back to is decoded whole, so that the cache can serve them.
+    func block(_ handle: BlockHandle, of reader: SSTableReader, narrowedTo columns: [UInt32]) throws(StorageError) -> Block {
+        let file: UInt64 = reader.fileNumber
+        guard handle.storedCount <= LargeBlockSlots.blockSizeMin, reader.contains(handle), !cache.contains(handle, fileNumber: file),
+            !cache.wasMissed(handle, fileNumber: file), current?.arrived[Place(file: file, offset: handle.offset)] == nil
+        else { return try block(handle, of: reader) }
+        scratch.removeAll()
+        guard try StoredBlock.readIfCached(reader.file, at: handle.offset, count: handle.storedCount, into: &scratch),
+            scratch.count >= SSTableFormat.trailerCount, StoredBlock.hasColumns(scratch.view),
+            StoredBlock.statedCount(scratch.view) <= LargeBlockSlots.blockSizeMin
+        else { return try block(handle, of: reader) }
+        let block: Block = try StoredBlock.decode(scratch.view, narrowedTo: columns, at: handle.offset, of: reader)
+        readAtOnceCount += 1
+        cache.noteMissed(handle, fileNumber: file)
+        note(block, of: reader)
+        return block
+    }
+
     /// The row at a posting's address, valid until the next call or the end of the read's turn; nil if its block is not cached.
     func cachedRow(_ key: ByteView, at address: RowAddress, of reader: SSTableReader) throws(StorageError) -> ByteView? {
         guard let block = cache.cachedBlock(at: address, fileNumber: reader.fileNumber) else { return nil }
@@ -256,6 +274,7 @@ package final class ShardBlocks: BlockSource {
     func takeBack(_ cursor: consuming SSTableCursor) {
         guard idleCursors.count < ShardBlocks.idleCursorsMax else { return }
         cursor.detach()
+        if cursor.source !== self { cursor.source = self }
         idleCursors.append(cursor)
     }
 

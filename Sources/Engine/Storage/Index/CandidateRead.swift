@@ -97,14 +97,15 @@ package final class CandidateRead: @unchecked Sendable {  // Used on one shard's
 
     /// Goes on for a step; nil when there is more to do.
     ///
+    /// - Parameter columns: as for `MergeCursor.narrow`; nil for whole rows.
     /// - Throws: `.wouldBlock` when a block has to come from the disk (`ShardStore.read`); the next call goes on there.
-    package func step(_ table: TableStore) throws(StorageError) -> ReplicaRead.Result? {
+    package func step(_ table: TableStore, columns: [UInt32]? = nil) throws(StorageError) -> ReplicaRead.Result? {
         if table.schema.purging.heedsAbsences { purge.graceHorizon = table.purgeHorizon(now: run.now).earliest(in: .all) }
         var result: ReplicaRead.Result?
         do {
             table.blocks.beginCount()
             defer { table.blocks.endCount(into: &usage) }
-            result = try advance(table)
+            result = try advance(table, columns)
         }
         result?.usage = usage
         result?.usage.rowsRead = rowCount + usage.rowsFiltered
@@ -112,12 +113,12 @@ package final class CandidateRead: @unchecked Sendable {  // Used on one shard's
         return result
     }
 
-    private func advance(_ table: TableStore) throws(StorageError) -> ReplicaRead.Result? {
+    private func advance(_ table: TableStore, _ columns: [UInt32]?) throws(StorageError) -> ReplicaRead.Result? {
         if done.count == 0, run.wantsStatic {
             try takeFirstStatic(of: table)
             staticSize = writer.bytes.count
         }
-        guard let (cursor, end) = try entries(of: table) else { return nil }
+        guard let (cursor, end) = try entries(of: table, columns) else { return nil }
         cursor.workMax = max(min(Self.workPerStep, run.workMax - cost.work), 1)
         hasMoved = false
         let last: [UInt8]?
@@ -165,7 +166,7 @@ package final class CandidateRead: @unchecked Sendable {  // Used on one shard's
     // MARK: Entries
 
     /// The entries to look at, and the key behind which another cursor has more; nil when indexes need a step before.
-    private func entries(of table: TableStore) throws(StorageError) -> (any EntryCursor, [UInt8]?)? {
+    private func entries(of table: TableStore, _ columns: [UInt32]?) throws(StorageError) -> (any EntryCursor, [UInt8]?)? {
         let lower = done.count == 0 ? run.bounds.lower : done.array + [0]
         let access = try table.indexedRows(
             conditions,
@@ -187,6 +188,7 @@ package final class CandidateRead: @unchecked Sendable {  // Used on one shard's
                 conditions: bounds,
                 now: run.now
             )
+            if let columns { cursor.narrow(to: columns + indexes.map(\.column), in: table.blocks) }
             return (cursor, nil)
         }
     }

@@ -73,6 +73,8 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
     var arrivals: DeletionArrivals?
     /// The row that was inserted last. The rows of a batch mostly belong next to each other.
     private var lastInsertion: (token: UInt64, hint: OrderedMap.Hint) = (0, OrderedMap.Hint())
+    /// Whether a row was ever inserted with a TTL.
+    private(set) var hasExpiringRows: Bool = false
     #if DEBUG || CHECKED
         private var isBound: Bool = false
         /// Reading it checks the executor.
@@ -207,6 +209,7 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
             return true
         }
         largestWriteSize = max(largestWriteSize, value.count)
+        if value[0] & RowFragment.hasExpiry != 0 { hasExpiringRows = true }
         let plain = PlainRow(value)
         if let plain {
             minTimestamps.note(plain.timestamp)

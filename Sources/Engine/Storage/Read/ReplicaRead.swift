@@ -126,10 +126,13 @@ package struct ReplicaRead: ~Copyable {
 
     /// Reads a run of a table's keys on its shard.
     ///
+    /// - Parameter columns: as for `MergeCursor.narrow`; nil for whole rows.
     /// - Throws: `.wouldBlock` when a block has to come from the disk (`ShardStore.read`).
-    package static func read(_ run: Run, of table: TableStore) throws(StorageError) -> Result {
+    package static func read(_ run: Run, of table: TableStore, columns: [UInt32]? = nil) throws(StorageError) -> Result {
         table.blocks.beginCount()
-        let result: Swift.Result<Result, StorageError> = Swift.Result { () throws(StorageError) in try readEntries(run, of: table) }
+        let result: Swift.Result<Result, StorageError> = Swift.Result { () throws(StorageError) in
+            try readEntries(run, of: table, columns: columns)
+        }
         var blocks: ReadUsage = ReadUsage()
         table.blocks.endCount(into: &blocks)
         var answer: Result = try result.get()
@@ -137,7 +140,7 @@ package struct ReplicaRead: ~Copyable {
         return answer
     }
 
-    static func readEntries(_ run: Run, of table: TableStore) throws(StorageError) -> Result {
+    static func readEntries(_ run: Run, of table: TableStore, columns: [UInt32]? = nil) throws(StorageError) -> Result {
         var reader = ReplicaRead(run, table.schema, table.purgeHorizon(now: run.now))
         if run.wantsStatic {
             try reader.takeStatic(of: table)
@@ -155,6 +158,7 @@ package struct ReplicaRead: ~Copyable {
             emitsDeletions: true
         )
         if !run.omittedCollections.isEmpty { cursor.elementFilter = ElementFilter(columns: run.omittedCollections) }
+        if let columns { cursor.narrow(to: columns, in: table.blocks) }
         var result = try reader.finish(cursor)
         result.omittedSize = cursor.elementFilter?.removedSize ?? 0
         return try checked(result, run, table)

@@ -11,7 +11,8 @@ package import Model
 ///     top index (in memory) -> index block -> data block
 package final class SSTableCursor {
     package private(set) var reader: SSTableReader
-    private let source: any BlockSource
+    /// Change it only while the cursor is detached.
+    var source: any BlockSource
     let top = BlockCursor()
     let index = BlockCursor()
     let data = BlockCursor()

@@ -245,6 +245,27 @@ enum StoredBlock {
         return block
     }
 
+    /// As `decode` for a block of rows that `hasColumns`, which may then lack cells of other columns than `columns`.
+    static func decode(
+        _ view: ByteView,
+        narrowedTo columns: [UInt32],
+        at offset: Int,
+        of reader: SSTableReader
+    ) throws(StorageError) -> Block {
+        try check(view, at: offset, salt: reader.salt, path: reader.path)
+        let (payload, count): (ByteView, Int) = (view.prefix(view.count - SSTableFormat.trailerCount), statedCount(view))
+        var size: Int?
+        let block: Block? = Block(count: min(count, ColumnDecoder.blockSizeMax + 1)) {
+            size = ColumnDecoder.decode(payload, narrowedTo: columns, into: $0, dictionary: reader.dictionary)
+            return true
+        }
+        guard let block, let size else {
+            throw corruption(view, offset, reader.path, "\(count) bytes stored as columns", "something else")
+        }
+        block.memory.header.count = size
+        return block
+    }
+
     /// The most that a payload can hold: memory is not taken on the word of a file alone.
     private static func countMax(_ payloadCount: Int, _ codec: Codec) -> Int {
         switch codec {

@@ -67,6 +67,12 @@ package struct NumericAccumulator: Sendable {
         count += 1
     }
 
+    /// Adds the sum of some integers of fixed width.
+    package mutating func add(integerSum sum: Int64, count: Int) {
+        integerSum += Int128(sum)
+        self.count += count
+    }
+
     /// Small numbers are gathered in `integerSum`.
     private mutating func addVarint(_ value: ByteView) {
         if let small = Int64(twosComplement: value) {

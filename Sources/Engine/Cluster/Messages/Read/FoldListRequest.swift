@@ -19,6 +19,8 @@ package struct FoldListRequest: MessageBody {
     package var now: Int64
     package var storageID: UUID
     /// Whether digests cover all of each row, and not only the version of a document.
+    ///
+    /// Without it, the digests of a CQL table mean nothing.
     package var digestsRows: Bool
     /// The outputs end at about so many bytes together.
     package var bytesMax: Int = 0

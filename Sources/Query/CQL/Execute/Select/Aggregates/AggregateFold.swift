@@ -15,12 +15,13 @@ internal import Node
 ///
 /// Numbers are varints. With `wanted`, which needs `ClusterFeature.keptViews`, a page finishes its last partition unless it has more
 /// groups than that.
-final class AggregateFold: ScanProgram, @unchecked Sendable {  // Owner: the shard that reads the page.
+final class AggregateFold: NarrowProgram, @unchecked Sendable {  // Owner: the shard that reads the page.
     private static let mark: [UInt8] = Array("CQL1".utf8)
     private static let kinds: [Aggregate.Kind] = [.countRows, .count, .min, .max, .sum, .average]
     /// With more columns or aggregates a row would take too long for a page that is not metered.
     private static let countMax: Int = 64
 
+    let columns: [UInt32]
     private let decoder: RowDecoder
     private let now: Int64
     /// Nil if all rows are one group.
@@ -112,6 +113,7 @@ final class AggregateFold: ScanProgram, @unchecked Sendable {  // Owner: the sha
         guard groupSlots.allSatisfy({ $0 < columns.count }) else { return nil }
         self.groupSlots = isGrouped ? groupSlots : nil
         groupsWanted = reader.isAtEnd ? nil : try reader.readCount()
+        self.columns = columns.map(\.id)
         self.slots = slots
         self.partials = partials
         decoder = RowDecoder(table: table, slots: columns)

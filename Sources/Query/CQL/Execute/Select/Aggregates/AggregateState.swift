@@ -6,7 +6,12 @@ internal import Model
 
 /// What an aggregate has seen so far.
 struct AggregateState {
+    /// What `Aggregate.argument` is, in a form that each row can ask without counting references.
+    enum Input { case row, column(slot: Int), expression }
+
+    let input: Input
     private let aggregate: Aggregate
+    private var integers: IntegerRun
     private var count: Int64 = 0
     private var extreme: [UInt8]?
     private var numbers: NumericAccumulator?
@@ -15,6 +20,13 @@ struct AggregateState {
 
     init(_ aggregate: Aggregate) {
         self.aggregate = aggregate
+        integers = IntegerRun(aggregate.kind, of: aggregate.type)
+        input =
+            switch aggregate.argument {
+            case nil: .row
+            case .column(let slot): .column(slot: slot)
+            default: .expression
+            }
         switch aggregate.kind {
         case .sum, .average: numbers = NumericAccumulator(aggregate.type)
         default: numbers = nil
@@ -44,8 +56,13 @@ struct AggregateState {
     }
 
     /// Adds the argument's value of a row; if it throws, nothing was added.
+    @inline(__always)
     mutating func add(_ value: ByteView?) throws(CQLError) {
-        guard let value else { return }
+        if let value, !integers.absorbs(value) { try addOther(value) }
+    }
+
+    @inline(never)
+    private mutating func addOther(_ value: ByteView) throws(CQLError) {
         switch aggregate.kind {
         case .countRows: break
         case .count: count += 1
@@ -72,8 +89,14 @@ struct AggregateState {
         }
     }
 
+    private var allNumbers: NumericAccumulator? {
+        var all: NumericAccumulator? = numbers
+        if integers.count > 0 { all?.add(integerSum: integers.sum, count: integers.count) }
+        return all
+    }
+
     private func number() throws(CQLError) -> [UInt8]? {
-        guard let numbers else { return nil }
+        guard let numbers = allNumbers else { return nil }
         do throws(NumericOverflow) {
             return aggregate.kind == .sum ? try numbers.sum() : try numbers.average()
         } catch {
@@ -82,7 +105,7 @@ struct AggregateState {
     }
 
     /// Whether it is a sum that has passed the range of its type.
-    var hasWrapped: Bool { aggregate.kind == .sum && numbers?.sumWraps == true }
+    var hasWrapped: Bool { aggregate.kind == .sum && allNumbers?.sumWraps == true }
 
     /// The result; nil is null.
     func result() throws(CQLError) -> [UInt8]? {

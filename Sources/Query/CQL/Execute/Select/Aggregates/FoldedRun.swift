@@ -42,11 +42,13 @@ final class PartialAggregate {
     private let type: CQLType
     private var count: Int = 0
     private var subtotal: Int64 = 0
+    private var integers: IntegerRun
     private var extreme: [UInt8]?
     private var values: ByteWriter = ByteWriter(capacity: 0)
 
     init(_ kind: Aggregate.Kind, of type: CQLType) {
         self.type = type
+        integers = IntegerRun(kind, of: type)
         method =
             switch kind {
             case .countRows, .count: .count
@@ -59,8 +61,14 @@ final class PartialAggregate {
 
     var size: Int { values.count + (extreme?.count ?? 0) }
 
+    @inline(__always)
     func add(_ value: ByteView?) throws(CQLError) {
         guard let value else { return }
+        if integers.absorbs(value) { count += 1 } else { try addOther(value) }
+    }
+
+    @inline(never)
+    private func addOther(_ value: ByteView) throws(CQLError) {
         switch method {
         case .count: break
         case .values: values.appendLengthPrefixed(value)
@@ -69,16 +77,22 @@ final class PartialAggregate {
             if order.map({ method == .least ? $0 < 0 : $0 > 0 }) ?? true { extreme = value.array }
         case .integerSum:
             guard !value.isEmpty, value.count <= 8, let number = Int64(twosComplement: value) else { return }
-            if subtotal.addingReportingOverflow(number).overflow { keepSubtotal() }
-            subtotal += number
+            addToSubtotal(number)
         }
         count += 1
+    }
+
+    private func addToSubtotal(_ number: Int64) {
+        if subtotal.addingReportingOverflow(number).overflow { keepSubtotal() }
+        subtotal += number
     }
 
     private func keepSubtotal() { ValueCoding.int64(exchange(&subtotal, with: 0)).withView { values.appendLengthPrefixed($0) } }
 
     /// Writes what it has, and starts over.
     func drain(into writer: inout ByteWriter) {
+        addToSubtotal(integers.sum)
+        integers.reset()
         if method == .integerSum, count > 0 { keepSubtotal() }
         extreme.take()?.withView { values.appendLengthPrefixed($0) }
         writer.appendVarint(exchange(&count, with: 0))

@@ -54,11 +54,10 @@ extension SelectExecution {
         var index = aggregatedCount
         defer { aggregatedCount = index }
         while index < aggregates.count {
-            switch aggregatePlans[index].argument {
-            case nil: aggregates[index].addRow()
+            switch aggregates[index].input {
+            case .row: aggregates[index].addRow()
             case .column(let slot): try aggregates[index].add(decoder.values[slot])
-            case let argument?:
-                try evaluator.evaluate(argument)?.withView { (value) throws(CQLError) in try aggregates[index].add(value) }
+            case .expression: try addEvaluated(to: index)
             }
             size += aggregates[index].extremeSize
             try evaluator.checkSize(size)
@@ -76,6 +75,12 @@ extension SelectExecution {
         index = 0
         aggregateBytes = size
         if size + firstRowBytes >= AnswerSpace.step { try countSpace() }
+    }
+
+    @inline(never)
+    private func addEvaluated(to index: Int) throws(CQLError) {
+        guard let argument = aggregatePlans[index].argument else { return }
+        try evaluator.evaluate(argument)?.withView { (value) throws(CQLError) in try aggregates[index].add(value) }
     }
 
     /// The row of an aggregation or of a group; other selectors beside aggregates show the first row's values.

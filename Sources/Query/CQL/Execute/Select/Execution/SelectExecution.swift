@@ -25,6 +25,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     private static let bytesPerStep = 1 << 20
     /// What beginning anew in another place costs, in entries.
     private static let entriesPerSeek = 16
+    private static let narrowedRowsMin: Int = 500
 
     /// What another attempt at the page is made from.
     private let source: (request: SelectRequest, processor: QueryProcessor, origin: StatementOrigin)
@@ -613,6 +614,12 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
             case .none: break
             }
         }
-        return .all(try table.cursor(lower: lower, upper: upper, isReversed: plan.isReversed, conditions: columnBounds, now: now))
+        let cursor = try table.cursor(lower: lower, upper: upper, isReversed: plan.isReversed, conditions: columnBounds, now: now)
+        // The next page decodes the last block again, which short pages would not make up for.
+        let isLong: Bool = plan.isGrouped || !filters.isEmpty || min(pageSize, remaining) >= Self.narrowedRowsMin
+        if isLong, !piece.isRow, ranked == nil, !plan.omittedColumns.isEmpty, let shard {
+            cursor.narrow(to: plan.slots.map(\.id), in: shard.store.blocks)
+        }
+        return .all(cursor)
     }
 }
