@@ -94,6 +94,8 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
     /// Whether the page goes on at `lower` in a later turn.
     @ShardOwned private var isPreempted: Bool = false
     private var view: ReadView?
+    /// As for `MergeCursor.narrow`; nil for whole rows. Set it before the start.
+    var columns: [UInt32]?
 
     init(
         _ request: ScanRequest,
@@ -145,6 +147,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
                 let window = try view?.window(of: table, lower: lower, upper: upper)
                 let ids: IDRange = (request.sink as? any IDRangeSink)?.ids ?? .all
                 let cursor = try (window?.table ?? table).cursor(lower: lower, upper: window?.end ?? upper, now: now, ids: ids)
+                if let columns { cursor.narrow(to: columns, in: shard.store.blocks) }
                 try fill(from: cursor, upTo: window?.end.map { $0 + [0] } ?? shardEnd, shard)
                 page.view = page.remaining.flatMap { view(ofPartitionAt: $0.lower, in: table) }
             } catch {

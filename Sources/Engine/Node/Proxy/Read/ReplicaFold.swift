@@ -100,7 +100,10 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
             scan.sink = self
             scan.view = view
             scan.examinedMax = min(Self.turnRowCount, max(Self.spanRowCount / weight, Self.sparseRowCount))
-            RangeScan(scan, proxy: node.proxy, now: request.now) { [self] in finishPage($0, of: visit, done) }.start(on: shard)
+            let page: RangeScan = RangeScan(scan, proxy: node.proxy, now: request.now) { [self] in finishPage($0, of: visit, done) }
+            // Without `digestsRows`, nobody compares the digest of a table's rows.
+            if !request.digestsRows, table.schema.collection == nil { page.columns = (program as? any NarrowProgram)?.columns }
+            page.start(on: shard)
         }
         shard.executor.yield(to: turn)
     }
