@@ -10,7 +10,7 @@ internal import Model
 enum FreshFiles {
     /// A file is fresh if a smaller part of it replaces something.
     static let shareMax: Double = 0.02
-    /// So many waiting files are merged at once, and as many of the results.
+    /// So many waiting files of a level are merged at once.
     static let fanout: Int = 16
 
     /// The least density of a waiting file. Merges of smaller flushes go on until they reach it.
@@ -26,7 +26,7 @@ enum FreshFiles {
     /// The levels of the waiting files.
     static func levels(_ settings: CompactionSettings, _ conditions: CompactionConditions) -> Levels {
         var relaxed: CompactionSettings = settings
-        relaxed.scaling = [fanout, fanout, 4].map { CompactionSettings.Scaling($0 - 2) }
+        relaxed.scaling = [CompactionSettings.Scaling(fanout - 2)]
         relaxed.flushSize = densityMin(conditions)
         return Levels(relaxed, conditions)
     }
