@@ -72,17 +72,14 @@ static const unsigned char tasks_js[] = {
 };
 
 // The pages of the manual that the findings of `doctor` refer to. web/manual.js lists them too.
-static const unsigned char admin_md[] = {
-#embed "../../../docs/admin.md"
-};
 static const unsigned char cluster_md[] = {
 #embed "../../../docs/cluster.md"
 };
-static const unsigned char data_centers_md[] = {
-#embed "../../../docs/data-centers.md"
-};
 static const unsigned char machines_md[] = {
 #embed "../../../docs/machines.md"
+};
+static const unsigned char monitoring_md[] = {
+#embed "../../../docs/monitoring.md"
 };
 static const unsigned char troubleshooting_md[] = {
 #embed "../../../docs/troubleshooting.md"
@@ -100,8 +97,8 @@ static const struct {
     ENTRY(json, js), ENTRY(main, js), ENTRY(query, js), ENTRY(results, js),
     ENTRY(ring, js), ENTRY(sstables, js), ENTRY(tables, js), ENTRY(tasks, js),
     ENTRY(collection, js), ENTRY(nodes, js), ENTRY(keyspaces, js), ENTRY(manual, js),
-    ENTRY(statements, js), ENTRY(admin, md), ENTRY(cluster, md), ENTRY(troubleshooting, md),
-    ENTRY(machines, md), {"data-centers.md", data_centers_md, sizeof data_centers_md},
+    ENTRY(statements, js), ENTRY(cluster, md), ENTRY(machines, md), ENTRY(troubleshooting, md),
+    ENTRY(monitoring, md),
 };
 
 const unsigned char *tholos_console_file(const char *name, size_t *size) {

@@ -79,7 +79,7 @@ def test_the_manual_enlarges_the_volumes_without_a_restart(pods):
         pods.api.call("PATCH", f"{path}/status", {"status": {"phase": "Bound", "capacity": {"storage": "20Gi"}}})
     before = pods.ids()
     assert "Enlarge the volumes" in pods.upgrade({"storage": {"size": "40Gi"}}, code=1)
-    page = (ROOT / "docs/containers.md").read_text()
+    page = (ROOT / "docs/install.md").read_text()
     run("bash", "-ec", re.search(r"### Enlarge the volumes.*?```sh\n(.*?)```", page, re.DOTALL)[1], cwd=ROOT)
     pods.expect_replaced(before, [])
     pods.upgrade({"replicas": 4})

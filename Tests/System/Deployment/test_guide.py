@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the commands of docs/deploy.md on four hosts."""
+"""Runs the commands of docs/install.md on four hosts."""
 
 import json
 import re
@@ -42,7 +42,7 @@ systemctl() {
 
 
 def test_the_guide_works_as_printed(new_host, tmp_path):
-    page = (ROOT / "docs/deploy.md").read_text()
+    page = (ROOT / "docs/install.md").read_text().split("\n## Deploy three nodes\n")[1].split("\n## ")[0]
     blocks = re.findall(r"```sh\n# On (.*?)\n(.*?)```", page, re.DOTALL)
     assert len(blocks) == page.count("```") // 2
     station, *nodes = hosts = [new_host(name) for name in ["workstation", "db1", "db2", "db3"]]

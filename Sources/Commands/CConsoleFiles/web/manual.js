@@ -4,7 +4,7 @@
 import { failure, h, note, replace, table } from "./dom.js";
 
 /** The pages that files.c embeds. */
-const pages = ["admin", "cluster", "data-centers", "machines", "troubleshooting"];
+const pages = ["cluster", "machines", "monitoring", "troubleshooting"];
 
 const anchor = (heading) => heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-");
 const link = (page, section, text) => h("a", { href: `#/manual/${page}/${section}` }, text);

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the commands of docs/recovery.md under a bank's load. `tools/checks/recovery-drill` does so on three nodes, at full size."""
+"""Runs the commands of docs/backup.md under a bank's load. `tools/checks/recovery-drill` does so on three nodes, at full size."""
 
 import collections
 import json
@@ -25,7 +25,7 @@ class Page:
 
     def __init__(self, folder):
         self.folder = folder
-        self.commands = re.findall(r"^ *\$ tholos admin (.*)", (ROOT / "docs/recovery.md").read_text(), re.MULTILINE)
+        self.commands = re.findall(r"^ *\$ tholos admin (.*)", (ROOT / "docs/backup.md").read_text(), re.MULTILINE)
 
     def next(self, second=0):
         command = re.sub(r"2026-\S+", text_of(second * 1_000_000), self.commands.pop(0))

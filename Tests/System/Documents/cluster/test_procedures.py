@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the operator's procedures with the manual's own commands, on the cluster of docs/deploy.md.
+"""Runs the operator's procedures with the manual's own commands, on the cluster of docs/install.md.
 
 Each machine is a folder and a loopback address. The tests share the cluster, and the last one destroys it.
 """
@@ -42,12 +42,12 @@ def read_page(name):
 
 
 def blocks(page, heading):
-    section = read_page(page).split(f"# {heading}\n")[1].split("\n## ")[0]
+    section = re.split(r"\n##+ ", read_page(page).split(f"# {heading}\n")[1])[0]
     return re.findall(r"```\w+\n(.*?)```", section, re.DOTALL)
 
 
 class Site:
-    """The workstation and the nodes of docs/data-centers.md."""
+    """The workstation and the nodes of docs/cluster.md."""
 
     def __init__(self, folder):
         self.folder = folder
@@ -58,7 +58,7 @@ class Site:
         (self.home / "tholos_0.deb").touch()
 
     def run(self, commands, host="workstation"):
-        login = re.search(r"export THOLOS_USER.*\n", read_page("deploy.md"))[0]
+        login = re.search(r"export THOLOS_USER.*\n", read_page("install.md"))[0]
         command = ["bash", "-ec", STAND_INS + login + commands]
         variables = {"PATH": os.environ["PATH"], "BINARY": os.path.abspath(BINARY)}
         done = subprocess.run(
@@ -72,8 +72,8 @@ class Site:
 
     def deploy(self, hosts):
         for host in hosts:
-            self.run(*blocks("deploy.md", "2. Start the nodes"), host)
-            place = re.search(rf"\| {host} \| (?P<data_center>\w+) \| (?P<rack>\w+) \|", read_page("data-centers.md"))
+            self.run(*blocks("install.md", "2. Start the nodes"), host)
+            place = re.search(rf"\| {host} \| (?P<data_center>\w+) \| (?P<rack>\w+) \|", read_page("cluster.md"))
             with (self.folder / host / "etc/tholos.yaml").open("a") as file:
                 file.writelines(f"{name}: {value}\n" for name, value in (SETTINGS | place.groupdict()).items())
 
@@ -111,19 +111,19 @@ class Site:
 def site(tmp_path_factory):
     site = Site(tmp_path_factory.mktemp("site"))
     try:
-        site.run(*blocks("deploy.md", "1. Make the certificates and a password"))
+        site.run(*blocks("install.md", "1. Make the certificates and a password"))
         site.deploy(EAST)
         site.start(EAST)
-        site.run(*blocks("data-centers.md", "Three zones"))
+        site.run(*blocks("cluster.md", "Three zones"))
         yield site
     finally:
         site.kill(site.nodes)
 
 
 def test_the_load_balancer_avoids_a_failed_zone(site):
-    (configuration,) = blocks("load-balancer.md", "Behind a load balancer")
+    (configuration,) = blocks("cluster.md", "Behind a load balancer")
     (site.home / "haproxy.cfg").write_text(configuration.replace("bind :", f"bind {BALANCER}:"))
-    address = re.search(r"`(mongodb://.*?)`", read_page("load-balancer.md"))[1]
+    address = re.search(r"`(mongodb://.*?)`", read_page("cluster.md"))[1]
     address = address.replace("@balancer", f"@{BALANCER}").replace("ca.pem", str(site.home / "ca.pem"))
     with Process(site.folder / "haproxy.log") as balancer:
         before = site.deposit(EAST[0])
@@ -150,7 +150,7 @@ def test_the_ca_is_replaced_while_the_cluster_serves(site):
 
 
 def test_the_whole_cluster_stops_and_starts(site):
-    stop, start, wait = blocks("admin.md", "Stop and start a whole cluster")
+    stop, start, wait = blocks("monitoring.md", "Stop and start a whole cluster")
     before = site.deposit(EAST[0])
     for host in EAST:
         assert site.run(stop, host) == "systemctl stop\n"
@@ -163,12 +163,12 @@ def test_the_whole_cluster_stops_and_starts(site):
 
 
 def add_west(site):
-    (certificates,) = blocks("deploy.md", "1. Make the certificates and a password")
+    (certificates,) = blocks("install.md", "1. Make the certificates and a password")
     site.run(f"rm -rf {' '.join(f'{host} ../{host}/*' for host in WEST)}")
     site.run(certificates[certificates.index("for node") :].replace(" ".join(EAST), " ".join(WEST)))
     site.deploy(WEST)
     site.start(WEST)
-    site.run(*blocks("data-centers.md", "Add a data center"))
+    site.run(*blocks("cluster.md", "Add a data center"))
     site.wait_for_replication(EAST[:1] + WEST)
 
 
@@ -179,7 +179,7 @@ def test_a_data_center_is_added_and_retired(site):
     site.kill(WEST)
     assert site.deposit(EAST[0]) == before + 2
     site.start(WEST)
-    alter, remove = blocks("data-centers.md", "Retire a data center")
+    alter, remove = blocks("cluster.md", "Retire a data center")
     site.run(alter)
     site.wait_for_replication(EAST[:1] + WEST)
     site.run(remove)

@@ -239,7 +239,7 @@ def test_a_lone_node_keeps_its_settings_and_refuses_bad_ones(tmp_path, monkeypat
         ]:
             assert error in run_tool(node, "admin", "setclustersetting", name, value, code=2)
         assert node.admin("resetclustersetting", "compaction_throughput").split()[-3:] == ["yes", "environment", "16"]
-        manual = (ROOT / "docs/admin.md").read_text().split("| mutable settings |")[1].split("\n\n")[0]
+        manual = (ROOT / "docs/monitoring.md").read_text().split("| mutable settings |")[1].split("\n\n")[0]
         settings = json.loads(node.admin("--json", "getsettings"))["settings"]
         assert {each["name"] for each in settings if each["is_mutable"]} == set(re.findall(r"`(\w+)`", manual))
     finally:

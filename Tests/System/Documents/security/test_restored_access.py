@@ -266,7 +266,7 @@ def test_members_and_roles_of_different_times_give_no_new_access(new_shop):
 
 
 def test_each_row_of_the_manual_undoes_its_mistake_and_nothing_else(new_shop):
-    commands = re.findall(r"^\|.*\| `(restore .*?)`", (ROOT / "docs/recovery.md").read_text(), re.MULTILINE)
+    commands = re.findall(r"^\|.*\| `(restore .*?)`", (ROOT / "docs/backup.md").read_text(), re.MULTILINE)
     shop = new_shop()
     bank = shop.client.bank
     shop.run("CREATE TABLE shop.orders (number int PRIMARY KEY) WITH cdc = true", "INSERT INTO shop.orders (number) VALUES (7)")
