@@ -61,10 +61,10 @@ def transaction(statements):
 SCENES = {
     "one node": [
         *("docs/import.md", "README.md", "docs/sstable-tool.md", "docs/monitoring.md"),
-        *("docs/from-cassandra.md", "docs/export.md", "docs/recovery.md", "docs/security.md"),
+        *("docs/from-cassandra.md", "docs/export.md", "docs/backup.md", "docs/security.md"),
     ],
     "tutorial": ["docs/tutorial.md"],
-    "three nodes": ["docs/compatibility.md", "docs/concepts.md", "docs/cluster.md", "docs/troubleshooting.md"],
+    "three nodes": ["docs/upgrades.md", "docs/concepts.md", "docs/cluster.md", "docs/troubleshooting.md"],
     # A second node stands in for MongoDB.
     "two nodes": ["docs/from-mongodb.md"],
 }
@@ -101,7 +101,7 @@ SETUPS = {
         )
     ),
     # Each transaction has one time. The files are named after the page's times.
-    ("docs/recovery.md", "listchanges"): Setup(
+    ("docs/backup.md", "listchanges"): Setup(
         (
             shell("use bank; db.accounts.insertMany([" + "{}," * 50 + "]); db.ledger.insertOne({})"),
             "tholos admin enablehistory bank",
@@ -112,7 +112,7 @@ SETUPS = {
         )
     ),
     ("docs/security.md", "audit"): Setup(("tholos admin clearsnapshot --all",)),
-    ("docs/compatibility.md", "status"): Setup(("THOLOS_FEATURE_LEVEL=9 ./tools/cluster up 3",)),
+    ("docs/upgrades.md", "status"): Setup(("THOLOS_FEATURE_LEVEL=9 ./tools/cluster up 3",)),
     ("docs/concepts.md", "getendpoints"): Setup(
         (
             "tholos admin raisefeaturelevel",
