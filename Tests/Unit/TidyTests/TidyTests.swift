@@ -30,10 +30,11 @@ import Testing
     @Test func theManifestAndTheManualNameEveryTarget() throws {
         let targets = Set(Repository.files.compactMap(\.target))
         #expect(targets.symmetricDifference(Manifest.current.targets.map(\.name)) == [], "Package.swift differs from Sources")
-        let page = try #require(Repository.files.first { $0.path == "docs/internals/layout.md" })
-        let cells = page.lines.prefix { $0 != "## Tools" }.filter { $0.hasPrefix("|") }.map { $0.split(separator: "|")[1] }
+        let page = try #require(Repository.files.first { $0.path == "docs/internals/architecture.md" })
+        let section = page.lines.drop { $0 != "## Source layout" }.dropFirst().prefix { !$0.hasPrefix("## ") }
+        let cells = section.filter { $0.hasPrefix("|") }.map { $0.split(separator: "|")[1] }
         let names = cells.filter { $0.contains("`") }.flatMap { $0.split { !$0.isLetter && !$0.isNumber } }
-        #expect(targets.symmetricDifference(names.map(String.init)) == [], "docs/internals/layout.md differs from Sources")
+        #expect(targets.symmetricDifference(names.map(String.init)) == [], "docs/internals/architecture.md differs from Sources")
     }
 
     @Test func exceptionsNameTargetsOrFilesThatExist() {
