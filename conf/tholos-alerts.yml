@@ -46,7 +46,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is filling: {{ $value | humanizePercentage }} is free."
           description: "Enlarge the disk, delete snapshots ('tholos admin listsnapshots'), or add nodes."
-          runbook: "See 'Free disk space' in docs/admin.md."
+          runbook: "See 'Free disk space' in docs/monitoring.md."
 
       - alert: TholosDiskFull
         expr: tholos_disk_full == 1
@@ -56,7 +56,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full, so the node refuses writes."
           description: "Enlarge the disk, or delete snapshots ('tholos admin listsnapshots'). Writes resume by themselves."
-          runbook: "See 'Free disk space' in docs/admin.md."
+          runbook: "See 'Free disk space' in docs/monitoring.md."
 
       - alert: TholosCompactionBehind
         expr: avg_over_time(tholos_compaction_backlog_ratio[10m]) >= 0.5

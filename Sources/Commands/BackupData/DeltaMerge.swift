@@ -3,7 +3,7 @@
 import Bytes
 import Model
 
-/// The mutations that the steps of an incremental backup make of those of its base (docs/internals/formats/backup.md).
+/// The mutations that the steps of an incremental backup make of those of its base (docs/internals/formats/tools.md).
 ///
 /// Steps and mutations encode an entry alike, so it only copies bytes.
 package final class DeltaMerge {

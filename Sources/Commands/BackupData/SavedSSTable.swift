@@ -21,7 +21,7 @@ package struct DamagedBackup: Error, CustomStringConvertible {
     package var description: String { "\(path) is damaged: \(text); copy the backup again" }
 }
 
-/// An SSTable in the manifest of a backup of files (docs/internals/formats/backup.md).
+/// An SSTable in the manifest of a backup of files (docs/internals/formats/tools.md).
 package struct SavedSSTable: Codable, Sendable, Equatable {
     /// The checksum is chained over pieces of this size, so it is part of the format.
     package static let pieceSize: Int = 1 << 20

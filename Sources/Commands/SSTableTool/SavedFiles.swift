@@ -4,7 +4,7 @@ internal import BSON
 internal import Environment
 internal import Model
 
-/// The SSTables of a backup of files, as its manifest lists them (docs/internals/formats/backup.md).
+/// The SSTables of a backup of files, as its manifest lists them (docs/internals/formats/tools.md).
 struct SavedFiles {
     private static let manifestName: String = "manifest.json"
 

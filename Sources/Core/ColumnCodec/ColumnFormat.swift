@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The limits of the column codec, which `docs/internals/formats/column-codec.md` specifies.
+/// The limits of the column codec, which `docs/internals/formats/sstable.md` specifies.
 ///
 ///     payload = flags rows text-size [packed-size] text shape-numbers column*
 ///     text    = fields shapes strings                   perhaps packed by Zstandard

@@ -106,7 +106,7 @@ package final class ExpiryClock: Sendable {
         }
     }
 
-    /// What `resume` needs in the next process (docs/internals/clocks.md).
+    /// What `resume` needs in the next process (docs/internals/cluster.md).
     package var record: String {
         let numbers = followers.withLock { $0[.long] }.map { [bootTime, $0.offset] + $0.jumps.flatMap { [$0.offset, $0.due] } }
         return (["1", boot?.bootID ?? "unknown"] + (numbers ?? []).map(\.description)).joined(separator: " ")

@@ -4,7 +4,7 @@ internal import Environment
 internal import Model
 package import Storage
 
-/// One try of `tholos admin snapshot` (docs/internals/transactions.md). Nodes send it to each other as JSON, so its names stay.
+/// One try of `tholos admin snapshot` (docs/internals/documents.md). Nodes send it to each other as JSON, so its names stay.
 package struct SnapshotAttempt: Codable, Sendable {
     /// All nodes end one phase before any begins the next.
     package enum Phase: String, Codable, Sendable {

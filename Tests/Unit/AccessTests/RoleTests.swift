@@ -83,7 +83,7 @@ import Testing
         }
     }
 
-    /// The bytes were written by hand from docs/internals/formats/roles.md, and must stay readable.
+    /// The bytes were written by hand from docs/internals/formats/node.md, and must stay readable.
     @Test func formatOneReadsAndIsWrittenAsItWas() throws {
         let head: [UInt8] = [7, 1] + [UInt8](repeating: 0, count: 15) + [9, 1, 0x72, 0x3F]
         let optional: [UInt8] = [0x80, 0x20, 1, 0xA, 1, 0xB, 1, 0xC, 1, 0x68, 100, 2, 0xD, 0xE]

@@ -9,7 +9,7 @@ image:
   pullSecrets: []
 
 storage:
-  # To change it later, see "Enlarge the volumes" in docs/containers.md.
+  # To change it later, see "Enlarge the volumes" in docs/install.md.
   size: 20Gi
   # The default is the cluster's default class.
   className: ""

@@ -91,7 +91,7 @@ struct BackupManifest: Codable {
     var sstableNames: Set<String> { Set(tables.values.flatMap { $0.sstables ?? [] }.map(\.name)) }
 }
 
-/// The folder of a backup (docs/internals/formats/backup.md).
+/// The folder of a backup (docs/internals/formats/tools.md).
 ///
 /// `INCOMPLETE` is created first and removed last, so an interrupted backup is never taken for a whole one.
 struct BackupFolder {

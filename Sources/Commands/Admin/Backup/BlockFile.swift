@@ -4,7 +4,7 @@ import AdminProtocol
 import BackupData
 internal import Bytes
 
-/// A file of a backup: compressed blocks with chained checksums (docs/internals/formats/backup.md).
+/// A file of a backup: compressed blocks with chained checksums (docs/internals/formats/tools.md).
 enum BlockFile {
     /// What the manifest records of a file.
     struct Summary: Codable, Equatable {

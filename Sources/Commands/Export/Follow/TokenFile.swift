@@ -5,7 +5,7 @@ internal import Bytes
 internal import Environment
 import Glibc
 
-/// Where `tholos export --follow` resumes (docs/internals/formats/export-token.md).
+/// Where `tholos export --follow` resumes (docs/internals/formats/tools.md).
 struct Checkpoint {
     /// `database.collection`.
     let source: String

@@ -3,7 +3,7 @@
 internal import Bytes
 internal import Model
 
-/// A table's option `extensions`, in which the import keeps its notes. docs/internals/formats/import-notes.md lists them.
+/// A table's option `extensions`, in which the import keeps its notes. docs/internals/formats/tools.md lists them.
 struct TableExtensions {
     enum Note: String {
         case key = "tholos.import.key"

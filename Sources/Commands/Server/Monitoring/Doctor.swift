@@ -171,7 +171,7 @@ struct Doctor {
             "Enlarge the disk, delete rows and run 'tholos admin compact', or move snapshots to another disk:"
             + " 'tholos admin listsnapshots' shows their sizes."
             + " Keep any named late-writes-…, whose rows the node is copying."
-            + " See 'Free disk space' in docs/admin.md."
+            + " See 'Free disk space' in docs/monitoring.md."
         if state.admissions.contains(where: \.isDiskFull) {
             add("disk_full", .critical, "The disk is full, so this node refuses all writes but deletions.", advice)
         } else if let disk = state.disk, Double(disk.free) < Double(disk.size) * Self.diskFreeMin {

@@ -94,7 +94,7 @@ extension Doctor {
             let zone = domain.rack.map { "zone \(AdminService.quoted($0)) of " } ?? ""
             return
                 "Losing \(zone)data center \(AdminService.quoted(domain.dataCenter)) would stop \(effects.joined(separator: ", and "))."
-                + " See 'What survives a failure' in docs/data-centers.md"
+                + " See 'What survives a failure' in docs/cluster.md"
         }
     }
 

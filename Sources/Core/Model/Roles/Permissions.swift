@@ -2,7 +2,7 @@
 
 /// A set of Cassandra's permissions.
 ///
-/// The bits are stored (docs/internals/formats/roles.md).
+/// The bits are stored (docs/internals/formats/node.md).
 package struct Permissions: OptionSet, Hashable, Sendable {
     package let rawValue: UInt16
 

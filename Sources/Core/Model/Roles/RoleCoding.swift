@@ -2,7 +2,7 @@
 
 internal import Bytes
 
-// The binary form of a role, in the metadata log and the cluster's log (docs/internals/formats/roles.md).
+// The binary form of a role, in the metadata log and the cluster's log (docs/internals/formats/node.md).
 
 private let roleFormatVersion: UInt8 = 2
 

@@ -22,7 +22,7 @@ package struct ColumnConstraint: Hashable, Sendable {
     }
 }
 
-/// The constraints of a table by column id, as the stored option `constraints` (docs/internals/formats/schema.md).
+/// The constraints of a table by column id, as the stored option `constraints` (docs/internals/formats/node.md).
 extension [UInt32: [ColumnConstraint]] {
     var stored: [String: String] {
         let entries: [(String, String)] = map { column, constraints in

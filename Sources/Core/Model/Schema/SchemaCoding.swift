@@ -9,7 +9,7 @@ internal import Synchronization
 // table a materialized view. 4 is the definitions of the user-defined types that columns have, and then the table in one of
 // the other forms: it is complete by itself. 5 says that the table has COMPACT STORAGE, and then it comes in one of the other
 // forms, 4 included. 6 is the folder name and the collection definition, and then the table in one of the other forms; only in
-// it may an index have a definition (docs/internals/formats/schema.md).
+// it may an index have a definition (docs/internals/formats/node.md).
 // 7 is the column masks, and then the table in one of the other forms.
 // 8 says that a drop time hides cells of a column that the table has, and then the table comes in one of the other forms.
 // 9 says that the rows of a view have ranks, and then the view comes in one of the other forms.

@@ -2,7 +2,7 @@
 
 /// What a table records about earlier tables and columns of the same names.
 ///
-/// Statements neither set nor show it. It is stored as options, from feature level 5 (docs/internals/formats/schema.md).
+/// Statements neither set nor show it. It is stored as options, from feature level 5 (docs/internals/formats/node.md).
 package struct TableLineage: Hashable, Sendable {
     /// The nodes that were absent when the table was created or truncated, and so may still write to its predecessor.
     ///

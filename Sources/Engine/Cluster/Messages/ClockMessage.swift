@@ -3,7 +3,7 @@
 package import Bytes
 package import Model
 
-/// A request about a node's hybrid clock or its open writes (docs/internals/transactions.md).
+/// A request about a node's hybrid clock or its open writes (docs/internals/documents.md).
 ///
 ///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) 2 ballots (16 each) | 04
 ///          | 10 key (4)* | 11 keyspace (UTF-8) | 12 storage-id (16) | 13 time (8) keyspace (UTF-8) | 14 keyspace (UTF-8)

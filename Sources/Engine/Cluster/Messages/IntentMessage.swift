@@ -25,7 +25,7 @@ package struct IntentOwner: Hashable, Sendable {
     }
 }
 
-/// A message about the write intents of open transactions (docs/internals/transactions.md).
+/// A message about the write intents of open transactions (docs/internals/documents.md).
 ///
 ///     body  = 01 sender (16) time (8) { owner count (varint) { key (8) } } | 02 owner milliseconds (2)
 ///           | 03 collection (8)

@@ -2,7 +2,7 @@
 
 package import Model
 
-/// Orders the nodes that want to change the schema, so that a fast one cannot starve the others (docs/internals/topology.md).
+/// Orders the nodes that want to change the schema, so that a fast one cannot starve the others (docs/internals/cluster.md).
 ///
 /// The order is only advice: the metadata log refuses every plan that has missed a change. So lost messages cost only time.
 /// It has no clock and no network. Times are in microseconds.

@@ -39,7 +39,7 @@ package struct WriteJournalStatus: Sendable {
 ///    write, which is harmless because it keeps its timestamp, but loses none. Increments are replayed as totals, and count once.
 /// 5. A replay begins only with a lease and the latest schema, which says when each missed change happened.
 ///
-/// The format is in docs/internals/formats/replica-notes.md.
+/// The format is in docs/internals/formats/node.md.
 final class WriteJournal: @unchecked Sendable {  // Owner: the member's control executor.
     /// What the free space lets the journal do with a new write. `fullAt` is its smallest size in bytes since it became full.
     private enum Mode {

@@ -7,7 +7,7 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// Runs `FolderMarks` with gossip and the file `DATA/cluster/mark`, whose format is in docs/internals/formats/replica-notes.md.
+/// Runs `FolderMarks` with gossip and the file `DATA/cluster/mark`, whose format is in docs/internals/formats/node.md.
 struct FolderMarkDriver {
     private static let version: UInt8 = 1
     /// The rounds of gossip from one mark to the next. A copy that is younger than that goes unnoticed.

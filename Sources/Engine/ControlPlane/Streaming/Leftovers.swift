@@ -13,7 +13,7 @@ import Synchronization
 /// They get no deletions any more, so they must never count again. But those that may be the last copy stay until an operator
 /// decides: their owners are lost, or an earlier release has changed the replication without copying them.
 /// Those of a handover that this process has not seen are compared with an owner's rows, and go into a snapshot if it lacks any.
-/// The file is specified in docs/internals/formats/replica-notes.md.
+/// The file is specified in docs/internals/formats/node.md.
 final class Leftovers: @unchecked Sendable {  // Owner: the member's control executor; `shared`: its lock.
     private struct Shared {
         /// By keyspace. A dropped one stays, for the snapshots that its tables leave behind.

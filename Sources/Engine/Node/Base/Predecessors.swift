@@ -6,7 +6,7 @@ import Synchronization
 
 /// Gives new definitions of CQL tables their `TableLineage`, and remembers the latest dropped definitions.
 ///
-/// Prepared statements outlive a restart, so those are kept in a file (docs/internals/formats/replica-notes.md).
+/// Prepared statements outlive a restart, so those are kept in a file (docs/internals/formats/node.md).
 package final class Predecessors: Sendable {
     static let droppedMax: Int = 1024
 

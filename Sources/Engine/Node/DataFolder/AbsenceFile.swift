@@ -17,7 +17,7 @@ import Synchronization
 /// 1. Before a flush, an existing file covers the deletions that no save has accounted for. If it cannot, the flush gets the error.
 /// 2. A save keeps covering the deletions that were flushed but not yet taken, since its caller cannot know of them.
 ///
-/// The format is in docs/internals/formats/replica-notes.md.
+/// The format is in docs/internals/formats/node.md.
 package final class AbsenceFile: Sendable {
     private struct Contents {
         var absences: Absences

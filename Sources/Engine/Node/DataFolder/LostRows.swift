@@ -7,7 +7,7 @@ internal import Storage
 
 /// Remembers that an offline tool or a gap in the commit log may have cost a member rows.
 ///
-/// The note stays until repairs have made up for that (docs/internals/formats/replica-notes.md).
+/// The note stays until repairs have made up for that (docs/internals/formats/node.md).
 package struct LostRows {
     private let fileSystem: any FileSystem
     private let folder: String

@@ -8,7 +8,7 @@ internal import TextFormat
 /// The logs of a data folder as a clean stop left them, kept in `DATA/stopped` until the next start.
 ///
 /// A log cannot prove that it was not cut short: the rest looks like a crash. This record can.
-/// The format is specified in docs/internals/formats/stop-record.md.
+/// The format is specified in docs/internals/formats/node.md.
 struct StopRecord {
     /// A log that is not as the stop left it.
     struct Damage {

@@ -4,7 +4,7 @@ internal import Cluster
 internal import Environment
 package import Model
 
-/// Carrying a client's order of requests from one coordinator to the next (docs/internals/clocks.md).
+/// Carrying a client's order of requests from one coordinator to the next (docs/internals/cluster.md).
 extension StorageProxy {
     /// How long it waits for the other nodes' clocks, in nanoseconds.
     private static let clockTimeout: UInt64 = 5_000_000_000

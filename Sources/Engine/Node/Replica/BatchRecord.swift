@@ -7,7 +7,7 @@ internal import Model
 internal import Storage
 import Synchronization
 
-/// Makes what a replica's shards write for one `PaxosBatch` durable with one sync (docs/internals/write-path.md).
+/// Makes what a replica's shards write for one `PaxosBatch` durable with one sync (docs/internals/storage.md).
 ///
 /// Each shard has its own log, so a batch would cost a sync for each. Instead, each shard applies its mutation at once, and adds it as a
 /// *part* to one shared record in the log of one shard, the *logger*. A *share* is the items of one shard.

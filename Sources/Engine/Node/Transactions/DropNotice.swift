@@ -3,7 +3,7 @@
 internal import Environment
 package import Model
 
-/// Says in a keyspace's `$locks` that `DROP KEYSPACE` is waiting for the groups whose homes are there (docs/internals/transactions.md).
+/// Says in a keyspace's `$locks` that `DROP KEYSPACE` waits for the groups whose homes are there (docs/internals/documents.md).
 ///
 /// Without its home, a committed group looks aborted, and its parts in other keyspaces that still have their locks would be lost.
 package enum DropNotice {

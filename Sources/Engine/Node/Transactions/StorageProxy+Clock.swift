@@ -7,7 +7,7 @@ package import Model
 internal import Storage
 import Synchronization
 
-/// Picking and closing times in tracked keyspaces (docs/internals/transactions.md).
+/// Picking and closing times in tracked keyspaces (docs/internals/documents.md).
 extension StorageProxy {
     /// How long a close waits for open writes, in nanoseconds.
     package static let closeTimeout: UInt64 = 10_000_000_000

@@ -4,7 +4,7 @@ internal import Cluster
 internal import Environment
 package import Model
 
-/// Sharing `WriteIntents` between nodes (docs/internals/transactions.md).
+/// Sharing `WriteIntents` between nodes (docs/internals/documents.md).
 extension StorageProxy {
     /// The intents of a node that answers so many nanoseconds too late are dropped.
     private static let intentPatience: UInt64 = 250_000_000

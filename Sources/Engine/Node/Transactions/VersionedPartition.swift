@@ -6,7 +6,7 @@ package import Environment
 package import Model
 internal import Storage
 
-/// A partition of a tracked CQL table, with its two rows in `$locks` (docs/internals/transactions.md).
+/// A partition of a tracked CQL table, with its two rows in `$locks` (docs/internals/documents.md).
 ///
 /// Every write renews the *version* (`PartitionVersion`), so one comparison covers all rows, those that did not exist too.
 /// A transaction that keeps losing announces an *intent*, for which younger ones wait. Intents affect only progress.

@@ -13,7 +13,7 @@ package import Environment
 /// Used on the shard's executor only, and it calls completions there, in the order of the appends; those who wait on another
 /// shard hear there that their records are durable.
 /// Memory: two buffers that grow with the writes that wait and shrink soon after the log comes to rest; after a burst at once.
-/// The file format is specified in docs/internals/formats/commitlog.md.
+/// The file format is specified in docs/internals/formats/node.md.
 package final class CommitLog: @unchecked Sendable {  // Owner: the shard's executor.
     package let directory: String
     package let options: CommitLogOptions

@@ -16,7 +16,7 @@ extension ShardStore {
     }
 }
 
-/// Answers a `RowCountRequest` by the cheapest means that is precise enough. `docs/internals/statistics.md` lists them.
+/// Answers a `RowCountRequest` by the cheapest means that is precise enough. `docs/internals/storage.md` lists them.
 private final class RowCounter: @unchecked Sendable {  // Owner: the shard's executor.
     private typealias Segments = ArraySlice<SegmentCounts.Segment>
 

@@ -4,7 +4,7 @@ package import Bytes
 internal import Environment
 
 /// The bytes of a record log: what the commit log and the manifest are written in. Written by
-/// `RecordLogFormat`, read by `RecordLogReader`, specified in docs/internals/formats/commitlog.md.
+/// `RecordLogFormat`, read by `RecordLogReader`, specified in docs/internals/formats/node.md.
 ///
 ///     file    = header record* zeros
 ///     header  = magic (8) version (4) flags (4) segment (8) salt (8) checksum (8)

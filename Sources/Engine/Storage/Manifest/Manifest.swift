@@ -13,7 +13,7 @@ internal import Synchronization
 /// Opening writes a new snapshot, as does a log that has grown. Edits are rare (a flush, a
 /// compaction, a drop) and durable when `append` returns; those that come while the disk works share
 /// the next sync. Safe to use from any thread; it waits for the disk, so never call it on a shard's
-/// executor while it serves. The file format is specified in docs/internals/formats/manifest.md.
+/// executor while it serves. The file format is specified in docs/internals/formats/node.md.
 package final class Manifest: @unchecked Sendable {  // State: `lock`.
     package let directory: String
     /// Where the manifest that was opened had a torn tail, for the log; nil if it was whole.

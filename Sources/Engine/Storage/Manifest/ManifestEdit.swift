@@ -15,7 +15,7 @@ package import Model
 ///     void   = 7 table (16, big-endian) number (varint)
 ///     age    = 8 file (varint) vintage (varint)
 ///
-/// Tokens are little-endian. Specified in docs/internals/formats/manifest.md.
+/// Tokens are little-endian. Specified in docs/internals/formats/node.md.
 package enum ManifestEdit: Equatable, Sendable {
     /// The file is live for these tokens of a table.
     case add(file: UInt64, table: UUID, range: TokenRange)

@@ -3,7 +3,7 @@
 internal import Bytes
 internal import Model
 
-// What a scan with conditions on regular columns passes over: docs/internals/read-path.md says why that
+// What a scan with conditions on regular columns passes over: docs/internals/storage.md says why that
 // is right.
 
 extension SSTableReader {

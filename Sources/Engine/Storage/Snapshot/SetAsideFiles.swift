@@ -4,7 +4,7 @@ internal import Environment
 internal import Model
 internal import Synchronization
 
-/// Lists the snapshots of SSTables that have expired only by a clock that is still in doubt (docs/internals/clocks.md).
+/// Lists the snapshots of SSTables that have expired only by a clock that is still in doubt (docs/internals/cluster.md).
 ///
 /// A snapshot's *due time* is the second from which it is right to delete it. Until then its table purges no tombstones,
 /// since they may hide rows that return.

@@ -3,7 +3,7 @@
 internal import Bytes
 package import Model
 
-/// `keyspace.bin` of a snapshot: the options with which a restore creates a missing keyspace (docs/internals/formats/backup.md).
+/// `keyspace.bin` of a snapshot: the options with which a restore creates a missing keyspace (docs/internals/formats/tools.md).
 ///
 /// Nodes also send it to each other as JSON, so its names stay.
 package struct SnapshotKeyspace: Codable, Sendable {

@@ -2,7 +2,7 @@
 
 package import Environment
 
-/// What a snapshot records of the writes around its time (docs/internals/formats/backup.md).
+/// What a snapshot records of the writes around its time (docs/internals/formats/tools.md).
 package struct SnapshotMarks: Sendable {
     static let busyFileName: String = "busy"
     static let lastCommitFileName: String = "last-commit.txt"

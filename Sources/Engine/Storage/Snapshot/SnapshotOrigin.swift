@@ -3,7 +3,7 @@
 internal import Bytes
 package import Model
 
-/// `origin.bin` of a snapshot: the node's place in the ring when it was taken (docs/internals/formats/backup.md).
+/// `origin.bin` of a snapshot: the node's place in the ring when it was taken (docs/internals/formats/tools.md).
 package struct SnapshotOrigin: Sendable, Equatable {
     static let fileName: String = "origin.bin"
     private static let version: UInt8 = 1

@@ -5,7 +5,7 @@ internal import CVectorSearch
 internal import Environment
 internal import Model
 
-/// An HNSW graph over the vectors of a segment, which must outlive it, and its file (docs/internals/formats/vector-graph.md).
+/// An HNSW graph over the vectors of a segment, which must outlive it, and its file (docs/internals/formats/sstable.md).
 final class VectorGraph: @unchecked Sendable {  // Owner: its builder, then the shard.
     private static let magic: UInt64 = 0x3156_534F_4C4F_4854
     private static let headerSize: Int = 48

@@ -3,7 +3,7 @@
 internal import Environment
 internal import Synchronization
 
-/// The one account of a node's free space, against which all writes are admitted (docs/internals/write-path.md).
+/// The one account of a node's free space, against which all writes are admitted (docs/internals/storage.md).
 ///
 /// The memtables will become files, so their bytes count as taken. Of what is left, each kind of write must leave its own part:
 ///

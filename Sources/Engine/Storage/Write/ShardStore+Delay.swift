@@ -3,7 +3,7 @@
 internal import Bytes
 package import Model
 
-/// Decides who waits for a backlog: the writers that have caused it (docs/internals/write-path.md).
+/// Decides who waits for a backlog: the writers that have caused it (docs/internals/storage.md).
 ///
 /// The debt of a table's compactions delays the writes of that table. Memtables and derived tables are filled by many, so their
 /// backlog delays the *heavy* tables, which have lately taken at least a quarter as many bytes as the heaviest.

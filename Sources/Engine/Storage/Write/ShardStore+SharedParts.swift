@@ -5,7 +5,7 @@ internal import Environment
 package import Model
 internal import Synchronization
 
-/// Writes that are visible at once, and durable with a `SharedRecord` (docs/internals/write-path.md).
+/// Writes that are visible at once, and durable with a `SharedRecord` (docs/internals/storage.md).
 ///
 /// A part is *pending* until that record is durable. The shard copies its pending parts into its own log before it uses that log
 /// for anything else. So a sync of the own log still covers all that reads can see, and no shard waits for another.

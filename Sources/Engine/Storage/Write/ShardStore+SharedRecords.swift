@@ -18,7 +18,7 @@ struct SharedRecords {
     var pending: [(part: SharedRecord.Part, record: SharedRecord)] = []
 }
 
-/// Logs the rows of several shards as one record, which is their only copy until they are flushed (docs/internals/write-path.md).
+/// Logs the rows of several shards as one record, which is their only copy until they are flushed (docs/internals/storage.md).
 extension ShardStore {
     /// In nanoseconds: between two tries of a log without room, and between two checks for records that are not applied yet.
     static let roomInterval: UInt64 = 1_000_000_000

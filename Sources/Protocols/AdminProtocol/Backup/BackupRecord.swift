@@ -3,7 +3,7 @@
 package import Bytes
 package import Model
 
-/// A change of one table, as the admin port gives it and a followed backup stores it (docs/internals/formats/backup.md).
+/// A change of one table, as the admin port gives it and a followed backup stores it (docs/internals/formats/tools.md).
 package struct BackupRecord: Sendable, Equatable {
     package enum Kind: UInt8, Sendable {
         /// `key` is a row's key, and `value` the whole row before or after the write; empty if a CQL table has none.

@@ -3,7 +3,7 @@
 internal import Bytes
 package import Model
 
-/// A step of a backup or a restore, as the command sends it and the node reads it (docs/internals/backups.md).
+/// A step of a backup or a restore, as the command sends it and the node reads it (docs/internals/storage.md).
 ///
 /// Its JSON is the body of `POST /v1/COMMAND`, with the names in snake case. Both sides may be of different releases, and a node
 /// refuses an argument that it does not know. So names stay, and a false flag, an empty list or a nil is not sent.

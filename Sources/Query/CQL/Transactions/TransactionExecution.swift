@@ -7,7 +7,7 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// Runs a transaction, or any other statement over several partitions of tracked tables (docs/internals/transactions.md).
+/// Runs a transaction, or any other statement over several partitions of tracked tables (docs/internals/documents.md).
 ///
 /// An attempt reads the partitions' versions, runs the queries, and evaluates the rest. It then commits a group whose condition
 /// is those versions; without writes it only compares them. An attempt that fails for another's write is repeated.

@@ -7,7 +7,7 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// Turns the ranking of a top-K query into a page that has all of a write to a partition, or none (docs/internals/read-path.md).
+/// Turns the ranking of a top-K query into a page that has all of a write to a partition, or none (docs/internals/storage.md).
 ///
 /// A search reads each row by itself. So the rows are read again as `IN` would read them, from one state of each partition.
 /// A write may have come between the index's answer and that read, with any timestamp. One of three things settles a partition:

@@ -2,7 +2,7 @@
 
 package import BSON
 
-/// The hidden index through which `_id` follows its collection's collation (docs/internals/documents.md#collated-ids).
+/// The hidden index through which `_id` follows its collection's collation (docs/internals/documents.md#unique-indexes).
 extension IndexDefinition {
     package static let collatedIDName: String = "$_id_"
 

@@ -7,7 +7,7 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// What a capped collection has beyond others: its limits, and a head that counts its documents (docs/internals/capped.md).
+/// What a capped collection has beyond others: its limits, and a head that counts its documents (docs/internals/documents.md).
 ///
 /// Each document has a *position*, the number of its insert. It is a cell of the document's row, with an index of its own.
 struct CappedCollection: Sendable {

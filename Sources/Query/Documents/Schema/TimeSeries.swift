@@ -4,7 +4,7 @@ internal import BSON
 internal import DocumentQuery
 internal import Model
 
-/// The rules of a time series collection, which stores each measurement as an ordinary document (docs/time-series.md).
+/// The rules of a time series collection, which stores each measurement as an ordinary document (docs/data-modelling.md).
 ///
 /// An internal index on the time field serves ranges of time and the expiry.
 struct TimeSeries: Sendable {

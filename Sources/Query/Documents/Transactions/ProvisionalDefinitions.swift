@@ -7,7 +7,7 @@ internal import Model
 internal import Node
 internal import Synchronization
 
-/// Confirms or undoes the options and indexes that transactions have defined (docs/internals/transactions.md).
+/// Confirms or undoes the options and indexes that transactions have defined (docs/internals/documents.md).
 ///
 /// Any node may do so. Each step is a schema change on the condition that the `DefinitionMark` is still the same.
 final class ProvisionalDefinitions: Sendable {

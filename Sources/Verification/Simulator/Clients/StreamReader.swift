@@ -54,7 +54,7 @@ final class StreamReader {
         if token == nil, reply["errmsg"]?.asString?.contains("this first stream") == true { return }
         if reply.errorCode == Self.historyLost, !isHistoryLost {
             isHistoryLost = true
-            // A full disk keeps no dropped collection for its events (docs/internals/history-retention.md).
+            // A full disk keeps no dropped collection for its events (docs/internals/documents.md).
             let lacksDropped: Bool = reply["errmsg"]?.asString?.contains(".\(RenameWorkload.collection)\" is gone") == true
             let isExcused: Bool = lacksDropped && context.world.machines.contains(where: \.disk.hasBeenFilled)
             if context.operations.diskLostAt == nil, !isExcused { faults.append("the history is lost, and no disk: \(reply.json)") }

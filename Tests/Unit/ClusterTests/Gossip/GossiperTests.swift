@@ -11,7 +11,7 @@ import Testing
 @Suite struct GossiperTests {
     private typealias Cluster = GossipCluster
 
-    /// The rounds are stated in docs/internals/topology.md.
+    /// The rounds are stated in docs/internals/cluster.md.
     @Test(arguments: [(3, 5), (10, 8), (100, 14)])
     func clusterConverges(count: Int, roundsMax: Int) throws {
         // A hundred nodes take seconds in a debug build.

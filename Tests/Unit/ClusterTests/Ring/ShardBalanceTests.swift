@@ -6,7 +6,7 @@ import Model
 import TestEffort
 import Testing
 
-/// How evenly a node's shards share what it owns. With `THOLOS_THOROUGH=1`, it prints the table of docs/internals/shards.md.
+/// How evenly a node's shards share what it owns. With `THOLOS_THOROUGH=1`, it prints the table of docs/internals/storage.md.
 @Suite struct ShardBalanceTests {
     /// The share of the busiest shard of any node, over its node's mean.
     private func busiest(_ owned: [[TokenRange]], _ map: ShardMap) -> Double {

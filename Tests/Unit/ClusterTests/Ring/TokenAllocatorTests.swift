@@ -52,7 +52,7 @@ import Testing
         .networkTopology([DataCenterFactor(dataCenter: "dc1", factor: factor)])
     }
 
-    /// docs/internals/topology.md states it.
+    /// docs/internals/cluster.md states it.
     @Test(arguments: [1, 3]) func ownershipIsEvenInOneRack(factor: Int) {
         for seed in 0..<Effort.seeds(1) {
             grow(to: Effort.isThorough ? 10 : 5, factor: factor, seed: UInt64(seed)) { nodes in

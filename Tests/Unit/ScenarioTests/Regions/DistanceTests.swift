@@ -8,7 +8,7 @@ import Testing
 
 @testable import Simulator
 
-/// The layout of docs/data-centers.md, with 80 ms between east and west.
+/// The layout of docs/cluster.md, with 80 ms between east and west.
 @Suite final class DistanceTests {
     private static let (east, west) = (0, 3)
     private let cluster: SmallCluster

@@ -2,7 +2,7 @@
 {{- /* The API rewrites quantities, so the size is compared with the text that an annotation keeps. */}}
 {{- $size := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "metadata" "annotations" "storage-size" "" }}
 {{- if and $size (ne $size .Values.storage.size) }}
-  {{- fail (printf "storage.size is %s, and Kubernetes cannot change it in a StatefulSet; follow \"Enlarge the volumes\" in docs/containers.md" $size) }}
+  {{- fail (printf "storage.size is %s, and Kubernetes cannot change it in a StatefulSet; follow \"Enlarge the volumes\" in docs/install.md" $size) }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap

@@ -3,7 +3,7 @@
 import AdminProtocol
 import Environment
 
-/// Finds the time of the histories that divides the changes before a wall time from the later ones (docs/internals/clocks.md).
+/// Finds the time of the histories that divides the changes before a wall time from the later ones (docs/internals/cluster.md).
 ///
 /// The result is one time for all databases, so it keeps transactions whole.
 struct HistoryCut {

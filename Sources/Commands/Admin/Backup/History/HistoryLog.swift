@@ -7,7 +7,7 @@ import Foundation
 import Model
 
 /// The history that `backup --follow` adds to a backup: a chain of segments in its folder `history`
-/// (docs/internals/formats/backup.md).
+/// (docs/internals/formats/tools.md).
 ///
 /// A segment appears whole or not at all. It has one or more *rounds*, each with the records of a span of time.
 struct HistoryLog {

@@ -8,7 +8,7 @@ import Model
 /// Returns the next mutation of a table, in key order; nil after the last.
 typealias Blocks = () async throws -> [UInt8]?
 
-/// An entry of a mutation (docs/internals/formats/commitlog.md): a row, a part of a large one, or the deletion of a partition or
+/// An entry of a mutation (docs/internals/formats/node.md): a row, a part of a large one, or the deletion of a partition or
 /// range.
 struct Entry: Equatable {
     /// A batch or block ends at about this many bytes.

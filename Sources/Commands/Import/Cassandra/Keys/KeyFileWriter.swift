@@ -7,7 +7,7 @@ internal import ToolSupport
 
 /// Writes the file of `--save-keys`, which gets its name only at the end of the run. So a run can replace the file that it reads.
 ///
-/// docs/internals/formats/verify-keys.md has the format.
+/// docs/internals/formats/tools.md has the format.
 final class KeyFileWriter {
     let path: String
     private(set) var keyCount: Int = 0

@@ -51,7 +51,7 @@ extension SavedTable {
     var hasCounters: Bool { columns.contains { $0.definition.split(separator: " ").first == "counter" } }
 }
 
-/// One record of an undo file. docs/internals/formats/repair-undo.md has the format.
+/// One record of an undo file. docs/internals/formats/tools.md has the format.
 enum UndoRecord {
     /// The first record, with the time of the run in microseconds since 1970.
     case run(startTime: Int64)

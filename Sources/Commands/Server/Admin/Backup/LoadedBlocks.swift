@@ -11,7 +11,7 @@ import Synchronization
 /// The digests of the blocks that unfinished restores have loaded as files through this node, so that a second run can skip them.
 ///
 /// Blocks that were written as rows are left out, since a crash may lose those. A lost or damaged digest only makes its block
-/// come again, so the files are not synced and their errors are ignored (docs/internals/formats/backup.md).
+/// come again, so the files are not synced and their errors are ignored (docs/internals/formats/tools.md).
 final class LoadedBlocks: Sendable {
     /// The file that was written last.
     private final class Output: @unchecked Sendable {  // Owner: the lock of `output`.

@@ -3,7 +3,7 @@
 internal import Environment
 import Synchronization
 
-/// Gives write timestamps: microseconds since 1970 by the wall clock (docs/internals/clocks.md).
+/// Gives write timestamps: microseconds since 1970 by the wall clock (docs/internals/cluster.md).
 ///
 /// They ascend through small backward steps of the wall clock. After a larger step they return with it, so that a clock that was
 /// ahead once is not followed for ever.

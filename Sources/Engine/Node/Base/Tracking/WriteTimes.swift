@@ -45,7 +45,7 @@ package struct WriteKey: Hashable, Comparable, Sendable {
     }
 }
 
-/// The latest time at which this node has accepted a tracked write, for each `WriteKey` (docs/internals/transactions.md).
+/// The latest time at which this node has accepted a tracked write, for each `WriteKey` (docs/internals/documents.md).
 ///
 /// Keys share slots, so a time may be too late, and is never too early. Use it on any thread.
 final class WriteTimes: @unchecked Sendable {  // The slots are atomic.

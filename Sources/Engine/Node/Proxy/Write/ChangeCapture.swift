@@ -6,7 +6,7 @@ internal import Environment
 internal import Model
 internal import Storage
 
-/// Adds history rows to the decision of an update of a table that records its changes (docs/internals/change-data-capture.md).
+/// Adds history rows to the decision of an update of a table that records its changes (docs/internals/documents.md).
 ///
 /// It reads the rows that the mutation concerns, and merges the mutation into them as storage will. Use it on the shard's executor.
 /// A backup must not make writes fail, so without `cdc` a write that concerns too much gets a record without its rows.

@@ -6,7 +6,7 @@ internal import Model
 internal import Storage
 import Synchronization
 
-/// Writes several partitions of a lone node with one log record and one sync (docs/internals/transactions.md).
+/// Writes several partitions of a lone node with one log record and one sync (docs/internals/documents.md).
 ///
 ///     each shard: test and latch --> one shard: stamp, log and sync --> each shard: apply and unlatch
 ///

@@ -4,7 +4,7 @@ package import Bytes
 package import Model
 internal import Synchronization
 
-/// One partition, or all that a shard has of a table, as it was at one moment (docs/internals/read-path.md).
+/// One partition, or all that a shard has of a table, as it was at one moment (docs/internals/storage.md).
 ///
 /// A read that takes several turns takes one at the end of its first. Use it on the shard's executor; any thread may drop it.
 package final class ReadView: @unchecked Sendable {  // Owner: the shard's executor.

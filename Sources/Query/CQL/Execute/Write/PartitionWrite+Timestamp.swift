@@ -8,7 +8,7 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// Chooses the timestamp of a write that reads first (docs/internals/clocks.md).
+/// Chooses the timestamp of a write that reads first (docs/internals/cluster.md).
 extension PartitionWrite {
     /// What the next attempt must read.
     struct Unread: Sendable {

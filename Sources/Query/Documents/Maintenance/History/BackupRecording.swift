@@ -6,7 +6,7 @@ internal import Cluster
 internal import Model
 internal import Node
 
-/// Makes the tables with `transactional_mode` record their writes while a backup needs them (docs/internals/backups.md).
+/// Makes the tables with `transactional_mode` record their writes while a backup needs them (docs/internals/storage.md).
 ///
 /// Backups may overlap or be killed, so none ends the recording. Each renews a lease of the keyspace, which `HistoryTrim` lets expire.
 /// A start and an end are both gaps in a table's history, so a wrong clock can only cost a backup a second copy.

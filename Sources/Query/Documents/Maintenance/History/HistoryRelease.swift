@@ -7,7 +7,7 @@ internal import Node
 package import Storage
 internal import Synchronization
 
-/// Lets the oldest rows of the histories give way on a full disk (docs/internals/history-retention.md).
+/// Lets the oldest rows of the histories give way on a full disk (docs/internals/documents.md).
 final class HistoryRelease: Sendable {
     private struct State {
         /// Nil while it is stopped.

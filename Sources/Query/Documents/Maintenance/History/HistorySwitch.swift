@@ -6,7 +6,7 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// Turns the history of a database on and off (docs/internals/history-retention.md).
+/// Turns the history of a database on and off (docs/internals/documents.md).
 extension DocumentService {
     /// Starts the history of a database, which is created if it does not exist.
     package func enableHistory(of database: String) async throws(DocumentError) {

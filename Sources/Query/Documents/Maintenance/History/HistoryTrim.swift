@@ -8,7 +8,7 @@ internal import Node
 internal import Storage
 internal import Synchronization
 
-/// Bounds the histories by age and size (docs/internals/history-retention.md).
+/// Bounds the histories by age and size (docs/internals/documents.md).
 ///
 /// A *step* is a schema change that advances a history's horizon, and hides the rows below its previous one.
 final class HistoryTrim: Sendable {

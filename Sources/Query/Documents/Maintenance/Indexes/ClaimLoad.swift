@@ -7,7 +7,7 @@ internal import DocumentQuery
 internal import Model
 internal import Node
 
-/// Sorts the terms of stored documents, and loads their claims as files (docs/internals/documents.md#claims-as-files).
+/// Sorts the terms of stored documents, and loads their claims as files (docs/internals/documents.md#unique-indexes).
 ///
 /// Writers take claims meanwhile. So a loaded claim has a timestamp below that of any other, and counts only once it is read back.
 /// Whatever does not count, and all terms that are equal to their neighbours, are left to the caller's compare-and-sets.

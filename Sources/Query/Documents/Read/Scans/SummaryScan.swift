@@ -9,7 +9,7 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// Folds a whole time series collection with one request, from the summaries of its files (docs/internals/read-path.md).
+/// Folds a whole time series collection with one request, from the summaries of its files (docs/internals/storage.md).
 ///
 /// A summary covers all tokens of its file. So in a cluster, the same nodes must have all of the collection.
 struct SummaryScan {

@@ -6,7 +6,7 @@ internal import Environment
 internal import Model
 internal import Storage
 
-/// Saves one Paxos round and one sync in a commit (docs/internals/transactions.md).
+/// Saves one Paxos round and one sync in a commit (docs/internals/documents.md).
 ///
 /// A transaction first locks its rows, and then writes its decision into one more partition, its *home*. Each would take a prepare and
 /// a sync. So the batch of the locks also collects the other replicas' promises for the home, which wait here for the decision.

@@ -8,7 +8,7 @@ internal import Model
 internal import Node
 internal import Storage
 
-/// A page reads each partition from one state of it, so that it has all of a write or none (docs/internals/read-path.md).
+/// A page reads each partition from one state of it, so that it has all of a write or none (docs/internals/storage.md).
 ///
 /// Between two steps on a shard it holds a `ReadView`. Between two stretches, the replicas that have answered keep one each.
 /// A page that lacks the view to go on starts over.
