@@ -41,6 +41,8 @@ MISSING = {
     "LIST ALL ATTACHED SERVICE LEVELS": "service level",
     "LIST EFFECTIVE SERVICE LEVEL OF shop": "service level",
     "UPDATE t SET v = 'a' WHERE k = 1 IF v LIKE 'b%'": "LIKE in a condition",
+    "SELECT * FROM t WHERE k = 1 OR k = 2": "OR in a WHERE clause",
+    "CREATE CUSTOM INDEX ON t (v) USING 'sai' WITH OPTIONS = {'source_model': 'bert'}": "source_model",
     "PRUNE MATERIALIZED VIEW v": "PRUNE",
     "CREATE TABLE u (k int PRIMARY KEY, ends timestamp TTL)": "per-row TTL",
     "ALTER TABLE t TTL v": "per-row TTL",

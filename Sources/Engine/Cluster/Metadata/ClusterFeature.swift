@@ -30,8 +30,14 @@ package enum ClusterFeature: String, Sendable {
     case labels = "COMMENT ON and SECURITY LABEL"
     case replicaProjections = "scans whose replicas project the documents"
 
-    /// All gates belong to the newest level.
-    package var level: FeatureLevel { .safeDefaults }
+    package var level: FeatureLevel {
+        switch self {
+        case .nodeKeys, .automaticReplication, .sharedReservations, .locksWithoutHistory, .lockWaits: .safeDefaults
+        case .collatedIDs, .backupRecording, .folderMarks, .foldedLetters, .commitHolds, .copyMarks, .keptViews: .safeDefaults
+        case .foldingAnalyzers, .exactIntegers, .libraryMarks, .analyzedIndexes, .searchFilters: .safeDefaults
+        case .seriesSummaries, .collectedSearches, .constraints, .labels, .replicaProjections: .safeDefaults
+        }
+    }
 
     /// The first feature that some edits need and a level lacks; nil if there is none.
     package static func missing(for edits: [SchemaEdit], at level: FeatureLevel) -> ClusterFeature? {

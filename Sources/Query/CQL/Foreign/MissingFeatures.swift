@@ -46,6 +46,7 @@ enum MissingFeatures {
             Construct("", at: "REDUCEFUNC", "CREATE AGGREGATE"),
             Construct("SELECT", at: "MUTATION_FRAGMENTS (", "MUTATION_FRAGMENTS()"),
             Construct("SELECT", at: "BM25 OF", "ORDER BY … BM25 OF"),
+            Construct("SELECT", at: "OR", "OR in a WHERE clause (use IN, or one query for each alternative)"),
             Construct("SELECT", at: "OFFSET", "OFFSET"),
             Construct("SELECT", at: "WITH ANN_OPTIONS", "ann_options"),
             Construct("TRUNCATE", at: "USING TIMEOUT", "TRUNCATE … USING TIMEOUT"),
@@ -58,7 +59,10 @@ enum MissingFeatures {
 
     /// Words in the names of index classes.
     private static let indexClasses: Set<String> = ["lucene", "solr", "elassandra"]
-    private static let indexOptions: Set<String> = ["query_analyzer"]
+    /// With what each is for.
+    private static let indexOptions: [String: String] = [
+        "query_analyzer": "text analyzers", "source_model": "tuning to a model of embeddings (set similarity_function)",
+    ]
 
     /// The refusal of a statement that does not parse because of a missing feature; nil for other errors.
     static func refusal(of text: String, _ error: SyntaxError) -> CQLError? {
@@ -102,8 +106,9 @@ enum MissingFeatures {
         }
         for property in index.properties {
             guard property.name.name == "options", case .map(let entries) = property.value else { continue }
-            for entry in entries where indexOptions.contains(entry.key.text) {
-                throw .notYet("the index option \(entry.key.text), for text analyzers,")
+            for entry in entries {
+                guard let purpose = indexOptions[entry.key.text] else { continue }
+                throw .notYet("the index option \(entry.key.text), for \(purpose),")
             }
         }
     }

@@ -114,7 +114,7 @@ def test_the_import_obeys_constraints_in_a_folder_and_through_a_node(tmp_path):
             run(session, KEYSPACE, "CREATE TABLE k.t (k int PRIMARY KEY, v int CHECK v > 0)")
         for options in [[], ["--replace"]]:
             assert "constraint" in failed_import("--host", "127.0.0.1", "--port", str(node.port), *options)
-        node.stop()
-        assert "v > 0" in failed_import("--data", node.data)
+        node.terminate()
+        assert "v > 0" in failed_import("--embedded", node.data)
         with node.start().connect() as cluster, cluster.connect() as session:
             assert session.execute("SELECT * FROM k.t").all() == []

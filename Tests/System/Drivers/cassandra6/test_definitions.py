@@ -26,7 +26,7 @@ def test_labels_outlast_a_restart_and_a_replay(fresh_node):
             *(f"{verb} ON {subject} IS 'it''s {subject}'" for subject in subjects for verb in ["COMMENT", "SECURITY LABEL"]),
         )
         session.execute("ALTER TYPE k.place RENAME street TO road")
-    fresh_node.stop()
+    fresh_node.terminate()
     with fresh_node.start().connect() as cluster, cluster.connect() as session:
         statements = described(session, "KEYSPACE k")
         assert "SECURITY LABEL ON FIELD k.place.road IS 'it''s FIELD k.place.street';" in statements
