@@ -2,7 +2,7 @@
 
 import Testing
 
-/// Keeps the order of the folders of `Node` (docs/internals/architecture.md) and of `Documents` (docs/internals/architecture.md).
+/// Keeps the order of the folders of `Node` and of `Documents` (docs/internals/architecture.md).
 /// It also keeps each type of `Node` and `ControlPlane` in few folders.
 @Suite struct LayerTests {
     private struct Module {
