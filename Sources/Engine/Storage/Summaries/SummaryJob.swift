@@ -49,11 +49,14 @@ final class SummaryJob: @unchecked Sendable {  // Owner: the background step tha
     private let table: TableSchema
     private let index: UInt32
     private let files: TableFiles
+    /// The tokens of other shards between the SSTable's first and last.
+    private let foreign: [TokenRange]
     private let makeSummarizer: () -> (any RowSummarizer)?
     private var build: (writer: SummaryWriter, rows: MergeCursor)?
 
     init(of sstable: SSTableReader, in table: TableSchema, index: UInt32, _ store: ShardStore, _ factory: SummarizerFactory) {
         (self.sstable, self.table, self.index, files) = (sstable, table, index, store.files)
+        foreign = sstable.statistics.tokens.map { TokenRange.subtract([$0], store.spans) } ?? []
         makeSummarizer = { [memory = store.options.postingMemory] in factory.make(table, sstable.statistics.entryCount, memory) }
     }
 
@@ -61,7 +64,7 @@ final class SummaryJob: @unchecked Sendable {  // Owner: the background step tha
     func step() -> Bool { (try? advance()) ?? true }
 
     private func advance() throws(StorageError) -> Bool {
-        guard let (writer, rows) = build else { return begin() }
+        guard let (writer, rows) = build else { return try hasForeignKeys() ? true : begin() }
         var spent: Int = 0
         while try rows.next() {
             writer.add(key: rows.key, fragment: rows.value)
@@ -73,6 +76,18 @@ final class SummaryJob: @unchecked Sendable {  // Owner: the background step tha
         summary = try? open()
         files.noteSummary(of: sstable, index: index, in: table)
         return true
+    }
+
+    /// After a change of their number, shards share an SSTable. Each would count all its rows.
+    private func hasForeignKeys() throws(StorageError) -> Bool {
+        let blocks: SequentialBlocks = SequentialBlocks(windowCount: 16 << 10)
+        let cursor: SSTableCursor = SSTableCursor(sstable, source: blocks)
+        defer { extendLifetime((cursor, blocks)) }
+        for range in foreign {
+            try KeyBounds(range).lower.withView { (key) throws(StorageError) in try cursor.seek(atOrAfter: key) }
+            if cursor.isValid, range.contains(Key.token(of: cursor.key)) { return true }
+        }
+        return false
     }
 
     private func begin() -> Bool {

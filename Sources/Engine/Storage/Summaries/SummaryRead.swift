@@ -80,7 +80,7 @@ package final class SummaryRead: @unchecked Sendable {  // Owner: the shard's ex
             view = table.view()
             moment = summaries.moment ?? moment
             summaries.moment = moment
-            parts = summaries.usable(in: table, store).compactMap { sstable, summary in
+            parts = summaries.usable(in: table).compactMap { sstable, summary in
                 use(of: summary.header).map { Part(sstable: sstable, summary: summary, use: $0) }
             }
             compareMemtables { [self] in done($0 && chooseRest()) }

@@ -67,10 +67,10 @@ final class TableSummaries: @unchecked Sendable {  // Owner: the shard's executo
     }
 
     /// The summaries of the SSTables that share no partition with another. Call it in the turn in which `prepare` has succeeded.
-    func usable(in table: TableStore, _ store: ShardStore) -> [(sstable: LiveSSTable, summary: FileSummary)] {
+    func usable(in table: TableStore) -> [(sstable: LiveSSTable, summary: FileSummary)] {
         let ignoresRivals: Bool = table.planted.contains(.summarizeDeletedRow)
         return table.sstables.compactMap { sstable in
-            guard let file = files[sstable.number], let summary = file.summary, store.readsAll(of: sstable),
+            guard let file = files[sstable.number], let summary = file.summary, sstable.ranges == nil,
                 ignoresRivals || file.rivals.allSatisfy({ files[$0] == nil })
             else { return nil }
             return (sstable, summary)
@@ -105,7 +105,7 @@ final class TableSummaries: @unchecked Sendable {  // Owner: the shard's executo
                 store.executor.yield { [self] in addNext(table, store, factory) }
             }
         }
-        guard store.readsAll(of: sstable) else { return add(nil) }
+        guard sstable.ranges == nil else { return add(nil) }
         run(
             SummaryJob(of: sstable.reader, in: table.schema, index: index.id, store, factory),
             for: sstable.number,
@@ -165,13 +165,5 @@ final class TableSummaries: @unchecked Sendable {  // Owner: the shard's executo
         guard let tokens = a.sstable.tokens, b.sstable.tokens?.intersection(tokens) != nil else { return false }
         guard let first = a.summary?.header, let second = b.summary?.header else { return a.summary != nil || b.summary != nil }
         return !first.isApart(from: second)
-    }
-}
-
-extension ShardStore {
-    /// Whether all rows of an SSTable are live, and this shard's.
-    fileprivate func readsAll(of sstable: LiveSSTable) -> Bool {
-        guard sstable.ranges == nil, let tokens = sstable.tokens else { return false }
-        return TokenRange.subtract([tokens], spans).isEmpty
     }
 }

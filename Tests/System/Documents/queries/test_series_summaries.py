@@ -215,6 +215,20 @@ def test_cuts_within_an_entry_and_other_shards_change_no_report(new_node):
         assert_same_as_rows(client.shop.readings, [{"$group": {"_id": "$source"} | OUTPUTS}])
 
 
+def test_each_shard_summarizes_the_files_that_it_shares_with_no_other(new_node):
+    node = new_node(num_shards=2).start()
+    with node.connect() as client:
+        readings = create(client.shop)
+        readings.insert_many(measurements(random.Random(5), range(480)))
+        flush([node], client.shop)
+        wait_for(lambda: rows_read(readings, PEAKS) == 0 and len(summary_files(node)) == 2, "a summary of each shard's file")
+    for count in 2, 3:
+        assert node.terminate() == 0
+        node.settings["num_shards"] = count
+        with node.start().connect() as client:
+            assert_same_as_rows(client.shop.readings, [{"$group": {"_id": "$source"} | OUTPUTS}])
+
+
 def test_the_first_format_stays_readable(tmp_path):
     """Never regenerate the fixture. It has the measurements of seed 2."""
     with tarfile.open(pathlib.Path(__file__).with_name("summaries-1.tar.gz")) as archive:
