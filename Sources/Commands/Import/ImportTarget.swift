@@ -71,14 +71,22 @@ package struct ImportTable: Equatable, Sendable {
     /// What tells it from a table that had its name before; nil when the target doesn't know.
     package let identity: String?
     let hasViews: Bool
+    let constraints: [ColumnSchema: [ColumnConstraint]]
     /// For a table to create: what follows `WITH`.
     var properties: String?
 
-    package init(name: TableName, columns: [ImportColumn], identity: String? = nil, hasViews: Bool = false) {
+    package init(
+        name: TableName,
+        columns: [ImportColumn],
+        identity: String? = nil,
+        hasViews: Bool = false,
+        constraints: [ColumnSchema: [ColumnConstraint]] = [:]
+    ) {
         self.name = name
         self.columns = columns
         self.identity = identity
         self.hasViews = hasViews
+        self.constraints = constraints
     }
 
     /// The columns of the primary key: the partition key's, then the clustering columns, in order.

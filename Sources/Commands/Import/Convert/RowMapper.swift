@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import CQL
 
 /// Turns the records of one file into rows: finds each field's column, converts the values and sets their write times.
 final class RowMapper {
@@ -10,6 +11,7 @@ final class RowMapper {
     private let mapping: FieldMapping
     private let converter: RowConverter
     private let times: CellTimes
+    private let check: RecordCheck?
     /// The place in a row of each column of the table.
     private let places: [Int?]
     /// How many fields a CSV record must have; nil for JSON.
@@ -34,6 +36,7 @@ final class RowMapper {
             quoting: file.nullQuoting
         )
         times = CellTimes(converter.columns, format: format, options: job.options.writes)
+        check = RecordCheck(table.constraints, names: columns.map(\.name))
         let byName = Dictionary(zip(columns.map(\.name), 0...)) { first, _ in first }
         places = table.columns.map { byName[$0.name] }
         fieldCount = file.header?.count
@@ -65,11 +68,25 @@ final class RowMapper {
         } else if let reason = arrangeObject(reader) {
             return reason
         }
-        if let reason = converter.convert(fields.pointee, into: &batch.rows) ?? times.finishRow(fields.pointee, &batch.rows) {
+        if let reason = converter.convert(fields.pointee, into: &batch.rows) ?? takeBackRefused(from: batch)
+            ?? times.finishRow(fields.pointee, &batch.rows)
+        {
             return reason
         }
         for warning in converter.warnings { ledger.say(TerminalText.escaped("warning: \(path):\(reader.recordLine): \(warning)")) }
         return nil
+    }
+
+    /// Removes the last row if it breaks a constraint, and says how.
+    private func takeBackRefused(from batch: RowBatch) -> String? {
+        guard let check else { return nil }
+        let row: Int = batch.rowCount - 1
+        let clustering: Int? = converter.columns.firstIndex(where: \.role.isClustering)
+        let reason: String? = check.problem(isStaticOnly: clustering.map { batch.isUnset(row: row, column: $0) } ?? false) {
+            if case .value(let value) = batch.cell(row: row, column: $0) { value } else { nil }
+        }
+        if reason != nil { batch.rows.truncate(toCells: row * batch.columnCount) }
+        return reason
     }
 
     /// Maps the names that are new, and moves each field of a JSON object to its column's slot.

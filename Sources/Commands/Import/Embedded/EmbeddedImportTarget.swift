@@ -59,7 +59,8 @@ package final class EmbeddedImportTarget: ImportTarget, SchemaTarget {
             },
             // Another one after TRUNCATE, too.
             identity: table.storageID.description,
-            hasViews: node.schema.keyspaces[table.keyspace]?.views(of: table).isEmpty == false
+            hasViews: node.schema.keyspaces[table.keyspace]?.views(of: table).isEmpty == false,
+            constraints: table.constraintsByColumn
         )
     }
 

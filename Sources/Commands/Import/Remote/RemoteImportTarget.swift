@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import CQL
 internal import CQLProtocol
 package import Client
 package import Environment
@@ -73,7 +74,9 @@ package final class RemoteImportTarget: ImportTarget, SchemaTarget {
             name: name,
             columns: try found.map { (row) throws(ImportError) in try RemoteImportTarget.column(row, indexes, types) },
             identity: identity.map { $0.withView { CQLType.hex($0) } },
-            hasViews: bases.contains([Array(name.table.utf8)])
+            hasViews: bases.contains([Array(name.table.utf8)]),
+            // Another server does not tell them this way, and tests the rows by itself.
+            constraints: (try? await BulkConnection.schema(of: name, connection))?.constraintsByColumn ?? [:]
         )
     }
 

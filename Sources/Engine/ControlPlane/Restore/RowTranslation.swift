@@ -83,6 +83,17 @@ package struct RowTranslation: Sendable {
     /// The saved columns whose values the target does not take.
     package var omittedColumns: [ColumnSchema] { source.columns.filter { columnIDs[$0.id] == nil } }
 
+    /// A conflict for each column with a constraint that the saved rows did not have to meet.
+    package var constraintConflicts: [String] {
+        target.columns.compactMap { column in
+            let saved: [ColumnConstraint] =
+                columnIDs.first { $0.value == column.id }.flatMap { source.options.constraints[$0.key] } ?? []
+            guard let present = target.options.constraints[column.id], !Set(present).isSubset(of: saved) else { return nil }
+            return "\(target.qualifiedName) has a later constraint on \(column.name), which the saved rows may violate;"
+                + " remove it with ALTER TABLE and DROP CHECK, or restore where the table does not exist"
+        }
+    }
+
     /// A warning for each saved column that the target dropped after the save: that drop deletes restored values too.
     package var dropWarnings: [String] {
         target.droppedColumns.compactMap { dropped in

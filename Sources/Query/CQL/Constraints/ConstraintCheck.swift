@@ -49,13 +49,25 @@ final class ConstraintCheck {
                 if let cell {
                     try check(cell, of: column, against: constraint)
                 } else if constraint.kind == .notNull, row.isLive || row.deleted.contains(id) {
-                    throw .invalid("Column value does not satisfy value constraint for column '\(column.name)' as it is null.")
+                    throw Self.refusal(ofNullIn: column)
                 }
             }
         }
     }
 
-    private func check(_ value: ByteView, of column: ColumnSchema, against constraint: ColumnConstraint) throws(CQLError) {
+    /// A write that leaves all static columns unset has no entry for them to be tested.
+    static func checkUnsetStatics(of table: TableSchema) throws(CQLError) {
+        guard table.hasConstraints else { return }
+        for column in table.statics where table.options.constraints[column.id]?.contains(where: { $0.kind == .notNull }) == true {
+            throw refusal(ofNullIn: column)
+        }
+    }
+
+    static func refusal(ofNullIn column: ColumnSchema) -> CQLError {
+        .invalid("Column value does not satisfy value constraint for column '\(column.name)' as it is null.")
+    }
+
+    func check(_ value: ByteView, of column: ColumnSchema, against constraint: ColumnConstraint) throws(CQLError) {
         let refusal: String = "Column value does not satisfy value constraint for column '\(column.name)'"
         if value.isEmpty, !column.type.hasEmptyValue, !column.type.isMultiCell { throw .invalid("\(refusal) as it is empty.") }
         switch constraint.kind {

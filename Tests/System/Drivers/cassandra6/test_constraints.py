@@ -72,6 +72,11 @@ def test_no_statement_gets_around_a_constraint(session):
     assert [tuple(row) for row in session.execute("SELECT c, v, w FROM t")] == [(1, 9, None)]
 
 
+def test_a_static_column_that_is_not_null_cannot_stay_unset(session):
+    session.execute("CREATE TABLE t (p int, c int, s int STATIC NOT NULL, PRIMARY KEY (p, c))")
+    refuses(session, session.prepare("INSERT INTO t (p, c, s) VALUES (1, 1, ?)"), "'s' as it is null", [UNSET_VALUE])
+
+
 def test_a_constraint_is_changed_and_goes_with_its_column(session):
     session.execute("CREATE TABLE t (k int PRIMARY KEY, v int)")
     insert = session.prepare("INSERT INTO t (k, v) VALUES (1, ?)")
@@ -118,3 +123,26 @@ def test_the_import_obeys_constraints_in_a_folder_and_through_a_node(tmp_path):
         assert "v > 0" in failed_import("--embedded", node.data)
         with node.start().connect() as cluster, cluster.connect() as session:
             assert session.execute("SELECT * FROM k.t").all() == []
+
+
+def test_the_import_rejects_only_the_records_that_break_a_constraint(session, node, tmp_path):
+    session.execute("CREATE TABLE t (k int PRIMARY KEY, v int NOT NULL CHECK v > 0)")
+    (tmp_path / "rows.csv").write_text("k,v\n1,1\n2,-1\n3,\n4,4\n")
+    command = [BINARY, "import", "--host", f"127.0.0.1:{node.port}", "--rejects", "bad.csv", f"{session.keyspace}.t", "rows.csv"]
+    done = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, timeout=120, check=False)
+    assert done.returncode == 1, done.stdout + done.stderr
+    assert sorted(row.k for row in session.execute("SELECT k FROM t")) == [1, 4]
+    rejects = (tmp_path / "bad.csv").read_text()
+    assert "v > 0" in rejects and "is null" in rejects
+
+
+def test_a_restore_names_a_later_constraint_before_it_writes(session, node, tmp_path):
+    run(session, "CREATE TABLE t (k int PRIMARY KEY, v int)", "INSERT INTO t (k, v) VALUES (1, -1)")
+    node.admin("backup", tmp_path / "backup", session.keyspace)
+    run(session, "TRUNCATE t", "ALTER TABLE t ALTER v CHECK v > 0")
+    command = [BINARY, "admin", "--host", "127.0.0.1", "--port", str(node.admin_port), "restore", tmp_path / "backup"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode != 0 and "later constraint on v" in done.stdout + done.stderr, done.stdout + done.stderr
+    assert session.execute("SELECT * FROM t").all() == []
+    subprocess.run([*command, "--replace"], capture_output=True, timeout=120, check=True)
+    assert session.execute("SELECT v FROM t").one() == (-1,)

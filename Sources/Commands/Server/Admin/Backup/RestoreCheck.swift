@@ -57,6 +57,7 @@ struct RestoreCheck {
                         + " \(name), which was renamed since; rename it back first"
                 )
             }
+            conflicts += translation.constraintConflicts
             for column in translation.omittedColumns where !table.droppedColumns.contains(where: { $0.name == column.name }) {
                 conflicts.append("\(name) lacks the saved column \(column.name) \(column.type); add it, or drop the table")
             }

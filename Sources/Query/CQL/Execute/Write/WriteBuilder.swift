@@ -254,6 +254,7 @@ final class WriteBuilder: @unchecked Sendable {  // Owner: a shard's executor, o
             key.append(Key.staticRow)
             let existing = plan.statics.contains(where: \.needsRead) ? try image(nil) : nil
             try addRow(plan.statics, of: plan.table, liveness: nil, bindings, time, existing)
+            if value.count == 0, plan.kind != .delete { try ConstraintCheck.checkUnsetStatics(of: plan.table) }
         }
         guard plan.touchesRows else { return }
         if plan.kind == .delete, plan.regular.isEmpty {
