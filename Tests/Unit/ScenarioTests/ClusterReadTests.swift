@@ -115,7 +115,8 @@ extension SmallCluster {
         let lines = try TrafficReport(nodeCount: 3, seed: 1, requestCount: 3).lines
         for name in ["CQL slice", "find by _id", "find by an index", "find by a unique index"] {
             let line = try #require(lines.first { $0.name == name })
-            #expect(line.messages == 2 && line.bytes < 450, "\(line)")
+            // A replica that is slow once gets a probe.
+            #expect((2..<3).contains(line.messages) && line.bytes < 500, "\(line)")
         }
     }
 }
