@@ -42,6 +42,12 @@ int32_t character_without_diacritics(int32_t character) {
     return character;
 }
 
+int32_t character_compose(int32_t letter, int32_t mark) {
+    UErrorCode status = U_ZERO_ERROR;
+    const UNormalizer2 *normalizer = unorm2_getNFCInstance(&status);
+    return U_SUCCESS(status) ? unorm2_composePair(normalizer, letter, mark) : -1;
+}
+
 // glibc declares it only for _GNU_SOURCE.
 extern void *memmem(const void *text, size_t count, const void *part, size_t partCount);
 

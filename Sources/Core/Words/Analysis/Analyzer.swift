@@ -100,7 +100,17 @@ package final class Analyzer {
         guard kind != .whitespace, kind != .keyword || foldsDiacritics else { return token }
         word.removeAll()
         var offset: Int = 0
-        while offset < token.count { append(token.readCharacter(at: &offset)) }
+        while offset < token.count {
+            var character: Int32 = token.readCharacter(at: &offset)
+            // Stemmers know accented letters only as one character. The combining accents begin with this byte.
+            while spelling != nil, offset < token.count, token[offset] == 0xCC {
+                var next: Int = offset
+                let composed: Int32 = character_compose(character, token.readCharacter(at: &next))
+                guard composed >= 0 else { break }
+                (character, offset) = (composed, next)
+            }
+            append(character)
+        }
         var view: ByteView = word.view
         if kind == .english, view.count > 2, view[view.count - 1] == UInt8(ascii: "s"), view[view.count - 2] == 0x27 {
             view = view.prefix(view.count - 2)

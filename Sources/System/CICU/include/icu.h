@@ -31,6 +31,8 @@ bool character_is_delimiter(int32_t character);
 int32_t character_fold_case(int32_t character, bool isTurkish);
 // -1 if the character is itself a diacritic.
 int32_t character_without_diacritics(int32_t character);
+// The one character that is a letter with a combining mark; negative if there is none.
+int32_t character_compose(int32_t letter, int32_t mark);
 // The classes of Unicode's rules for word boundaries. A character that is "alone" is a word by itself, as an ideograph is.
 enum {
     WORD_OTHER, WORD_LETTER, WORD_DIGIT, WORD_KATAKANA, WORD_BETWEEN_LETTERS, WORD_BETWEEN_DIGITS, WORD_BETWEEN_BOTH, WORD_CONNECTOR,

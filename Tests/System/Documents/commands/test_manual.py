@@ -151,7 +151,12 @@ TYPED = re.compile(
     r"|(SELECT|SQL|CREATE|ALTER|GRANT|COPY|IMPORT) |db\.|\w+=|\[Service]|dependencies: |targets: "
 )
 # These pages also indent diagrams, grammars and the contents of files.
-DRAWN = ("docs/internals/architecture.md", "docs/internals/architecture.md", "docs/internals/simulation.md", "docs/internals/formats/")
+DRAWN = (
+    "docs/internals/architecture.md",
+    "docs/internals/architecture.md",
+    "docs/internals/simulation.md",
+    "docs/internals/formats/",
+)
 
 
 @dataclasses.dataclass

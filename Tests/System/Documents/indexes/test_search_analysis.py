@@ -4,6 +4,7 @@
 import contextlib
 import operator
 import random
+import unicodedata
 
 import pytest
 from bson import Int64
@@ -69,6 +70,14 @@ def test_a_whole_text_is_found_without_its_accents(db, name, text, typed):
     texts = indexed(db.c, [text], language(name))
     for query in text, typed:
         assert found(texts, "phrase", query=query) == found(texts, "text", query=query, matchCriteria="all") == [text]
+
+
+@pytest.mark.parametrize(("name", "word"), [("italian", "città"), ("spanish", "niño")])
+def test_a_decomposed_accent_is_the_same_letter(db, name, word):
+    forms = [word, unicodedata.normalize("NFD", word)]
+    texts = indexed(db.c, forms, language(name))
+    for query in forms:
+        assert sorted(found(texts, "text", query=query)) == sorted(forms)
 
 
 def test_french_nouns_are_no_stop_words(db):
