@@ -18,7 +18,7 @@ struct PagingTests {
         ])
         processor.secondsPerJob = 60
         let query = "SELECT v FROM t WHERE p IN (1, 2) AND at > currentTimestamp() - 10s"
-        #expect(processor.execute(query, pageSize: 1) == "1\n--\n2\n--\n3\n--\n4\n")
+        #expect(processor.execute(query, pageSize: 1) == "1\n--\n2\n--\n3\n--\n4\n--\n")
     }
 
     @Test("show a static collection's times once if they go on right before it", arguments: [false, true])
@@ -58,7 +58,7 @@ struct PagingTests {
         let query = "SELECT p, c FROM t WHERE p IN (0, 1) AND c IN (\(names)) PER PARTITION LIMIT 2"
         #expect(processor.execute(query) == "0|0\n0|1\n1|0\n1|1\n")
         #expect(processor.lastCost.fragments == 4)
-        #expect(processor.execute(query, pageSize: 1) == "0|0\n--\n0|1\n--\n1|0\n--\n1|1\n")
+        #expect(processor.execute(query, pageSize: 1) == "0|0\n--\n0|1\n--\n1|0\n--\n1|1\n--\n")
     }
 
     @Test("are refused with the paging state of another partition")

@@ -156,7 +156,7 @@ struct SystemTablesTests {
             "system.local", "system_schema.keyspaces", "system_schema.tables",
             "system_schema.columns", "system_schema.dropped_columns",
             "system_virtual_schema.keyspaces", "system_virtual_schema.tables",
-            "system_virtual_schema.columns",
+            "system_virtual_schema.columns", "system_views.schema_comments",
         ]
         #expect(!SystemSchema.schema.tables.isEmpty)
         for table in SystemSchema.schema.tables {

@@ -153,7 +153,7 @@ TYPED = re.compile(
 # These pages also indent diagrams, grammars and the contents of files.
 DRAWN = (
     "docs/internals/architecture.md",
-    "docs/internals/architecture.md",
+    "docs/internals/storage.md",
     "docs/internals/simulation.md",
     "docs/internals/formats/",
 )
