@@ -50,6 +50,7 @@ jobs:
         command:
           - tools/test python && tools/build quick && .build-venv/tests/bin/python tools/checks/upgrade-test --new "$PWD/.build/debug/tholos"
           - tools/test python && tools/build quick && .build-venv/tests/bin/python tools/checks/upgrade-test --new "$PWD/.build/debug/tholos" --tls --shards 2
+          - tools/test build swift
           - tools/package && tools/checks/package-test
           - tools/checks/sanitize address
           - tools/checks/sanitize thread && tools/checks/sanitize thread server
