@@ -148,7 +148,7 @@ def test_a_join_reads_each_paxos_state_once(start):
     cql(nodes[0], "".join(f"CREATE KEYSPACE {name} WITH {TWO} AND colocated = true;" for name in tenants))
     with nodes[0].connect(retryWrites=False) as client:
         for name in tenants:
-            client[name].c.insert_many({"_id": f"{name}-{key}", "note": "x" * size} for key in KEYS)
+            client[name].c.insert_many(({"_id": f"{name}-{key}", "note": "x" * size} for key in KEYS), ordered=False)
     joined = start("3", seeds=nodes[0])
     gained = len(tenants) - joined.admin("snapshot", *tenants).count("has no rows")
     assert gained > 1
