@@ -21,7 +21,7 @@ def test_an_index_reads_files_with_and_without_addresses(old_node):
         assert list(items.find(hint="a_1")) == documents[99::-1]
         items.insert_many(documents[100:])
         node.admin("flush")
-        assert minor_versions(node) == {4, 5}
+        assert minor_versions(node) == {4, 9}
         assert list(items.find(hint="a_1")) == documents[::-1]
         node.admin("enableautocompaction")
         items.create_index("b")
@@ -29,5 +29,4 @@ def test_an_index_reads_files_with_and_without_addresses(old_node):
         node.admin("compact", "app")
         assert list(items.find(hint="a_1")) == documents[::-1]
     assert node.terminate() == 0
-    # The compaction has also given it the column codec.
-    assert 7 in minor_versions(node)
+    assert 9 in minor_versions(node)
