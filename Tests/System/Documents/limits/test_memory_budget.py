@@ -98,7 +98,8 @@ def test_forgotten_finds_hold_no_documents(small, db):
 
 def test_forgotten_cursors_are_evicted_before_one_that_is_in_use(small, db):
     def open_cursor():
-        return db.medium.aggregate([{"$unwind": "$a"}, {"$project": {"a": 1}}], batchSize=2)
+        # Without a use of the long text, the scan would leave it out, and the cursors would be small.
+        return db.medium.aggregate([{"$unwind": "$a"}, {"$project": {"a": 1, "size": {"$strLenBytes": "$s"}}}], batchSize=2)
 
     used, forgotten = open_cursor(), [open_cursor()]
     assert [next(used)["a"] for _ in range(3)] == [0, 1, 2]
