@@ -32,6 +32,8 @@ REFUSED = {
     "alterKeyspace": "ALTER KEYSPACE k WITH durable_writes = false",
     "dropKeyspace": "DROP KEYSPACE k",
     "createTable": "CREATE TABLE k.other (p int PRIMARY KEY)",
+    "copyTable": "CREATE TABLE k.other LIKE k.t",
+    "label": "COMMENT ON TABLE k.t IS 'mine'",
     "alterTable": "ALTER TABLE k.t ADD w int",
     "dropTable": "DROP TABLE k.t",
     "truncate": "TRUNCATE system_traces.sessions",

@@ -14,6 +14,7 @@ REASON = r"waited for the build of its index, which is \d+% done on this node; t
 
 
 @pytest.mark.skipif(not can_mount(), reason="a small disk needs a mount namespace")
+@pytest.mark.measures
 def test_a_search_says_that_the_build_of_its_index_lacks_disk_space(new_node):
     first = new_node(num_shards=1).start()
     filler = random.Random(1).randbytes(3 << 20)
