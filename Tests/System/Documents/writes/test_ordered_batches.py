@@ -85,14 +85,15 @@ def test_a_cluster_stops_at_any_statement(cluster, shop, kind):
 
 
 def test_a_shared_object_id_is_a_lock_among_new_ones(shop):
+    """The ids of each batch ascend, as if its driver had just made them."""
     c, start = shop.create_collection("c"), threading.Barrier(RIVALS)
-    seats = [ObjectId() for _ in range(4)]
+    carts, seats, receipts = ([ObjectId() for _ in range(count)] for count in (4 * RIVALS, 4, 4 * RIVALS))
 
     def buy(buyer):
-        for seat in seats:
+        for seat, cart, receipt in zip(seats, carts[buyer::RIVALS], receipts[buyer::RIVALS], strict=True):
             start.wait(60)
             with contextlib.suppress(BulkWriteError):
-                c.insert_many([{}, {"_id": seat, "buyer": buyer}, {"seat": seat, "buyer": buyer}])
+                c.insert_many([{"_id": cart}, {"_id": seat, "buyer": buyer}, {"_id": receipt, "seat": seat, "buyer": buyer}])
 
     with ThreadPoolExecutor(RIVALS) as pool:
         list(pool.map(buy, range(RIVALS)))

@@ -67,18 +67,17 @@ struct StatementRunner {
             collection = try await ensure()
         }
         let writer: DocumentWriter = DocumentWriter(collection, operation)
-        var outcomes: [Outcome] = []
-        // Replicas cannot stop at a failure. So a cluster writes ordered inserts side by side only if no rival can fail one.
-        let needsOrder: Bool =
-            isOrdered && !operation.proxy.writesTogether && !operation.runtime.planted.contains(.overtakeFailedStatement)
-        let isUnrivalled: Bool =
-            needsOrder && documents.count > 1 && FreshInserts.are(documents, for: collection, now: operation.node.wallTime)
-        // Another client may have been handed the same batch.
-        if documents.count == 1 || isUnrivalled, let change = try? change(0) {
-            outcomes = [try await writer.apply([change], isOrdered: false)[0].checkedResult()]
-            if documents.count == 1 || outcomes[0].isFailure { return outcomes }
+        if documents.count == 1, let change = try? change(0) {
+            return [try await writer.apply([change], isOrdered: false)[0].checkedResult()]
         }
-        while !needsOrder || isUnrivalled, documents.count - outcomes.count >= InsertBatch.countMin {
+        var outcomes: [Outcome] = []
+        // Only the command that fills a temporary collection knows its name, and it drops it after an error.
+        let isTemporary: Bool = CollectionTables.isTemporary(collection.table)
+        // Replicas cannot stop at a failure on other replicas, so a cluster writes no ordered inserts side by side.
+        let needsOrder: Bool =
+            isOrdered && !isTemporary && !operation.proxy.writesTogether
+            && !operation.runtime.planted.contains(.overtakeFailedStatement)
+        while !needsOrder, documents.count - outcomes.count >= InsertBatch.countMin {
             try operation.checkDeadline()
             let start: Int = outcomes.count
             let rest = (start..<documents.count).lazy.map { try? stored($0) }
@@ -106,9 +105,7 @@ struct StatementRunner {
         for position in outcomes.count..<documents.count where !isOrdered || refusals.isEmpty {
             do throws(DocumentError) { changes.append(try change(position)) } catch { refusals.append((position, error)) }
         }
-        // The collection may have gained a unique index or a history.
-        let isStillUnrivalled: Bool = isUnrivalled && writer.collection.table === collection.table
-        var applied: ArraySlice<Outcome> = try await apply(changes, with: writer, areStatements: !isStillUnrivalled)[...]
+        var applied: ArraySlice<Outcome> = try await apply(changes, with: writer, areStatements: !isTemporary)[...]
         for (position, error) in refusals where !isOrdered || !applied.contains(where: \.isFailure) {
             while outcomes.count < position, let outcome = applied.popFirst() { outcomes.append(outcome) }
             outcomes.append(.failure(error))
