@@ -10,7 +10,11 @@ internal import CStemmer
 package struct LibraryMark: Sendable, Equatable, CustomStringConvertible {
     package static let size: Int = 12
     /// Those of this process.
-    package static let current: LibraryMark = LibraryMark(icu: icu_release(), stemmer: max(library_identity(stemmer_code()), 1))
+    package static let current: LibraryMark = LibraryMark(icu: icu_release(), stemmerBuild: library_identity(stemmer_code()))
+    /// For a build of libstemmer, another of the same source that stands for it, so that nodes of both kinds share their terms.
+    ///
+    /// The packages are made with Debian 12's 2.2.0-2, whose build for x86-64 stands for that for ARM64.
+    private static let equalBuilds: [UInt64: UInt64] = [0x94C7_D0D8_FAF7_7912: 0x3B1F_5D76_6534_E54A]
 
     private let icu: UInt32
     /// libstemmer tells no version, so its build stands for one. It is 0 for terms without stems.
@@ -39,6 +43,9 @@ extension Analyzer.Kind {
 }
 
 extension LibraryMark {
+    /// - Parameter stemmerBuild: the hash of the library's build id, or of its code if it has none.
+    init(icu: UInt32, stemmerBuild: UInt64) { self.init(icu: icu, stemmer: max(Self.equalBuilds[stemmerBuild] ?? stemmerBuild, 1)) }
+
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
         icu = try reader.readBigEndian()
         stemmer = try reader.readBigEndian()

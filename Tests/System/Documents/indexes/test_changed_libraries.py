@@ -117,6 +117,16 @@ def test_text_indexes_follow_any_change_of_a_stem(new_node, restart, linking):
     assert "email_1" not in node.read_log()
 
 
+def test_the_builds_of_one_stemmer_for_two_processors_share_their_indexes(new_node, restart):
+    x86, arm = "dcc599b877eb2f09b7917165136d617b9f2cea78", "9f082c18143b48c996817ad8689ef29a12d5d109"
+    node = restart(new_node(), OTHER_STEM, f"-Wl,--build-id=0x{x86}")
+    fill_texts(node)
+    node.admin("flush")
+    with restart(node, OTHER_STEM, f"-Wl,--build-id=0x{arm}").connect() as client:
+        assert [len(list(find_tea(texts))) for texts in (client.shop.plain, client.shop.compound)] == [COUNT, COUNT]
+    assert "Rebuilding" not in node.read_log() and not list(node.data.glob("data/shop/plain-*/*.idx"))
+
+
 def test_a_new_stemmer_rebuilds_only_the_search_indexes_that_use_it(new_node, restart):
     node = new_node().start()
     with node.connect() as client:
