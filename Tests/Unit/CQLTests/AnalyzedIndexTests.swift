@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test func aReplicaWithOtherLibrariesSendsAllRowsWithWords() throws {
-        var terms: [[UInt8]] = IndexCondition(word: Array("tea".utf8), index: 1, namesPartitions: false).terms
+        var terms: [[UInt8]] = IndexCondition(anyOf: [Array("tea".utf8)], index: 1, namesPartitions: false).terms
         let own: IndexCondition = IndexCondition(RowCondition(Self.index, terms: terms, ranges: []), Self.table)
         #expect(own.terms == terms && own.ranges.isEmpty)
         // The first term names the coordinator's libraries.

@@ -57,7 +57,7 @@ package final class Analyzer {
     ///
     /// A stop word takes a position too. It ends early once `Work` has stopped the computation.
     ///
-    /// - Parameter isStored: for a text that is searched in. If one of its words has another stem without accents, that comes too.
+    /// - Parameter isStored: for a text that is searched in, and for a `QueryWord`. If one of its words has another stem without accents, that comes too.
     package func forEachWord(
         in text: ByteView,
         isStored: Bool = false,

@@ -47,14 +47,20 @@ package final class IndexAnalyzer: TextSplitter {
     package func forEachTerm(of text: ByteView, _ body: (ByteView) -> Void) {
         guard text.count <= IndexSchema.analyzedSizeMax else { return Self.unsplitTerm.withView(body) }
         // A stopped analysis would leave out postings.
-        Work.unmetered { forEachWord(in: text, isStored: true, body) }
+        Work.unmetered { forEachWord(in: text) { word, _ in body(word) } }
     }
 
-    /// Passes on each word, which is valid during the call. It ends early once `Work` has stopped the computation.
-    package func forEachWord(in text: ByteView, isStored: Bool = false, _ body: (ByteView) -> Void) {
-        analyzer.forEachWord(in: text, isStored: isStored) { analyzed, _, bytes in
-            if definition.named != nil { body(analyzed) } else if let word = filtered(text[bytes]) { body(word) }
+    /// Passes on each word, which is valid during the call, with its position. It ends early once `Work` has stopped the computation.
+    package func forEachWord(in text: ByteView, _ body: (ByteView, Int) -> Void) {
+        analyzer.forEachWord(in: text, isStored: true) { analyzed, position, bytes in
+            if let word = definition.named != nil ? analyzed : filtered(text[bytes]) { body(word, position) }
         }
+    }
+
+    package func words(ofQuery text: [UInt8]) -> [QueryWord] {
+        var words: [QueryWord] = []
+        text.withView { forEachWord(in: $0) { QueryWord.append($0.array, at: $1, to: &words) } }
+        return words
     }
 
     private func filtered(_ token: ByteView) -> ByteView? {

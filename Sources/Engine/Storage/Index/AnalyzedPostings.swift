@@ -12,11 +12,11 @@ extension PostingBuilder {
 }
 
 extension IndexCondition {
-    /// Asks an analyzed index for the rows that may have a word; without a word, only for the texts that it has not split.
-    package init(word: [UInt8]?, index: UInt32, namesPartitions: Bool) {
+    /// Asks an analyzed index for the rows that may have one of some words; without any, only for the texts that it has not split.
+    package init(anyOf words: [[UInt8]], index: UInt32, namesPartitions: Bool) {
         self.init(index: index, namesPartitions: namesPartitions)
         terms = [Self.term(IndexAnalyzer.unsplitTerm, of: index)]
-        if let word, word != IndexAnalyzer.unsplitTerm { terms.append(Self.term(word, of: index)) }
+        for word in words where word != IndexAnalyzer.unsplitTerm { terms.append(Self.term(word, of: index)) }
     }
 
     /// Makes a condition on an analyzed index ask for all its rows if other libraries have made the word.

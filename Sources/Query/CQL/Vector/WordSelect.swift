@@ -78,22 +78,19 @@ final class WordSelect: @unchecked Sendable {  // Owner: its current step.
     /// A row matches if it has any word of the text.
     private static func query(_ text: [UInt8], _ index: IndexSchema) throws(CQLError) -> (WordQuery, WordSieve?) {
         let column: ColumnWords = ColumnWords(index)
-        var (query, words): (WordQuery, [[UInt8]]) = (WordQuery(), [])
-        var wordCount: Int = 0
-        text.withView { view in
-            column.analyzer.forEachWord(in: view) { word, _, _ in
-                wordCount += 1
-                guard wordCount <= WordQuery.clausesMax else { return }
-                query.add(.term(WordTerm.term(word, in: ColumnWords.field)), scoredIn: ColumnWords.field)
-                words.append(word.array)
-            }
-        }
+        let (words, wordCount): ([QueryWord], Int) = column.analyzer.words(ofQuery: text, in: ColumnWords.field)
         try charge(0)
         guard wordCount <= WordQuery.clausesMax else {
             throw .invalid("The text of BM25() has \(wordCount) words; shorten it to at most \(WordQuery.clausesMax)")
         }
-        query.combine(query.leaves.count, matching: 1)
-        return (query, column.usesStemmer ? nil : WordSieve(words))
+        var query: WordQuery = WordQuery()
+        for word in words { query.add(word, scoredIn: ColumnWords.field) }
+        query.combine(words.count, matching: 1)
+        guard !column.usesStemmer else { return (query, nil) }
+        var written: [[UInt8]] = []
+        text.withView { column.analyzer.forEachWord(in: $0) { word, _, _ in written.append(word.array) } }
+        try charge(0)
+        return (query, WordSieve(written))
     }
 
     private var table: TableSchema { rows.request.plan.table }

@@ -41,6 +41,13 @@ extension SearchCompiler {
             guard [.number, .date, .token, .objectID].contains(DocumentWords.kind(of: value)), !value.value.isNaN else {
                 throw options.wrong(name, needs: "a number, a date, a string or an ObjectId")
             }
+            // The term of a longer string ends in a hash, which has no order.
+            if case let size = value.value.asString?.utf8.count ?? 0, size > WordTerm.valueSizeMax {
+                throw SearchOptions.mistake(
+                    "\(options.name).\(name) has \(size) bytes, but a bound may have \(WordTerm.valueSizeMax);"
+                        + " compare longer strings in a $match after $search"
+                )
+            }
             return (value, name == closed)
         }
         let (low, given) = (try bound("gt", "gte"), try bound("lt", "lte"))

@@ -35,7 +35,14 @@ extension SearchCompiler {
     mutating func addPhrase(_ options: SearchOptions) throws(DocumentError) {
         let slop: Int = try options.integer("slop") ?? 0
         let edition: Analyzer.Edition = words.mappings.edition
-        try addEachText(options) { compiler, words, field in compiler.query.add(phrase: words, slop: slop, in: field, of: edition) }
+        try addEachText(options) { compiler, words, field in
+            compiler.query.add(phrase: words.map { ($0.term, $0.position) }, slop: slop, in: field, of: edition)
+            guard words.contains(where: { $0.plainTerm != nil }) else { return }
+            compiler.query.addSpelling {
+                $0.add(phrase: words.map { ($0.plainTerm ?? $0.term, $0.position) }, slop: slop, in: field, of: edition)
+            }
+            compiler.addedLeafCount += words.count
+        }
     }
 
     mutating func addAutocomplete(_ options: SearchOptions) throws(DocumentError) {
@@ -49,7 +56,7 @@ extension SearchCompiler {
         let texts: [[UInt8]] = try Self.texts(options)
         for text in texts {
             let typed: [TypedWord] = try typedWords(text, prefixes, in: field)
-            let alone: [Word] = typed.filter(\.standsAlone).map { ($0.asLast, $0.position) }
+            let alone: [QueryWord] = typed.filter(\.standsAlone).map { QueryWord(term: $0.asLast, position: $0.position) }
             if isSequential, fuzziness != nil, alone.count > 1 {
                 throw SearchOptions.refusal("\(options.name).fuzzy with tokenOrder: \"sequential\"")
             }
@@ -160,7 +167,7 @@ extension SearchCompiler {
     /// - Parameter body: adds one clause for the words of a text in a field.
     private mutating func addEachText(
         _ options: SearchOptions,
-        _ body: (inout SearchCompiler, [Word], [UInt8]) -> Void
+        _ body: (inout SearchCompiler, [QueryWord], [UInt8]) -> Void
     ) throws(DocumentError) {
         let texts: [[UInt8]] = try Self.texts(options)
         var count: Int = 0
@@ -168,7 +175,9 @@ extension SearchCompiler {
             guard let mapping = words.mappings.mapping(of: path)?.text else { continue }
             let field: [UInt8] = WordTerm.field(path, .text)
             for text in texts {
-                body(&self, try analyze(text, words.analyzer(mapping.searchAnalyzer), in: field), field)
+                let found: [QueryWord] = words.analyzer(mapping.searchAnalyzer).words(ofQuery: text, in: field).words
+                try charge(0)
+                body(&self, found, field)
                 count += 1
                 try checkSize()
             }
@@ -176,27 +185,17 @@ extension SearchCompiler {
         if count != 1 { query.combine(count, matching: 1) }
     }
 
-    private mutating func add(_ words: [Word], in field: [UInt8], _ fuzziness: Fuzziness?, needsAll: Bool) {
-        for (term, _) in words {
-            let similar: SimilarTerms? = fuzziness.map {
-                SimilarTerms(to: term, in: field, fixedLength: $0.fixedLength, edits: $0.edits, count: $0.count)
+    private mutating func add(_ words: [QueryWord], in field: [UInt8], _ fuzziness: Fuzziness?, needsAll: Bool) {
+        for word in words {
+            query.add(word, scoredIn: field) { term in
+                fuzziness.map {
+                    .similar(SimilarTerms(to: term, in: field, fixedLength: $0.fixedLength, edits: $0.edits, count: $0.count))
+                } ?? .term(term)
             }
-            query.add(similar.map { .similar($0) } ?? .term(term), scoredIn: field)
+            if word.plainTerm != nil { addedLeafCount += 1 }
             if needsAll, words.count > 1 { query.set(.must) }
         }
         if words.count != 1 { query.combine(words.count, matching: needsAll && !words.isEmpty ? 0 : 1) }
-    }
-
-    /// It stops after more words than a query may have.
-    private func analyze(_ text: [UInt8], _ analyzer: Analyzer, in field: [UInt8]) throws(DocumentError) -> [Word] {
-        var words: [Word] = []
-        text.withView { view in
-            analyzer.forEachWord(in: view) { word, position, _ in
-                if words.count <= WordQuery.clausesMax { words.append((WordTerm.term(word, in: field), position)) }
-            }
-        }
-        try charge(0)
-        return words
     }
 
     private static func texts(_ options: SearchOptions) throws(DocumentError) -> [[UInt8]] {

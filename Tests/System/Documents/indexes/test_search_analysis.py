@@ -64,12 +64,25 @@ def test_a_language_finds_the_forms_of_a_word_with_and_without_accents(db, name,
         ("german", "Bücher für Kinder", "buecher fuer kinder"),
         ("spanish", "necesitaría más café", "necesitaria mas cafe"),
         ("italian", "Sarà più qualità per Sara", "piu qualita per sara"),
+        ("portuguese", "chegarão notícias", "chegarao noticias"),
+        ("italian", "Arriverà più qualità per Sara", "arrivera piu qualita per sara"),
     ],
 )
-def test_a_whole_text_is_found_without_its_accents(db, name, text, typed):
-    texts = indexed(db.c, [text], language(name))
+def test_a_whole_text_is_found_with_and_without_its_accents(db, name, text, typed):
+    plain = "".join(each for each in unicodedata.normalize("NFD", text) if not unicodedata.combining(each))
+    texts = indexed(db.c, [text, plain], language(name))
     for query in text, typed:
-        assert found(texts, "phrase", query=query) == found(texts, "text", query=query, matchCriteria="all") == [text]
+        for kind, options in ("phrase", {}), ("text", {"matchCriteria": "all"}):
+            assert sorted(found(texts, kind, query=query, **options)) == sorted([text, plain])
+
+
+def test_a_range_is_exact_beside_long_tokens_or_refused(db):
+    start = "x" * 1024
+    tokens = indexed(db.c, [start[1:], start, start + "b", start + "a", "y"], {"type": "token"})
+    assert found(tokens, "range", gt=start) == [start + "b", start + "a", "y"]
+    assert found(tokens, "range", lte=start) == [start[1:], start]
+    with pytest.raises(OperationFailure, match="range.gt has 1025 bytes, but a bound may have 1024"):
+        found(tokens, "range", gt=start + "a")
 
 
 @pytest.mark.parametrize(("name", "word"), [("italian", "città"), ("spanish", "niño")])

@@ -9,9 +9,9 @@ extension IndexCondition {
     /// What an index is asked for a filter whose values are known. A row has to meet all of them.
     static func all(_ index: IndexSchema, _ filter: RowFilter, _ table: TableSchema) -> [IndexCondition] {
         guard case .words(let matcher) = filter.test else { return IndexCondition(index, filter, table).map { [$0] } ?? [] }
-        let words: [[UInt8]?] = matcher.askedWords
-        return (words.isEmpty ? [nil] : words).map {
-            IndexCondition(word: $0, index: index.id, namesPartitions: table.namesPartitions(index))
+        let words: [[[UInt8]]] = matcher.askedWords
+        return (words.isEmpty ? [[]] : words).map {
+            IndexCondition(anyOf: $0, index: index.id, namesPartitions: table.namesPartitions(index))
         }
     }
 

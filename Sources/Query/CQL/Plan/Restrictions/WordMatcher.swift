@@ -15,7 +15,7 @@ final class WordMatcher: Sendable {
     /// The state of one test, which later tests use again.
     private final class Tester: @unchecked Sendable {  // Used by the thread that has taken it from `idle`.
         let analyzer: IndexAnalyzer
-        /// For each word, the number of the last text that had it.
+        /// For each term, the number of the last text that had it.
         var lastSeen: [Int] = []
         var textCount: Int = 0
 
@@ -24,7 +24,9 @@ final class WordMatcher: Sendable {
 
     private let definition: AnalyzerDefinition
     /// Sorted and distinct.
-    private let words: [[UInt8]]
+    private let terms: [[UInt8]]
+    /// For each distinct word, the places of its one or two terms. The longest come first, since they tend to be the rarest.
+    private let words: [[Int]]
     private let idle: Mutex<[Tester]>
 
     init(_ text: [UInt8], _ definition: AnalyzerDefinition, column: ColumnSchema) throws(CQLError) {
@@ -33,35 +35,34 @@ final class WordMatcher: Sendable {
         }
         try charge(256 + 16 * text.count)
         let tester: Tester = Tester(definition)
-        var found: Set<[UInt8]> = []
-        text.withView { tester.analyzer.forEachWord(in: $0) { found.insert($0.array) } }
+        let found: Set<[[UInt8]]> = Set(tester.analyzer.words(ofQuery: text).map { [$0.term] + ($0.plainTerm.map { [$0] } ?? []) })
         // The analysis may have been stopped.
         try charge(0)
         self.definition = definition
-        words = found.sorted { $0.lexicographicallyPrecedes($1) }
+        let terms: [[UInt8]] = Set(found.joined()).sorted { $0.lexicographicallyPrecedes($1) }
+        self.terms = terms
+        words = found.map { $0.map { term in terms.prefixCount { $0.lexicographicallyPrecedes(term) } } }.sorted {
+            (terms[$1[0]].count, $0[0], $0[$0.count - 1]) < (terms[$0[0]].count, $1[0], $1[$1.count - 1])
+        }
         idle = Mutex([tester])
     }
 
-    /// The words to ask the index for. The longest come first, since they tend to be the rarest.
-    var askedWords: [[UInt8]] { Array(words.sorted { $0.count > $1.count }.prefix(Self.askedMax)) }
+    /// The terms of each word to ask the index for.
+    var askedWords: [[[UInt8]]] { words.prefix(Self.askedMax).map { $0.map { terms[$0] } } }
 
     /// Whether a text has all the words. If there are none, no text matches.
     func matches(_ text: ByteView) throws(CQLError) -> Bool {
         guard !words.isEmpty else { return false }
         let tester: Tester = idle.withLock { $0.popLast() } ?? Tester(definition)
         defer { idle.withLock { $0.append(tester) } }
-        if tester.lastSeen.isEmpty { tester.lastSeen = Array(repeating: 0, count: words.count) }
+        if tester.lastSeen.isEmpty { tester.lastSeen = Array(repeating: 0, count: terms.count) }
         tester.textCount += 1
-        var missing: Int = words.count
-        tester.analyzer.forEachWord(in: text, isStored: true) { word in
-            let place: Int = words.prefixCount { known in known.withView { $0.compare(word) < 0 } }
-            guard place < words.count, tester.lastSeen[place] != tester.textCount, words[place].withView({ word.equals($0) })
-            else { return }
-            tester.lastSeen[place] = tester.textCount
-            missing -= 1
+        tester.analyzer.forEachWord(in: text) { word, _ in
+            let place: Int = terms.prefixCount { known in known.withView { $0.compare(word) < 0 } }
+            if place < terms.count, terms[place].withView({ word.equals($0) }) { tester.lastSeen[place] = tester.textCount }
         }
         try charge(0)
-        return missing == 0
+        return words.allSatisfy { $0.contains { tester.lastSeen[$0] == tester.textCount } }
     }
 }
 
