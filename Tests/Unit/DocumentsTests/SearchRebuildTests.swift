@@ -8,6 +8,31 @@ import Testing
 
 /// The steps by which a search index of the first edition is replaced.
 struct SearchRebuildTests {
+    @Test func aFulltextIndexKeepsItsNameThroughEachStep() throws {
+        let namespace: Namespace = try Namespace(database: "d", collection: "c")
+        let columns: [ColumnSchema] = CollectionTables.collection(namespace, id: UUID(high: 1, low: 1), options: [:]).columns
+        let old = IndexSchema(
+            id: 1,
+            name: "w",
+            column: CollectionTables.documentColumn,
+            part: .whole,
+            implementation: "fulltext_index"
+        )
+        let table = TableSchema(id: UUID(high: 1, low: 1), keyspace: "d", name: "t", columns: columns, nextColumnID: 8)
+            .changing(indexes: [old], nextIndexID: 2)
+
+        let building: TableSchema = FulltextRebuild.advancing(table, built: [], dropsReplaced: true)
+        #expect(building.declaredIndexes == [old] && building.indexes.map(\.id) == [1, 2])
+        #expect(FulltextRebuild.advancing(building, built: [], dropsReplaced: true) === building)
+
+        let swapped: TableSchema = FulltextRebuild.advancing(building, built: [2], dropsReplaced: true)
+        #expect(swapped.index("w")?.id == 2 && swapped.indexes.count == 2 && swapped.declaredIndexes.count == 1)
+        #expect(FulltextRebuild.advancing(swapped, built: [], dropsReplaced: false) === swapped)
+
+        let done: TableSchema = FulltextRebuild.advancing(swapped, built: [], dropsReplaced: true)
+        #expect(done.indexes == swapped.declaredIndexes && FulltextRebuild.advancing(done, built: [], dropsReplaced: true) === done)
+    }
+
     @Test func anIndexAnswersUntilItsSuccessorIsBuiltAndThenLeaves() throws {
         let stored: Document = ["id": "1", "name": "default", "definition": ["mappings": ["dynamic": true]]]
         let old = IndexSchema(

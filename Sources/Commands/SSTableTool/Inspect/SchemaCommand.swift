@@ -49,7 +49,7 @@ struct SchemaCommand: ParsableCommand {
     private static func statements(of table: TableSchema, among known: [TableSchema]) -> [String] {
         if let base = known.first(where: { $0.id == table.view?.base }) { return [SchemaText.view(table, of: base)] }
         guard table.collection == nil else { return [([SchemaText.table(table)] + comments(on: table)).joined(separator: "\n")] }
-        let indexes = table.indexes.map { SchemaText.index($0, of: table) }
+        let indexes = table.declaredIndexes.map { SchemaText.index($0, of: table) }
         return table.userTypes.map { SchemaText.type($0) } + [SchemaText.table(table)] + indexes
     }
 

@@ -94,7 +94,7 @@ extension NodeCommand {
         guard table.collection == nil else { return "-- A collection of documents; restoresnapshot creates it.\n" }
         var all = table.userTypes.map { SchemaText.type($0, ifNotExists: true) }
         all.append(SchemaText.table(table, withInternals: true))
-        all += table.indexes.sorted { $0.name < $1.name }.map { SchemaText.index($0, of: table) }
+        all += table.declaredIndexes.sorted { $0.name < $1.name }.map { SchemaText.index($0, of: table) }
         return all.joined(separator: "\n") + "\n"
     }
 

@@ -60,6 +60,11 @@ package struct IndexSchema: Hashable, Sendable {
     package static let fulltextClass: String = "fulltext_index"
     /// Marks a word index that has a definition.
     package static let wordsOption: String = "words"
+    /// What the name of a standby begins with. No statement can give such a name.
+    package static let standbyPrefix: String = "$"
+
+    /// Whether it is the hidden twin of a `fulltext_index` that is rebuilt: at first the new index, and later the old one.
+    package var isStandby: Bool { definition == nil && name.hasPrefix(Self.standbyPrefix) }
 
     /// Whether both have one definition. A word index has all but the first byte, the version, of the index that it replaces.
     ///
@@ -93,6 +98,9 @@ package struct IndexSchema: Hashable, Sendable {
 }
 
 extension TableSchema {
+    /// The indexes that statements see.
+    package var declaredIndexes: [IndexSchema] { indexes.filter { !$0.isStandby } }
+
     /// The column that an index is on; nil if it was dropped.
     package func column(of index: IndexSchema) -> ColumnSchema? {
         columns.first { $0.id == index.column }

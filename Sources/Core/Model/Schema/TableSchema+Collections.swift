@@ -27,8 +27,8 @@ extension IndexSchema {
     /// Whether it is the internal index on a field that a vector search index declares as a filter.
     package var isSearchFilter: Bool { definition?.first == Self.searchFilterMarker }
 
-    /// Whether a collection gets it by itself, so that it is no part of the definition that a restore compares or brings back.
-    package var isImplied: Bool { isCollatedID || isSearchFilter }
+    /// Whether a table gets it by itself, so that it is no part of the definition that a restore compares or brings back.
+    package var isImplied: Bool { isCollatedID || isSearchFilter || isStandby }
 
     /// Whether it is the internal index on the record ids of a collection.
     package var isRecordIndex: Bool { definition == Self.recordIndexDefinition }

@@ -180,7 +180,7 @@ package struct Describer {
         if let base = keyspace.base(of: table) {
             return [element(table, SchemaText.view(table, of: base, withInternals: internals))]
         }
-        let indexes = table.indexes.filter { $0.definition == nil }.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+        let indexes = table.declaredIndexes.filter { $0.definition == nil }.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
         return [element(table, SchemaText.table(table, withInternals: internals))]
             + Label.all(of: table).map { element(table, $0.statement) } + indexes.map { element($0, table) }
     }

@@ -60,7 +60,7 @@ struct WriteSteps {
         if !read.isEmpty { steps.append(PlanStep("Read", "\(Self.names(read)) before the write")) }
         steps.append(PlanStep("Write", try effect(plan, changes)))
         let written: [UInt32] = changes.map(\.column.id)
-        for index in table.indexes where plan.kind != .delete {
+        for index in table.declaredIndexes where plan.kind != .delete {
             guard written.contains(index.column) || table.column(of: index)?.isInKey == true else { continue }
             steps.append(PlanStep("Index", "\(CQLIdentifier.quotedIfNeeded(index.name)) is updated"))
         }

@@ -34,7 +34,7 @@ extension SchemaPlanner {
             masks: masks
         )
         .copyingLabels(statement.copiedLabels, of: source)
-        for index in statement.copiesIndexes ? source.indexes : [] {
+        for index in statement.copiesIndexes ? source.declaredIndexes : [] {
             guard let column = table.column(of: index) else { continue }
             let copy: IndexSchema = IndexSchema(
                 id: table.nextIndexID,

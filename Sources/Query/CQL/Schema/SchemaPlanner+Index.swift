@@ -35,7 +35,7 @@ extension SchemaPlanner {
         )
         // A program that is told "done" may drop the old index, and then has none.
         if index.isWordIndex, statement.name != nil { try FulltextIndexRules.checkIsFirst(on: definition.column, of: table) }
-        if let equal = table.indexes.first(where: { definition.isSame(as: $0) }) {
+        if let equal = table.declaredIndexes.first(where: { definition.isSame(as: $0) }) {
             if statement.ifNotExists { return .nothing }
             throw .invalid("Index \(index.name) is a duplicate of existing index \(equal.name)")
         }
@@ -65,7 +65,9 @@ extension SchemaPlanner {
             throw .invalid("Index '\(keyspace).\(name)' doesn't exist")
         }
         try protect(keyspace, "ALTER", "<table \(keyspace).\(table.name)>")
-        return .put(table.changing(indexes: table.indexes.filter { $0.name != name }), .updated)
+        let searched: UInt32? = table.index(name).flatMap { $0.isWordIndex ? $0.column : nil }
+        let kept: [IndexSchema] = table.indexes.filter { $0.name != name && !($0.isStandby && $0.column == searched) }
+        return .put(table.changing(indexes: kept), .updated)
     }
 
     /// Names may be of any length: those that are made from a table's and a column's are long, and no file has them.

@@ -48,7 +48,7 @@ extension SchemaPlanner {
 
     /// Names are unique in a keyspace, so the indexes of a staging table get those of their predecessors only now.
     private static func indexes(of table: TableSchema, namedAsIn old: TableSchema) -> [IndexSchema] {
-        var predecessors: [IndexSchema] = old.indexes.sorted { $0.name < $1.name }
+        var predecessors: [IndexSchema] = old.declaredIndexes.sorted { $0.name < $1.name }
         return table.indexes.map { index in
             let place: Int? = predecessors.firstIndex {
                 old.column(id: $0.column)?.name == table.column(id: index.column)?.name

@@ -189,7 +189,7 @@ struct TableAlteration {
     }
 
     private func requireNoIndex(on column: ColumnSchema, _ refusal: String) throws(CQLError) {
-        let dependent = table.indexes.filter { $0.column == column.id }.map(\.name).joined(separator: ", ")
+        let dependent = table.declaredIndexes.filter { $0.column == column.id }.map(\.name).joined(separator: ", ")
         guard !dependent.isEmpty else { return }
         throw .invalid("\(refusal) column \(column.name) because it has dependent secondary indexes (\(dependent))")
     }

@@ -165,7 +165,7 @@ struct SystemTables {
     /// As Cassandra has it, the column table_name has the keyspace's name.
     private func appendBuiltIndexes(_ schema: Schema, to rows: inout VirtualRows) {
         for table in schema.tables where table.collection == nil && !table.isHiddenFromCQL {
-            for index in table.indexes where progress(index, table).isBuilt {
+            for index in table.declaredIndexes where progress(index, table).isBuilt {
                 rows.append([
                     "table_name": ValueCoding.text(table.keyspace),
                     "index_name": ValueCoding.text(index.name),
@@ -177,7 +177,7 @@ struct SystemTables {
     /// All indexes, those that are being built too.
     private func appendIndexes(_ schema: Schema, to rows: inout VirtualRows) {
         for table in schema.tables where table.collection == nil && !table.isHiddenFromCQL {
-            for index in table.indexes {
+            for index in table.declaredIndexes {
                 let progress = progress(index, table)
                 let column = table.column(of: index)
                 let type = column?.type.indexedType(index.part)
@@ -266,7 +266,7 @@ struct SystemTables {
                         rows.append(row(of: column, in: table).merging(mask.row) { $1 })
                     }
                 case "indexes":
-                    for index in table.indexes { rows.append(row(of: index, in: table)) }
+                    for index in table.declaredIndexes { rows.append(row(of: index, in: table)) }
                 case "dropped_columns":
                     for column in table.droppedColumns {
                         rows.append(row(of: column, in: table))

@@ -51,6 +51,6 @@ enum FulltextIndexRules {
 
 extension TableSchema {
     func fulltextIndex(on column: ColumnSchema) -> IndexSchema? {
-        indexes.first { $0.column == column.id && $0.isWordIndex && $0.definition == nil }
+        indexes.first { $0.column == column.id && $0.isWordIndex && $0.definition == nil && !$0.isStandby }
     }
 }

@@ -57,6 +57,13 @@ extension CollectionTables {
             .filter { !$0.isID && $0.specification[option] != nil }.map(\.shownName)
     }
 
+    /// What messages call an index that a client has given a collection, such as "search index default"; nil for any other.
+    package static func title(of index: IndexSchema) -> String? {
+        if let name = SearchIndex.stored(index.definition)?["name"]?.asString { return "search index \(name)" }
+        guard let definition = index.definition.flatMap(IndexDefinition.init(stored:)), !definition.isID else { return nil }
+        return "index \(definition.shownName)"
+    }
+
     /// The names of the indexes that cannot hold every small document, as a compound one cannot hold parallel arrays.
     package static func refusingIndexes(of table: TableSchema) -> [String] {
         table.indexes.compactMap { $0.definition.flatMap(IndexDefinition.init(stored:)) }.filter { $0.mayRefuse(size: 0) }.map(

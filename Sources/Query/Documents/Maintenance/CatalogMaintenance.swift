@@ -8,7 +8,7 @@ internal import Synchronization
 
 /// Drops abandoned temporary collections, writes the events of interrupted drops and renames, and rebuilds indexes after a change of ICU.
 ///
-/// It also settles `ProvisionalDefinitions`, and runs each `SearchRebuild`. It runs only while there is such work.
+/// It also settles `ProvisionalDefinitions`, and runs each `SearchRebuild` and `FulltextRebuild`. It runs only while there is such work.
 final class CatalogMaintenance: Sendable {
     private struct State {
         var task: Task<Void, Never>?
@@ -16,6 +16,8 @@ final class CatalogMaintenance: Sendable {
         var hasFailed: Bool = false
         /// The lines that were logged, so that each round does not repeat them.
         var logged: Set<String> = []
+        /// Since when each table's `FulltextRebuild` is known to have swapped its indexes, in monotonic nanoseconds.
+        var swapTimes: [UUID: UInt64] = [:]
     }
 
     /// The nanoseconds between two rounds.
@@ -53,7 +55,7 @@ final class CatalogMaintenance: Sendable {
     private static func hasWork(_ service: DocumentService) -> Bool {
         !service.temporaries.abandoned(in: service.node.schema).isEmpty || !CollationRebuild.pending(service).isEmpty
             || !CatalogEvents.unfinished(service.catalog).isEmpty || !SearchRebuild.pending(service).isEmpty
-            || !service.transactions.definitions.tables(on: service.node).isEmpty
+            || !service.transactions.definitions.tables(on: service.node).isEmpty || !FulltextRebuild.pending(service).isEmpty
     }
 
     private func runRound(_ service: DocumentService) async {
@@ -112,6 +114,20 @@ final class CatalogMaintenance: Sendable {
             await attempt("rebuild the search indexes of \(rebuild.name)") { () async throws(DocumentError) in
                 try await rebuild.run(log: log)
             }
+        }
+        for rebuild in FulltextRebuild.pending(service) {
+            let dropsReplaced: Bool = isRetirementOver(of: rebuild, now: service.clock.monotonicNanoseconds())
+            await attempt("rebuild the full-text indexes of \(rebuild.name)") { () async throws(DocumentError) in
+                try await rebuild.run(dropsReplaced: dropsReplaced, log: log)
+            }
+        }
+    }
+
+    private func isRetirementOver(of rebuild: FulltextRebuild, now: UInt64) -> Bool {
+        state.withLock { state in
+            let start: UInt64 = state.swapTimes[rebuild.table.id] ?? now
+            state.swapTimes[rebuild.table.id] = rebuild.isSwapped ? start : nil
+            return rebuild.isSwapped && (now - start) / 1_000_000_000 >= SearchRebuild.retirementTime
         }
     }
 }

@@ -33,3 +33,9 @@ def test_an_older_backup_is_restored_into_the_same_search_indexes(new_node, tmp_
         assert [each["_id"] for each in client.same.c.aggregate([{"$search": {"text": {"path": "t", "query": "hotel"}}}])] == [1]
         define(client.other.create_collection("c"), "lucene.german")
         assert "other indexes" in admin(node, "restore", tmp_path / "backup", "shop", "--as=other", code=1)
+        node.admin("snapshot", "-t", "s", "other")
+        client.other.c.update_search_index("default", {"mappings": {"dynamic": True}})
+        assert "changed its search index default" in admin(node, "restoresnapshot", "-t", "s", "other", code=1)
+        assert admin(node, "restoresnapshot", "-t", "s", "other", "--replace")["plan"][0]["details"] == [
+            "loses the search index default"
+        ]

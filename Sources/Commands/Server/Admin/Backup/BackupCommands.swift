@@ -139,7 +139,7 @@ enum BackupCommands {
             statements += [SchemaText.keyspace(keyspace)] + keyspace.typesInOrder.map { SchemaText.type($0) }
             for table in keyspace.tables.values.sorted(by: { $0.name < $1.name }) where table.view == nil {
                 statements.append(SchemaText.table(table))
-                statements += table.indexes.filter { $0.definition == nil }.map { SchemaText.index($0, of: table) }
+                statements += table.declaredIndexes.filter { $0.definition == nil }.map { SchemaText.index($0, of: table) }
                 statements += keyspace.views(of: table).map { SchemaText.view($0, of: table) }
             }
         }

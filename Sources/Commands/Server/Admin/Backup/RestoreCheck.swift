@@ -81,8 +81,8 @@ struct RestoreCheck {
                     && $0.isDefined(as: index)
             }
             if isKept { continue }
-            let title = CollectionTables.indexes(of: saved.changing(indexes: [index]), with: "key").first ?? index.name
-            changes.append("\(name) dropped or changed its index \(title), which is not restored")
+            let title = CollectionTables.title(of: index) ?? "index \(index.name)"
+            changes.append("\(name) dropped or changed its \(title), which is not restored")
         }
         func laterIndexes(with option: String) -> [String] {
             let earlier = CollectionTables.indexes(of: saved, with: option)

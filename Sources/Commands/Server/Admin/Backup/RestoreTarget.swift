@@ -79,7 +79,7 @@ extension AdminContext {
             parts["its present primary key"] = [table.partitionKey, table.clustering].map { columns in
                 columns.map { "\($0.name) \($0.type) \($0.isDescending)" }
             }
-            for index in table.indexes {
+            for index in table.declaredIndexes {
                 let column = table.column(id: index.column)?.name
                 parts["the index \(index.name)"] =
                     [column, index.part, index.implementation, index.declaredOptions] as [AnyHashable]
@@ -89,8 +89,7 @@ extension AdminContext {
             return parts
         }
         for index in CollectionTables.renewingCollations(of: table).indexes where !index.isImplied {
-            let names = CollectionTables.indexes(of: table.changing(indexes: [index]), with: "key")
-            for name in names { parts["the index \(name)"] = DefinedIndex(schema: index) }
+            if let title = CollectionTables.title(of: index) { parts["the \(title)"] = DefinedIndex(schema: index) }
         }
         parts["its present options"] = options
         return parts

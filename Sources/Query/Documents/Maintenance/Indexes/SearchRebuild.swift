@@ -15,7 +15,7 @@ internal import Words
 /// It also adds the postings of each `SearchFilter` that an upgrade or a restore has left out.
 struct SearchRebuild: Sendable {
     /// How long a retired index stays, in seconds. An idle cursor lives as long.
-    private static let retirementTime: Int64 = 600
+    static let retirementTime: Int64 = 600
     /// How long a round waits for the replicas of a successor, in nanoseconds.
     private static let patience: UInt64 = 2_000_000_000
 
@@ -81,7 +81,7 @@ struct SearchRebuild: Sendable {
             log("Rebuilding the search indexes of \(name) with the new analyzers; the old ones answer meanwhile")
         }
         for new in serving.compactMap({ SearchIndex.successor(of: $0, in: table) }) {
-            guard await isBuilt(new) else { break }
+            guard await Self.isBuilt(new, of: table, service) else { break }
             found.insert(new.id)
         }
         let (built, now): (Set<UInt32>, Int64) = (found, service.clock.microsecondsSinceEpoch() / 1_000_000)
@@ -98,7 +98,7 @@ struct SearchRebuild: Sendable {
     }
 
     /// A replica answers a search only once it has built the index.
-    private func isBuilt(_ index: IndexSchema) async -> Bool {
+    static func isBuilt(_ index: IndexSchema, of table: TableSchema, _ service: DocumentService) async -> Bool {
         guard service.node.proxy.isBuilt(index, of: table) else { return false }
         let clock: any Clock = service.clock
         let deadline: UInt64 = clock.monotonicNanoseconds() + Self.patience
