@@ -89,7 +89,8 @@ def node(tmp_path, old_node):
 def member(tmp_path, node):
     """The first member of the stored cluster."""
     with tarfile.open(ARCHIVE) as archive:
-        archive.extractall(tmp_path, [entry for entry in archive if entry.name.startswith("held/node1/data")], filter="data")
+        entries = [entry for entry in archive if entry.name.startswith("held/node1/data")]
+        archive.extractall(tmp_path, entries, **({"filter": "data"} if hasattr(tarfile, "data_filter") else {}))
     return node
 
 
