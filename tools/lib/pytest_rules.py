@@ -6,6 +6,7 @@ import gc
 import os
 import subprocess
 from collections.abc import Generator
+from pathlib import Path
 
 import pytest
 from cassandra.cluster import Cluster
@@ -25,6 +26,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.get_closest_marker("measures"):
             item.add_marker(pytest.mark.flaky(reruns=2, reruns_delay=1))
+
+
+def pytest_runtest_logreport(report: pytest.TestReport) -> None:
+    # Each line is written at once, so that a run that is killed leaves its durations too.
+    if (path := os.environ.get("TEST_DURATIONS")) and "PYTEST_XDIST_WORKER" not in os.environ:
+        with Path(path).open("a") as durations:
+            print(f"{report.duration:.3f} {report.when} {report.nodeid}", file=durations)
 
 
 @functools.cache
