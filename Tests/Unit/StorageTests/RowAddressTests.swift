@@ -75,6 +75,50 @@ struct RowAddressTests {
         #expect((1...4).contains(blocksOfPostings))
     }
 
+    private func read(_ cursor: OrderedIndexCursor, _ store: TableStore) throws -> IndexPage {
+        guard case .page(let page) = try cursor.read(store) else { return IndexPage() }
+        return page
+    }
+
+    @Test func aMemtableIsSearchedOnlyForRowsThatWereWrittenAgain() throws {
+        let store = makeStore()
+        var expected = Self.entries
+        func countAddressed() throws -> Int {
+            #expect(try scan(store) == expected)
+            let cursor = OrderedIndexCursor(OrderedScan(index: 1), tokens: [.all], now: 9)
+            _ = try cursor.read(store)
+            return cursor.addressedCount
+        }
+        for entry in expected.reversed() { try store.apply(entry) }
+        #expect(try countAddressed() == expected.count)
+        for number in [0, 15, 16, 100] {
+            expected[number] = TestEntry(key: expected[number].key, value: TestEntries.value([UInt8(number)], timestamp: 6))
+            try store.apply(expected[number])
+        }
+        #expect(try countAddressed() == expected.count - 4)
+    }
+
+    @Test(arguments: [(5, 1 << 20, 2048), (1000, 700, 2048), (1000, 1 << 20, 21)])
+    func aPageOfDigestsEndsWhereThatOfRowsDoes(rowsMax: Int, bytesMax: Int, keysMax: Int) throws {
+        let store = makeStore()
+        for entry in Self.entries { try store.apply(entry) }
+        var scan = OrderedScan(index: 1)
+        (scan.rowsMax, scan.bytesMax, scan.keysMax) = (rowsMax, bytesMax, keysMax)
+        let whole = try read(OrderedIndexCursor(scan, tokens: [.all], now: 9), store)
+        let size = whole.rows[0].byteCount
+        #expect(whole.rows.count == min(rowsMax, (bytesMax + size - 1) / size, keysMax))
+        #expect(whole.next == whole.rows.last?.position.array && whole.keysExamined == whole.rows.count)
+        let cursor = OrderedIndexCursor(scan, tokens: [.all], secondaryTokens: [.all], now: 9)
+        cursor.digest = { fragment, digest in
+            digest.append(fragment[fragment.count - 1])
+            return true
+        }
+        let digests = try read(cursor, store)
+        #expect(digests.next == whole.next && digests.rows.map(\.byteCount) == whole.rows.map(\.byteCount))
+        #expect(digests.rows.map(\.fragment.array) == whole.rows.indices.map { [UInt8($0)] })
+        #expect(cursor.buffer?.byteCount == whole.rows.reduce(0) { $0 + $1.position.count + $1.key.count + 1 })
+    }
+
     @Test(arguments: [0, 6000])
     func rowsAreFoundWhileTheirBlocksLeaveTheCache(cacheSize: Int) throws {
         #expect(try scan(makeStore([LiveSSTable(number: 1, reader: try write(.sort))], cacheSize: cacheSize)) == Self.entries)

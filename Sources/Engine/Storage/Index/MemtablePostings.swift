@@ -7,6 +7,10 @@ package import Model
 ///
 /// A posting is added and never taken out: that a row was written again is for readers to see. Memory
 /// is taken in arenas, a new one when one is full, so that adding never fails. Used by its shard only.
+///
+///     value = place-offset (varint) [address (4, little-endian)]
+///
+/// Tables with extracted terms have the address. It is the row's entry in `Memtable.rows`, or 0 if the row has to be searched for.
 package final class MemtablePostings {
     /// The indexes whose postings are all there, but for `deferred`.
     package private(set) var covered: Set<UInt32>
@@ -33,6 +37,9 @@ package final class MemtablePostings {
     /// Kept only for indexes with extracted terms.
     private(set) var unsettled: UnsettledRows = UnsettledRows()
     private let hasExtractedTerms: Bool
+    /// The first postings of the last write. They are made before their row, which a malformed write must not reach.
+    private var unaddressed: [(map: Int, entry: UInt32)] = []
+    private static let addressedCountMax: Int = 64
 
     /// No postings yet; nil for a table without indexes. Arenas grow up to `arenaCapacity` bytes.
     package init?(_ table: TableSchema, arenaCapacity: Int, extractors: TermExtractorFactory? = nil) {
@@ -69,8 +76,20 @@ package final class MemtablePostings {
         if hasExtractedTerms { unsettled.note(key: key, value: value, isRewrite: isRewrite) }
     }
 
+    /// Call it after `add`, if the memtable has made a new entry for the row.
+    func setAddresses(to row: UInt32) {
+        for (map, entry) in unaddressed { maps[map].setEnd(ofEntry: entry, to: row) }
+    }
+
+    /// The address in the value of a posting.
+    static func address(inPosting value: ByteView) -> RowAddress {
+        // A place offset alone is shorter.
+        value.count > 4 ? RowAddress(bits: UInt64(value.loadLittleEndian(value.count - 4, as: UInt32.self))) : .none
+    }
+
     /// Adds the postings of an entry of a mutation.
     func add(key: ByteView, value: ByteView) throws(MalformedBytes) {
+        unaddressed.removeAll(keepingCapacity: true)
         firstTerms?.forget(key)
         deadTerms?.counted.noteWrite(key)
         guard !covered.isEmpty else { return }
@@ -124,8 +143,10 @@ package final class MemtablePostings {
         }
         value.removeAll()
         value.appendVarint(placeOffset)
+        if hasExtractedTerms { value.appendLittleEndian(UInt32(0)) }
         let place = slot ?? maps[maps.count - 1].slot(key)
-        maps[maps.count - 1].insert(key, value.view, at: place)
+        let entry: UInt32 = maps[maps.count - 1].insert(key, value.view, at: place)
+        if hasExtractedTerms, unaddressed.count < Self.addressedCountMax { unaddressed.append((maps.count - 1, entry)) }
         hints.note(key, at: place, in: maps[maps.count - 1])
         arenaBytes = fullArenaBytes + maps[maps.count - 1].arena._withUnsafeGuaranteedRef { $0.used }
     }

@@ -12,6 +12,8 @@ final class PostingCursor {
     private let memtable: MemtablePostings?
     private var mapNumber: Int = 0
     private var position: OrderedMap.Position = .none
+    /// The posting at `position`.
+    private var entry: (key: ByteView, value: ByteView) = (.empty, .empty)
 
     init(_ source: PostingSource) {
         switch source {
@@ -36,12 +38,13 @@ final class PostingCursor {
     var isValid: Bool { section?.isValid ?? position.isValid }
 
     /// The posting's key; valid until the cursor moves.
-    var key: ByteView { section?.key ?? map?.key(position) ?? .empty }
+    @inline(__always)
+    var key: ByteView { section?.key ?? entry.key }
 
     /// Where in the key the place begins.
     func placeOffset() throws(StorageError) -> Int {
         let key: ByteView = key
-        var reader = ByteReader(section?.value ?? map?.value(position) ?? .empty)
+        var reader = ByteReader(section?.value ?? entry.value)
         guard let offset = try? reader.readCount(max: key.count), offset > 4, key[offset - 1] == PostingKey.endTerm else {
             if let section { throw section.malformed() }
             invariantFailure("a posting of a memtable without a place")
@@ -50,7 +53,10 @@ final class PostingCursor {
     }
 
     /// Where the row lies. A row whose address is missing or malformed is searched for.
-    var address: RowAddress { section.flatMap { try? RowAddress(inPosting: $0.value) } ?? RowAddress.none }
+    var address: RowAddress {
+        guard let value = section?.value else { return MemtablePostings.address(inPosting: entry.value) }
+        return (try? RowAddress(inPosting: value)) ?? RowAddress.none
+    }
 
     /// About how many postings of the source are in a range; the cursor then stands nowhere.
     func estimatedCount(in range: KeyBounds) throws(StorageError) -> Int {
@@ -63,21 +69,27 @@ final class PostingCursor {
     func countIfWide(_ range: KeyBounds) throws(StorageError) -> Int? { try section?.countIfWide(range) }
 
     func seek(atOrAfter key: ByteView) throws(StorageError) {
-        if let map { position = map.lowerBound(key) } else { try section?.seek(atOrAfter: key) }
+        if let map { move(to: map.lowerBound(key), in: map) } else { try section?.seek(atOrAfter: key) }
     }
 
     /// Releases the blocks of a file, and returns the bytes that its buffers keep. It must seek afterwards.
     func releaseBlocks() -> Int { section?.detach() ?? 0 }
 
     func seekToLast() throws(StorageError) {
-        if let map { position = map.last } else { try section?.seekToLast() }
+        if let map { move(to: map.last, in: map) } else { try section?.seekToLast() }
     }
 
     func next() throws(StorageError) {
-        if let map { position = map.next(position) } else { try section?.next() }
+        if let map { move(to: map.next(position), in: map) } else { try section?.next() }
     }
 
     func previous() throws(StorageError) {
-        if let map { position = map.previous(position) } else { try section?.previous() }
+        if let map { move(to: map.previous(position), in: map) } else { try section?.previous() }
+    }
+
+    @inline(__always)
+    private func move(to place: OrderedMap.Position, in map: OrderedMap) {
+        position = place
+        entry = place.isValid ? (map.key(place), map.value(place)) : (.empty, .empty)
     }
 }

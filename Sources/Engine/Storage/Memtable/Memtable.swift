@@ -230,7 +230,8 @@ package final class Memtable: @unchecked Sendable {  // Owner: the shard; read-o
             if value[0] & EntryHeader.partitionDeletion != 0 { partitionDeletionCount += 1 }
             lastingRowCount &+= RowFragment.isLasting(value) ? 1 : 0
             rowBytes &+= key.count &+ value.count
-            rows.insert(key, value, at: slot)
+            let entry: UInt32 = rows.insert(key, value, at: slot)
+            postings?.setAddresses(to: entry)
             lastInsertion = (token, rows.hint(at: slot))
             tokens.insert(token)
             return true

@@ -186,6 +186,21 @@ extension OrderedMap {
         ByteView(base + Int(entry) + 12, count: Int(load(entry, 8)))
     }
 
+    @inline(__always)
+    func value(ofEntry entry: UInt32) -> ByteView {
+        ByteView(base + Int(load(entry, 0)), count: Int(load(entry, 4) & OrderedMap.lengthBits))
+    }
+
+    /// Has the processor fetch an entry and its key.
+    func fetch(entry: UInt32) { prefetch(base + Int(entry), lines: 2) }
+
+    /// Overwrites the last four bytes of an entry's value.
+    func setEnd(ofEntry entry: UInt32, to word: UInt32) {
+        let value: ByteView = value(ofEntry: entry)
+        invariant(value.count >= 4, "a value has no room for its end")
+        UnsafeMutableRawPointer(mutating: value.base + value.count - 4).storeBytes(of: word.littleEndian, as: UInt32.self)
+    }
+
     func loadPrefix(ofEntry entry: UInt32) -> UInt64 {
         OrderedMap.prefix(of: key(ofEntry: entry))
     }

@@ -260,10 +260,7 @@ package struct OrderedMap {
 
     /// The value at a valid place; it is there until it is replaced.
     @inline(__always)
-    package func value(_ position: Position) -> ByteView {
-        let entry = entry(position)
-        return ByteView(base + Int(load(entry, 0)), count: Int(load(entry, 4) & OrderedMap.lengthBits))
-    }
+    package func value(_ position: Position) -> ByteView { value(ofEntry: entry(position)) }
 
     /// What was added to the value at a valid place since it was put there; no bytes if nothing was.
     package func added(_ position: Position) -> ByteView {
@@ -348,7 +345,10 @@ package struct OrderedMap {
     }
 
     /// Adds `key` at its slot, which is not taken; else as `insert` without a slot.
-    package mutating func insert(_ key: ByteView, _ value: ByteView, at slot: Slot) {
+    ///
+    /// - Returns: its entry, which never moves, and is never 0.
+    @discardableResult
+    package mutating func insert(_ key: ByteView, _ value: ByteView, at slot: Slot) -> UInt32 {
         invariant(!slot.isTaken, "a key is inserted once")
         let entry = makeEntry(key, value)
         let prefix = OrderedMap.prefix(of: key)
@@ -356,7 +356,7 @@ package struct OrderedMap {
             let leaf = slot.position.leaf
             _ = insertKey(prefix, entry, child: nil, into: leaf, at: slot.position.index)
             count += 1
-            return
+            return entry
         }
         if let (right, separator) = insert(prefix, key, entry, into: root, height: height) {
             let top = makeNode(isLeaf: false)
@@ -368,6 +368,7 @@ package struct OrderedMap {
             height += 1
         }
         count += 1
+        return entry
     }
 
     /// Inserts below `node`; returns the new right sibling and its first entry if the node split.

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import BSON
+internal import Bytes
 internal import DocumentQuery
 internal import Environment
 internal import Model
 internal import Node
+internal import Storage
 internal import Synchronization
 
 /// The rest of a result, between `getMore` commands.
@@ -172,6 +174,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
         buffer.withUnsafeBufferPointer { documents in
             var taken = 0
             repeat {
+                if taken + 3 < documents.count { documents[taken + 3].bytes.prefetchStart() }
                 reply.append(document: documents[taken].bytes, at: indices.lowerBound + taken)
                 taken += 1
             } while taken < min(indices.count, documents.count) && reply.size + documents[taken].bytes.count <= size

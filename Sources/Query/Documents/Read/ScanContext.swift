@@ -134,12 +134,24 @@ final class ScanContext: Sendable {
         var open: Set<UnsafeRawPointer> = []
         let rows = page.rows
         defer { extendLifetime(rows) }
-        let lender: DocumentLender? = sharesBuffers && !rows.isEmpty ? DocumentLender(keeping: rows) : nil
-        for number in rows.indices {
-            guard let record = DocumentRow.record(in: rows[number].fragment) else { continue }
-            let document = lender?.lend(record) ?? Document(record: record)
-            if !keys.isEmpty, keys.contains(rows[number].key.array) { open.insert(document.bytes.base) }
-            documents.append(document)
+        @inline(__always)
+        func add(_ make: (ByteView) -> Document) {
+            rows.withUnsafeBufferPointer { rows in
+                for number in rows.indices {
+                    // Other processors have written the rows.
+                    if number + 8 < rows.count { prefetch(rows[number + 8].fragment.base, lines: 2) }
+                    guard let record = DocumentRow.record(in: rows[number].fragment) else { continue }
+                    documents.append(make(record))
+                    guard !keys.isEmpty, keys.contains(rows[number].key.array) else { continue }
+                    open.insert(documents[documents.count - 1].bytes.base)
+                }
+            }
+        }
+        if sharesBuffers, !rows.isEmpty {
+            let lender = DocumentLender(keeping: rows)
+            add { lender.lend($0) }
+        } else {
+            add { Document(record: $0) }
         }
         return (documents, open)
     }

@@ -118,7 +118,8 @@ def test_a_collection_in_file_order_equals_its_index(new_node, seed, cache, memo
         items.delete_many({"n": {"$mod": [97, 0]}})
         # A limit keeps the query on the index.
         expected = list(items.find(limit=10_000))
-        assert items.find(hint="_id_").explain()["executionStats"]["totalKeysExamined"] < len(expected) / 2
+        keys = items.find(hint="_id_").explain()["executionStats"]["totalKeysExamined"]
+        assert (keys < len(expected) / 2) == (cache == "0MiB")
         assert (node.data / "spill").exists() or memory != "128KiB"
         assert list(items.aggregate([{"$match": {"n": {"$mod": [2, 0]}}}])) == [each for each in expected if each["n"] % 2 == 0]
         cursor = items.find(batch_size=500)

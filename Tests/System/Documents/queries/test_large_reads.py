@@ -39,6 +39,16 @@ def test_uncached_documents_are_read_only_if_they_are_returned_or_in_file_order(
     assert explained["totalKeysExamined"] < explained["nReturned"] / 2
 
 
+def test_a_cached_collection_is_sorted_only_if_few_documents_match(new_node):
+    with new_node(num_shards=1).start().connect() as client:
+        items = client.app.items
+        items.insert_many({"_id": n, "n": n} for n in range(8000))
+        for step, is_sorted in (2, False), (8, True):
+            found = items.find({"n": {"$mod": [step, 0]}})
+            assert (found.explain()["executionStats"]["executionStages"]["idIndexKeysExamined"] < 4000) == is_sorted
+            assert [each["n"] for each in found] == list(range(0, 8000, step))
+
+
 def test_batches_of_many_documents_end_near_a_megabyte_unless_the_client_sets_their_size(events):
     sizes = [len(batch) for batch in events.find_raw_batches()]
     assert 1_000_000 < max(sizes) < 1 << 20

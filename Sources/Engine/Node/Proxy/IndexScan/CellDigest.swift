@@ -47,8 +47,19 @@ enum CellDigest {
         return digest
     }
 
+    /// Appends what takes the place of a fragment; false if it lacks the cell.
+    static func append(of fragment: ByteView, column: UInt32, to writer: inout ByteWriter) -> Bool {
+        guard let digest = of(fragment, column: column) else { return false }
+        append(digest, to: &writer)
+        return true
+    }
+
     static func appendLengthPrefixed(_ digest: UInt64, to writer: inout ByteWriter) {
         writer.appendVarint(size)
+        append(digest, to: &writer)
+    }
+
+    private static func append(_ digest: UInt64, to writer: inout ByteWriter) {
         writer.append(tag)
         writer.appendBigEndian(digest)
     }

@@ -95,7 +95,7 @@ final class IndexScanRound: Sendable {
         if let rows = deferred?.rows {
             let count = page.next?.withView { end in rows.prefixCount { !part.precedes(end, $0.position) } }
             if page.rows.count < count ?? rows.count { return readInOneRound() }
-        } else if page.rows.indices.dropFirst(request.scan.skipCount).contains(where: { !page.rows[$0].hasFragment }) {
+        } else if page.lacksFragments(from: request.scan.skipCount) {
             return addFragments(to: page)
         }
         completion(.success(.page(page)))

@@ -32,7 +32,7 @@ struct LocalIndexScan: Sendable {
     /// False if each shard reads all its rows in the turn in which it finds them.
     var mayDeferRows: Bool = true
     var makeFold: IndexProgram.FoldMaker?
-    /// The column whose versions a fold tallies; nil if no other replica is compared.
+    /// The column whose versions a fold tallies, and whose digests stand for the rows of `secondaryTokens`; nil if none do.
     var digestColumn: UInt32?
     /// Nil if each turn reads the present rows. If it is lost, the result is `notBuilt`.
     var snapshot: ScanSnapshot?

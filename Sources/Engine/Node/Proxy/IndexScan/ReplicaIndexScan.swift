@@ -185,6 +185,8 @@ final class ReplicaIndexScan: FanOutQuery {
     func readOwnPart(_ place: Int, of cover: ReplicaCover, _ terms: RequestTerms, done: @escaping @Sendable (IndexPage?) -> Void) {
         guard var local = try? request(for: place, of: cover).localScan(program?.tests) else { return done(nil) }
         local.snapshot = snapshot?.state
+        // These rows do not travel, and the merge can give them whole.
+        if !scan.isCount { local.digestColumn = nil }
         fanOut.coordinator.replica.read(local, terms, on: proxy.node) { result in
             if case .success(.page(let page)) = result { done(page) } else { done(nil) }
         }

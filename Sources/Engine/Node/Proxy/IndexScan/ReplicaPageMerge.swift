@@ -129,22 +129,16 @@ struct ReplicaPageMerge: Sendable {
         guard copies.count == replicaCount, let first = copies.first else { return nil }
         // Whichever version of a skipped row is the newest, it has this position.
         if let skipped = copies.first(where: { !$0.hasFragment }) { return skipped }
-        guard copies.dropFirst().allSatisfy({ agree($0, first, in: column) }) else { return nil }
+        guard copies.dropFirst().allSatisfy({ agree($0.fragment, first.fragment, in: column) }) else { return nil }
         return copies.first { !CellDigest.replaces($0.fragment) }
     }
 
     /// The first page if it has whole rows and all others agree with it, as is usual where each node has all tokens.
     private static func common(_ pages: [IndexPage], _ column: UInt32) -> IndexPage? {
-        guard var page = pages.first, !page.rows.contains(where: { CellDigest.replaces($0.fragment) }) else { return nil }
+        guard var page = pages.first else { return nil }
+        guard pages.count > 1 || !page.rows.contains(where: { CellDigest.replaces($0.fragment) }) else { return nil }
         for other in pages.dropFirst() {
-            guard other.next == page.next,
-                page.rows.elementsEqual(
-                    other.rows,
-                    by: {
-                        $0.position.equals($1.position) && (!$0.hasFragment || agree($0, $1, in: column))
-                    }
-                )
-            else { return nil }
+            guard other.next == page.next, agree(whole: page.rows, other.rows, in: column) else { return nil }
             page.keysOfOtherReplicas += other.keysExamined
             page.multikeyFields |= other.multikeyFields
             page.isInterrupted = page.isInterrupted || other.isInterrupted
@@ -153,9 +147,24 @@ struct ReplicaPageMerge: Sendable {
         return page
     }
 
-    /// Whether two copies of a row have the same version of the indexed cell.
-    private static func agree(_ a: IndexRow, _ b: IndexRow, in column: UInt32) -> Bool {
-        CellDigest.of(a.fragment, column: column).map { $0 == CellDigest.of(b.fragment, column: column) } ?? false
+    /// Whether two pages have the same rows, of which the first has no mere digest.
+    private static func agree(whole: [IndexRow], _ other: [IndexRow], in column: UInt32) -> Bool {
+        guard whole.count == other.count else { return false }
+        defer { extendLifetime((whole, other)) }
+        for number in whole.indices {
+            if number + 2 < whole.count { whole[number + 2].fragment.prefetchStart() }
+            let (position, fragment) = whole.withUnsafeBufferPointer { ($0[number].position, $0[number].fragment) }
+            let copy = other.withUnsafeBufferPointer { (position: $0[number].position, fragment: $0[number].fragment) }
+            guard position.equals(copy.position), !CellDigest.replaces(fragment),
+                fragment.isEmpty || agree(fragment, copy.fragment, in: column)
+            else { return false }
+        }
+        return true
+    }
+
+    /// Whether two fragments of a row have the same version of the indexed cell.
+    private static func agree(_ a: ByteView, _ b: ByteView, in column: UInt32) -> Bool {
+        CellDigest.of(a, column: column).map { $0 == CellDigest.of(b, column: column) } ?? false
     }
 
     /// Adds the rows whose first terms belong to the page, off the shard if extracting those takes long.

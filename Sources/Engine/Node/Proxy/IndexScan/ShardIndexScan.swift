@@ -75,6 +75,10 @@ final class ShardIndexScan: @unchecked Sendable {  // Owner: the shard's executo
             self.fold = fold
         }
         cursor = OrderedIndexCursor(part, tokens: tokens, secondaryTokens: round.request.secondaryTokens, now: round.request.now)
+        // The merge of the shards' pages needs the rows for their groups.
+        if let column = round.request.digestColumn, !round.request.secondaryTokens.isEmpty, !part.isCount, part.grouping == nil {
+            cursor?.digest = { CellDigest.append(of: $0, column: column, to: &$1) }
+        }
         if round.part.isCount, let snapshot = round.request.snapshot { cursor?.resume(with: snapshot.takeMetRows(on: shard.index)) }
     }
 

@@ -12,11 +12,12 @@ package struct IndexRow: Sendable {
     // With narrow sizes a row fits in four registers. A larger struct is copied by a call.
     fileprivate let positionSize: UInt32
     fileprivate let keySize: UInt32
-    fileprivate let fragmentSize: Int
+    fileprivate let fragmentSize: UInt32
+    fileprivate let wholeSize: UInt32
 
     private var keyStart: Int { start + Int(positionSize) }
     private var fragmentStart: Int { keyStart + Int(keySize) }
-    private var end: Int { fragmentStart + fragmentSize }
+    private var end: Int { fragmentStart + Int(fragmentSize) }
 
     /// The term under which the row was found, unique in the index.
     package var position: ByteView { buffer.bytes.view[start..<keyStart] }
@@ -26,7 +27,8 @@ package struct IndexRow: Sendable {
     ///
     /// The indexed column is current and live; other columns may be out of date.
     package var fragment: ByteView { buffer.bytes.view[fragmentStart..<end] }
-    package var byteCount: Int { end - start }
+    /// A digest counts as its fragment, so that the pages of all replicas end at the same row.
+    package var byteCount: Int { Int(wholeSize) }
     /// False if the scan has let it come without.
     package var hasFragment: Bool { fragmentSize > 0 }
 }
@@ -44,7 +46,10 @@ package final class IndexRowBuffer: @unchecked Sendable {  // Owner: whoever fil
     /// Copies a row in.
     ///
     /// Views of earlier rows become invalid, the rows themselves don't.
-    package func add(position: ByteView, key: ByteView, fragment: ByteView) -> IndexRow {
+    ///
+    /// - Parameter byteCount: as how many bytes it counts, if not as its own.
+    @inline(__always)
+    package func add(position: ByteView, key: ByteView, fragment: ByteView, byteCount: Int? = nil) -> IndexRow {
         let start = bytes.count
         bytes.append(position)
         bytes.append(key)
@@ -54,12 +59,13 @@ package final class IndexRowBuffer: @unchecked Sendable {  // Owner: whoever fil
             start: start,
             positionSize: UInt32(position.count),
             keySize: UInt32(key.count),
-            fragmentSize: fragment.count
+            fragmentSize: UInt32(fragment.count),
+            wholeSize: UInt32(byteCount ?? bytes.count - start)
         )
     }
 }
 
-/// The scratch memory in which an `OrderedScan.Projection` is applied.
+/// The scratch memory in which an `OrderedScan.Projection` or a digest is applied.
 struct ProjectedRow: ~Copyable {
     private var value: ByteWriter = ByteWriter(capacity: 0)
     private var fragment: ByteWriter = ByteWriter(capacity: 0)
@@ -78,6 +84,18 @@ struct ProjectedRow: ~Copyable {
         }
         return whole
     }
+
+    /// Valid until the next call. `whole` may be a result of `make`.
+    mutating func substitute(for whole: ByteView, by digest: OrderedIndexCursor.Digest) -> ByteView {
+        value.removeAll()
+        return digest(whole, &value) ? value.view : whole
+    }
+}
+
+extension ByteView {
+    /// Has the processor fetch the bytes of a small row. It goes on with those of a larger one by itself.
+    @inline(__always)
+    package func prefetchStart() { prefetch(base, lines: Swift.min(count / 64 + 1, 16)) }
 }
 
 /// How many rows a scan has counted, and which.
@@ -168,6 +186,8 @@ package struct IndexPage: Sendable {
             var headCount = 0
             func list(row: Int, of page: Int) {
                 guard row < pages[page].rows.count, case let position = pages[page].rows[row].position else { return }
+                // Other processors have written the pages.
+                if row + 4 < pages[page].rows.count { prefetch(pages[page].rows[row + 4].position.base, lines: 2) }
                 var (place, end) = (0, headCount)
                 while place < end {
                     let middle = (place + end) / 2
@@ -200,12 +220,25 @@ package struct IndexPage: Sendable {
         }
     }
 
+    /// Whether any row from a place on has come without its fragment.
+    package func lacksFragments(from start: Int) -> Bool {
+        rows.withUnsafeBufferPointer { rows in
+            var number: Int = start
+            while number < rows.count, rows[number].hasFragment { number += 1 }
+            return number < rows.count
+        }
+    }
+
     /// Ends the page at the scan's limits.
     package mutating func truncate(to scan: OrderedScan) {
-        var (count, byteCount) = (0, 0)
-        while count < rows.count, count == 0 || (count < scan.rowsMax && byteCount < scan.bytesMax) {
-            byteCount += rows[count].byteCount
-            count += 1
+        let (rowsMax, bytesMax) = (scan.rowsMax, scan.bytesMax)
+        let count: Int = rows.withUnsafeBufferPointer { rows in
+            var (count, byteCount) = (0, 0)
+            while count < rows.count, count == 0 || (count < rowsMax && byteCount < bytesMax) {
+                byteCount += rows[count].byteCount
+                count += 1
+            }
+            return count
         }
         guard count < rows.count else { return }
         rows.removeLast(rows.count - count)

@@ -13,10 +13,13 @@ package import Model
 /// A row is not read if its term fails the scan's test, if its group has been given, or if `PostingCurrency` vouches for the
 /// posting and the term has all that is wanted.
 package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the shard's executor.
+    /// Appends a short substitute for a fragment; false if there is none.
+    package typealias Digest = @Sendable (_ fragment: ByteView, _ substitute: inout ByteWriter) -> Bool
+
     /// A page ends after this many bytes of rows read, so that other requests get their turn.
-    private static let examinedBytesMax = 8 << 20
+    static let examinedBytesMax = 8 << 20
     /// A page ends after this much.
-    private static let pageWorkMax: Int = 1 << 18
+    static let pageWorkMax: Int = 1 << 18
     /// What a wait for the disk counts as. Without it, a page of cold rows could take longer than its request may.
     private static let waitWork: Int = pageWorkMax / 64
     /// After so many terms that fail the test, a seek is cheaper than going on.
@@ -27,12 +30,6 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     private static let eagerRowSizeMax: Int = 16 << 10
     /// For fewer rows, a `PostingCurrency` costs more than it saves.
     private static let locatedCountMin: Int = 8
-    /// A larger multikey row may have too many terms to be given for each of their groups, which only their extraction tells.
-    private static let groupedRowSizeMax: Int = 1024
-    /// A page has room for so many rows at once, which still is a small allocation.
-    private static let reservedRowCount: Int = 24
-    /// A page that has got so many rows will probably be full.
-    private static let sampledRowCount: Int = 128
 
     let scan: OrderedScan
     let tokens: [TokenRange]
@@ -43,11 +40,11 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     @ShardOwned private var givenRows: ArraySlice<IndexRow>?
     let now: Int64
     /// Nil before the first row.
-    @ShardOwned private var buffer: IndexRowBuffer?
-    @ShardOwned private var byteCount: Int = 0
-    private var projected: ProjectedRow = ProjectedRow()
+    @ShardOwned var buffer: IndexRowBuffer?
+    @ShardOwned var byteCount: Int = 0
+    var projected: ProjectedRow = ProjectedRow()
     /// The greatest `IndexRow.byteCount` of the page.
-    package private(set) var largestRowSize: Int = 0
+    package internal(set) var largestRowSize: Int = 0
     @ShardOwned var page = IndexPage()
     @ShardOwned var examinedBytes = 0
     /// The last term that is done with; empty before the first.
@@ -70,7 +67,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     @ShardOwned var work: Int = 0
     @ShardOwned private var failureCount: Int = 0
     /// The prefix of the last group of which a row was given.
-    @ShardOwned private var givenGroup: [UInt8] = []
+    @ShardOwned var givenGroup: [UInt8] = []
     @ShardOwned var isGroupingRefused: Bool = false
     /// Whether the turn has ended at a row that is too costly for the shard.
     @ShardOwned var isStopped: Bool = false
@@ -84,6 +81,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     let termTest: Unmanaged<TermTest>?
     /// Nil if rows have one posting each, or if some postings were passed without it.
     @ShardOwned var met: MetRows?
+    /// If it is set, the page has its result in place of the fragment of each row in `secondaryTokens`.
+    package var digest: Digest?
+    /// How many rows were found by their postings' addresses, and taken in runs.
+    @ShardOwned var addressedCount: Int = 0
 
     /// Makes a cursor.
     ///
@@ -304,11 +305,17 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
 
     var isFull: Bool {
         guard position.count > 0, !isStopped else { return isStopped }
-        // A posting alone costs about an eighth of one with its row.
-        let discount: Int = passedCount + (page.keysUnread - passedCount) * 7 / 8
-        return page.rows.count >= max(scan.rowsMax, 1) || byteCount >= max(scan.bytesMax, 1)
-            || page.keysExamined - discount >= scan.keysMax || examinedBytes >= Self.examinedBytesMax || work >= Self.pageWorkMax
+        return isFilled || keysLeft <= 0 || work >= Self.pageWorkMax
     }
+
+    /// Whether the page has enough rows or bytes.
+    @inline(__always)
+    var isFilled: Bool {
+        page.rows.count >= max(scan.rowsMax, 1) || byteCount >= max(scan.bytesMax, 1) || examinedBytes >= Self.examinedBytesMax
+    }
+
+    /// A posting alone costs about an eighth of one with its row.
+    var keysLeft: Int { scan.keysMax - (page.keysExamined - passedCount - (page.keysUnread - passedCount) * 7 / 8) }
 
     func withPosition<Result>(_ body: (ByteView?) -> Result) -> Result {
         guard position.count == 0 else { return body(position.view) }
@@ -316,7 +323,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         return after.withView { body($0) }
     }
 
-    private var rowsLeft: Int { max(scan.rowsMax - page.rows.count, 1) }
+    var rowsLeft: Int { max(scan.rowsMax - page.rows.count, 1) }
 
     /// About how many more postings fill the page, judging by the share of rows that have passed the predicate.
     private var postingsLeft: Int {
@@ -386,7 +393,7 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     ) throws(StorageError) -> Bool {
         // In a long scan of arrays, most postings may be repeats, whose rows are not read.
         if batch.count > 1, hasOnePosting || 2 * page.keysUnread <= page.keysExamined, let rows = source.table.active?.rows {
-            batch.prefetchRows(in: rows)
+            batch.prefetchRows(in: rows, except: currency?.addressedInMemtables(of: batch) ?? 0)
         }
         let met = met
         var repeats: UInt32 = 0
@@ -395,8 +402,17 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
         } else {
             currency?.locateRows(of: batch)
         }
-        for number in 0..<batch.count {
+        let takesRuns: Bool = met == nil && currency != nil && allowsRuns(source)
+        var number: Int = 0
+        while number < batch.count {
             guard !isFull else { return false }
+            if takesRuns, let currency, currency.isAddressed(number), deadRun.isEmpty, batch.rangeNumber(number) == rangeNumber,
+                case let end = try takeRun(from: number, of: batch, currency, source), end > number
+            {
+                number = end
+                continue
+            }
+            defer { number += 1 }
             var isStale = false
             do throws(StorageError) {
                 let isTaken: Bool
@@ -428,64 +444,6 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
             }
         }
         return true
-    }
-
-    /// Takes the row of a posting; false unless `currency` has located it.
-    @inline(__always)
-    func takeLocated(
-        _ number: Int,
-        of batch: borrowing PostingBatch,
-        _ currency: PostingCurrency?,
-        _ source: Source
-    ) throws(StorageError) -> Bool {
-        guard let currency, case let key = batch.key(number), isAsked(key), scan.seen?.contains(key) != true,
-            let fragment = try currency.fragment(number, of: batch),
-            scan.grouping == nil || hasOnePosting || fragment.count <= Self.groupedRowSizeMax,
-            source.terms.cell(in: fragment) != nil
-        else { return false }
-        examinedBytes += fragment.count
-        source.table.sampleRead(Key.partition(of: key))
-        add(batch.term(number), key: key, fragment: fragment, expecting: min(batch.count - number, rowsLeft))
-        move(to: batch.term(number), source)
-        return true
-    }
-
-    func add(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
-        page.rowsExamined += 1
-        offer(term, key: key, fragment: fragment, expecting: expecting)
-    }
-
-    private func offer(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
-        if let sink = scan.sink {
-            if !sink(term, key, fragment) { work += Self.pageWorkMax }
-            return
-        }
-        guard scan.predicate?(key, fragment) ?? true else { return }
-        if let length = scan.grouping?(term, fragment) { givenGroup.refill(term.prefix(length)) }
-        guard page.rows.count >= scan.skipCount else { return give(term, key: key, fragment: .empty, expecting: expecting) }
-        let kept: ByteView = if let projection = scan.projection { projected.make(of: fragment, by: projection) } else { fragment }
-        give(term, key: key, fragment: kept, expecting: expecting)
-    }
-
-    func give(_ term: ByteView, key: ByteView, fragment: ByteView, expecting: Int) {
-        guard !scan.isCount else {
-            newBlocks?.add(term: term, key: key)
-            return secondaryTokens.holds(key) ? page.secondaryTally.add(term: term) : page.tally.add(term: term)
-        }
-        let buffer = buffer ?? IndexRowBuffer()
-        if page.rows.isEmpty {
-            self.buffer = buffer
-            page.rows.reserveCapacity(max(expecting, min(scan.rowsMax, Self.reservedRowCount)))
-            buffer.reserve(min((term.count + key.count + fragment.count + 32) * expecting, 32 << 10))
-        } else if page.rows.count == Self.sampledRowCount, scan.predicate == nil {
-            // A buffer that doubles would copy the rows again.
-            let count: Int = min(rowsLeft, scan.keysMax)
-            page.rows.reserveCapacity(page.rows.count + count)
-            buffer.reserve(min(byteCount / page.rows.count * count, max(scan.bytesMax - byteCount, 0)) / 8 * 9)
-        }
-        page.rows.append(buffer.add(position: term, key: key, fragment: fragment))
-        largestRowSize = max(largestRowSize, buffer.byteCount - byteCount)
-        byteCount = buffer.byteCount
     }
 
     func move(to term: ByteView, _ source: Source) {
@@ -520,7 +478,10 @@ package final class OrderedIndexCursor: @unchecked Sendable {  // Owner: the sha
     }
 
     /// Whether a row is among `tokens`.
-    func isAsked(_ key: ByteView) -> Bool { tokens.holds(key) }
+    @inline(__always)
+    func isAsked(_ key: ByteView) -> Bool {
+        tokens.count == 1 && key.count >= 8 ? tokens[0].contains(Key.token(of: key)) : tokens.holds(key)
+    }
 }
 
 extension [TokenRange] {

@@ -50,8 +50,13 @@ struct PostingBatch: ~Copyable {
     }
 
     /// Has the processor fetch the rows that a memtable has: first all their leaves, then all their entries.
-    mutating func prefetchRows(in rows: OrderedMap) {
-        for number in entries.indices { entries[number].leaf = rows.prefetchLeaf(of: key(number)) }
-        for number in entries.indices { rows.prefetchEntry(of: key(number), in: entries[number].leaf) }
+    ///
+    /// - Parameter known: a bit for each posting whose row needs no search.
+    mutating func prefetchRows(in rows: OrderedMap, except known: UInt32) {
+        guard known.nonzeroBitCount < count else { return }
+        for number in entries.indices where known >> number & 1 == 0 { entries[number].leaf = rows.prefetchLeaf(of: key(number)) }
+        for number in entries.indices where known >> number & 1 == 0 {
+            rows.prefetchEntry(of: key(number), in: entries[number].leaf)
+        }
     }
 }

@@ -43,13 +43,14 @@ final class PostingCurrency {
     private var located: UInt32 = 0
     /// Those of them whose cursor stands at the row already.
     private var found: UInt32 = 0
-    /// Those of them whose address is in a cached block. They need no cursor.
+    /// Those of them whose address is in a memtable or a cached block. They need no cursor.
     private var addressed: UInt32 = 0
     /// Whether the data blocks of a whole batch may be held at once.
     private let hasSmallRows: Bool
     private let past: PastMemtable?
     /// The posting of the last call of `fragment`.
     private var lastAsked: Int?
+    private let hasUnsettledRows: Bool
 
     init(_ sources: [PostingSource], of table: TableStore) {
         let memtables: [Memtable] = table.memtables.filter { !$0.isEmpty }
@@ -58,6 +59,7 @@ final class PostingCurrency {
         blocks = table.blocks
         past = table.past?.active
         hasSmallRows = table.largestRowSize <= 64 << 10
+        hasUnsettledRows = memtables.contains { $0.postings?.unsettled.byteCount != 0 }
         var rivals: [File] = []
         origins = sources.map { source in
             guard !hasRangeDeletions else { return nil }
@@ -95,6 +97,16 @@ final class PostingCurrency {
 
     deinit { for case let cursor? in cursors { blocks.takeBack(cursor.takeRetainedValue()) } }
 
+    /// A bit for each posting of a memtable whose address will probably serve.
+    func addressedInMemtables(of batch: borrowing PostingBatch) -> UInt32 {
+        var known: UInt32 = 0
+        for number in 0..<batch.count where batch.address(number) != .none {
+            guard let place = origins[batch.source(number)]?.memtable else { continue }
+            if !mayBeUnsettled(Key.token(of: batch.key(number)), in: place) { known |= 1 << number }
+        }
+        return known
+    }
+
     /// Finds the blocks with the rows of a batch's current postings, each in its posting's own source.
     ///
     /// All take one step before the next, so that their memory is waited for at once.
@@ -110,6 +122,9 @@ final class PostingCurrency {
             guard (try? isCurrent(batch.key(number), in: batch.source(number))) == true else { continue }
             guard let reader = origins[batch.source(number)]?.file?.reader else {
                 located |= 1 << number
+                guard let place = origins[batch.source(number)]?.memtable, batch.address(number) != .none else { continue }
+                memtableRows[place].fetch(entry: UInt32(batch.address(number).bits))
+                addressed |= 1 << number
                 continue
             }
             if blocks.cache.fetchRow(at: batch.address(number), fileNumber: reader.borrow { $0.fileNumber }) {
@@ -174,22 +189,40 @@ final class PostingCurrency {
         // Blocks may be large.
         if let last = exchange(&lastAsked, with: number) { cursors[last]?.borrow { $0.detach() } }
         guard located >> number & 1 == 1, case let key = batch.key(number) else { return nil }
+        if isAddressed(number) { return try addressedFragment(number, of: batch) }
         if let place = origins[batch.source(number)]?.memtable { return memtables[place].row(key) }
-        if addressed >> number & 1 == 1, let reader = origins[batch.source(number)]?.file?.reader {
-            let address = batch.address(number)
-            return try reader.borrow { (reader) throws(StorageError) in try blocks.cachedRow(key, at: address, of: reader) }
-        }
         if found >> number & 1 == 1 { return cursors[number]?.borrow { $0.data.value } }
         guard let cursor = cursors[number]?.takeUnretainedValue() else { return nil }
         if let error = cursor.take(.loadDataBlock, atOrAfter: key) ?? cursor.take(.findEntry, atOrAfter: key) { throw error }
         return cursor.isValid && cursor.key.equals(key) ? cursor.value : nil
     }
 
+    /// Whether a posting of the last batch leads to its row without a search.
+    func isAddressed(_ number: Int) -> Bool { addressed >> number & 1 == 1 }
+
+    /// `fragment` for such a posting. It may be asked for again.
+    @inline(__always)
+    func addressedFragment(_ number: Int, of batch: borrowing PostingBatch) throws(StorageError) -> ByteView? {
+        let (key, address) = (batch.key(number), batch.address(number))
+        guard let place = origins[batch.source(number)]?.memtable else {
+            guard let reader = origins[batch.source(number)]?.file?.reader else { return nil }
+            return try reader.borrow { (reader) throws(StorageError) in try blocks.cachedRow(key, at: address, of: reader) }
+        }
+        let rows: OrderedMap = memtableRows[place]
+        // A later row arrives while this one is copied. To ask for a whole batch at once would stall the processor.
+        if case let later = number + 2, isAddressed(later), batch.source(later) == batch.source(number) {
+            rows.value(ofEntry: UInt32(batch.address(later).bits)).prefetchStart()
+        }
+        assert(rows.key(ofEntry: UInt32(address.bits)).equals(key), "a posting has the address of another row")
+        let value: ByteView = rows.value(ofEntry: UInt32(address.bits))
+        return value.count < Memtable.longRowMin ? value : memtables[place].row(key)
+    }
+
     /// False means that only the row can tell.
     func isCurrent(_ key: ByteView, in source: Int) throws(StorageError) -> Bool {
         guard let origin = origins[source] else { return false }
         let token: Token = Key.token(of: key)
-        if let place = origin.memtable, memtables[place].postings?.unsettled.mayContain(token) == true { return false }
+        if let place = origin.memtable, mayBeUnsettled(token, in: place) { return false }
         if origin.memtable != nil, past?.savedRow(key) != nil { return false }
         if let file = origin.file, !isLive(file, at: token) { return false }
         for place in memtableRows.indices where place != origin.memtable && memtableRows[place].find(key).isValid { return false }
@@ -201,6 +234,11 @@ final class PostingCurrency {
             }
         }
         return true
+    }
+
+    @inline(__always)
+    private func mayBeUnsettled(_ token: Token, in place: Int) -> Bool {
+        hasUnsettledRows && memtables[place].postings?.unsettled.mayContain(token) == true
     }
 
     @inline(__always)

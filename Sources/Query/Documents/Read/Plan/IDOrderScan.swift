@@ -10,8 +10,8 @@ internal import Synchronization
 
 /// Reads the matches of a filter that no index serves, in `_id` order.
 ///
-/// It starts with the index `_id_`, which costs a read by key for each document. If few of those match, or if the client
-/// reads on, it also scans the files in their order and sorts the matches. That scan advances in step with the index,
+/// It starts with the index `_id_`, which reads each document at another place. If few of those match, or if the client
+/// reads on beyond the cache, it also scans the files in order and sorts the matches. That scan advances in step with the index,
 /// so that no batch waits for all of it and a cursor that is abandoned has wasted little. It takes over when it is complete.
 /// Under a limit it pauses while its matches, which are a fair sample, say that the index will be done sooner.
 /// If a later batch finds that the collection has been written, the sorted documents are discarded and the index goes on,
@@ -51,8 +51,6 @@ final class IDOrderScan: DocumentStream {
     private static let probeCount: Int = 256
     /// No more are given at once, as from the index, since a cursor's batch takes a whole page.
     private static let pageCountMax: Int = 1024
-    /// A larger cached document costs more to sort than to read by key.
-    private static let cachedSizeMax: Int = 2048
     /// About the bytes that a sort needs for a document besides its own.
     private static let sortOverhead: Int = 64
     /// The `readCost` of a collection that fits in the block cache.
@@ -62,8 +60,6 @@ final class IDOrderScan: DocumentStream {
 
     /// How many documents are scanned for each one that the index has read. A match counts five times, since it is sorted.
     private var pace: Int = 128
-    /// Whether the index is nearly as good, so that the sort may use only spare memory.
-    private var isSortOptional: Bool = false
     /// Nil once the sort has taken over.
     private var index: IndexStream?
     private var sort: Sort?
@@ -150,7 +146,7 @@ final class IDOrderScan: DocumentStream {
         if let start { timed.index.add(examinedCount - before, duration: now - start) }
         matchCount += documents.count
         if index.isAtEnd, lastKey.isEmpty { return documents }
-        matchBytes += documents.reduce(0) { $0 + $1.size + Self.sortOverhead }
+        matchBytes += documents.totalSize + documents.count * Self.sortOverhead
         return unseen(documents)
     }
 
@@ -165,7 +161,6 @@ final class IDOrderScan: DocumentStream {
     private func discardStaleSort() async {
         let operation = scan.operation
         guard let sort else { return }
-        if isSortOptional, spareMemory < 0 { return returnToIndex() }
         guard sort.batch != operation.batchID, operation.snapshot == nil, !allowsStaleSort else { return }
         self.sort?.batch = operation.batchID
         if let mark = sort.mark, await operation.proxy.writeMark(of: scan.table) == mark { return }
@@ -192,23 +187,21 @@ final class IDOrderScan: DocumentStream {
         }
         let rowCount = estimate?.rowCount ?? 0
         let isCached = estimate?.exceedsCache != true
+        // To sort a match costs about as much as the index loses on four cached documents. So that gains little, and only in memory.
+        let gainsLittle = isCached && !isSparse
+        if gainsLittle { guard readsOn, readCount > 4 * matchCount, rowCount > Double(2 * readCount) else { return } }
         // The first matches may be near. If they are not, a head start for the index adds a twelfth to the scan's cost.
         if hasLimit, isCached, 12 * Self.cachedReadCost * Double(readCount) < rowCount { return }
         // Shards and replicas read beyond the end of a page, which without a filter must not look like documents that do not match.
         let size = Double(matchBytes) / Double(max(scan.filter.isEmpty ? matchCount : readCount, 1)) * rowCount
-        isSortOptional = isCached && !isSparse
         var context = context
-        context.memoryMax = min(context.memoryMax, max(spareMemory, isSortOptional ? 1 : Self.sortMemoryMax))
+        context.memoryMax = min(context.memoryMax, max(spareMemory, Self.sortMemoryMax))
         // An eighth is left for the errors of the estimate and the sample.
         let fills = size / Double(context.memoryMax) * 8 / 7
-        let usesWindows = fills <= (isCached ? 6 : 2) && appliesWindows
-        if isSortOptional {
-            guard usesWindows, readsOn, rowCount > Double(2 * readCount), matchBytes <= Self.cachedSizeMax * readCount else {
-                return
-            }
-        } else if !usesWindows {
+        let usesWindows = fills <= (gainsLittle ? 1 : isCached ? 6 : 2) && appliesWindows
+        if !usesWindows {
             let disk = context.allowsDiskUse ? scan.operation.runtime.workspace.spareDisk : 0
-            guard size <= Double(max(context.memoryMax, disk)) else { return }
+            guard !gainsLittle, size <= Double(max(context.memoryMax, disk)) else { return }
             if size > Double(context.memoryMax) { context.memoryMax = min(context.memoryMax, Self.sortMemoryMax) }
         }
         // Each document from the index costs a whole block.
@@ -235,7 +228,7 @@ final class IDOrderScan: DocumentStream {
         let operation = scan.operation
         let mark = await operation.proxy.writeMark(of: scan.table)
         // Without a mark, the next batch would discard the sort.
-        guard mark != nil || !isSortOptional else { return }
+        guard mark != nil || isSparse || estimate?.exceedsCache == true else { return }
         let own = newScan()
         own.fields = scan.fields
         let window = IDWindow(after: lastKey, through: end, isOfRecords: isByRecordID)

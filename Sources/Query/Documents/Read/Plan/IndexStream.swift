@@ -120,7 +120,7 @@ final class IndexStream: PlanStream {
             progress = nil
             return nil
         }
-        scan.operation.notePage(size: documents.reduce(0) { $0 + $1.size })
+        scan.operation.notePage(size: documents.totalSize)
         request?.after = next
         request?.singleKeyFields = 0
         request?.keysMax = max(asked.keysMax, min(asked.keysMax * 4, 2048))
@@ -147,6 +147,17 @@ final class IndexStream: PlanStream {
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
         guard page == nil, request != nil, try await start(wanted: wanted) != nil else { return page.take() }
         throw IndexRefusal.error
+    }
+}
+
+extension [Document] {
+    /// Unlike `reduce`, this loop counts no references.
+    var totalSize: Int {
+        withUnsafeBufferPointer { documents in
+            var size: Int = 0
+            for number in documents.indices { size += documents[number].bytes.count }
+            return size
+        }
     }
 }
 
