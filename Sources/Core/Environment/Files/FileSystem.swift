@@ -104,6 +104,7 @@ package protocol AppendableFile: AnyObject, Sendable {
     /// has `size` bytes then, zeros behind what was appended, all of it durable. May do nothing.
     ///
     /// - Parameter isSyncedAtOnce: whether a sync will follow each `append`, which may then wait for the disk itself.
+    ///   That also holds beyond `size`, which may be 0.
     func reserve(_ size: Int, isSyncedAtOnce: Bool) throws(FileError)
     /// Takes the disk space for so many bytes without changing the file's size, so that appends succeed on a full disk.
     ///

@@ -251,9 +251,9 @@ private final class POSIXAppendableFile: AppendableFile, @unchecked Sendable {  
     private let lock = Lock()
     private var descriptor: Int32
     private var appended = 0
-    /// How far space is set aside.
+    /// How far space is set aside, or filled with zeros by `direct`.
     private var reserved = 0
-    /// The way past the system's cache, into that space alone; nil if it isn't taken.
+    /// The way past the system's cache; nil if it isn't taken.
     private var direct: DirectOutput?
 
     /// How much is written at once to set space aside: short syncs don't hold up those of others.
@@ -272,7 +272,7 @@ private final class POSIXAppendableFile: AppendableFile, @unchecked Sendable {  
         lock.lock()
         defer { lock.unlock() }
         guard descriptor >= 0 else { throw FileError(.append, path, errno: EBADF) }
-        if DirectOutput.blocksEnd(appended + bytes.count) > reserved { direct = nil }
+        if direct != nil { reserved = max(reserved, DirectOutput.blocksEnd(appended + bytes.count)) }
         if let direct, try isWritten(direct.append(bytes, at: appended)) {
             appended += bytes.count
             return
@@ -303,6 +303,7 @@ private final class POSIXAppendableFile: AppendableFile, @unchecked Sendable {  
         defer { lock.unlock() }
         guard descriptor >= 0 else { throw FileError(.append, path, errno: EBADF) }
         if isSyncedAtOnce, appended == 0 { direct = DirectOutput(path: path) }
+        guard size > 0 else { return }
         let step = POSIXAppendableFile.reservedStep
         let zeros = UnsafeMutableRawPointer.allocate(byteCount: step, alignment: DirectOutput.blockSize)
         defer { zeros.deallocate() }

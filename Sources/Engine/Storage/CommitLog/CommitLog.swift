@@ -28,6 +28,8 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     private let shard: Int
     /// The segment for which space has been set aside, or is being.
     @ShardOwned private var spareSegment: UInt64 = 0
+    /// The last segment whose spare was made without space.
+    @ShardOwned private var emptySpareSegment: UInt64 = 0
 
     @ShardOwned private var filling = CommitLogBatch()
     /// The other batch, empty; nil while a background job writes it.
@@ -100,6 +102,8 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     /// How long, in nanoseconds, and up to how many bytes records that nobody waits for wait for others.
     private static let laterDelay: UInt64 = 500_000_000
     private static let laterBytesMax = 64 << 10
+    /// From so many bytes for each sync on, it costs more to write zeros ahead than to sync the file's growth.
+    private static let bulkBytesMin: Int = 256 << 10
     private static let retrySecondsMax: UInt64 = 30
     private static let unhurriedDelay: UInt64 = 50_000_000
     private static let shrinkDelay: UInt64 = 500_000_000
@@ -175,7 +179,13 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     /// Where the current segment ends, but for a record that is larger.
     private var segmentEnd: Int { tail.segment?.startsRun == true ? options.firstSegmentSize : options.segmentSize }
 
-    private var isFirstSegmentBusy: Bool { tail.segment?.startsRun == true && tail.syncCount >= options.firstSegmentSyncsMax }
+    private var isWrittenInBulk: Bool { options.sync == .group && tail.offset / (tail.syncCount + 1) >= Self.bulkBytesMin }
+
+    /// Whether the current segment has had many small syncs, and may have no space set aside for them.
+    private var wantsPreallocation: Bool {
+        guard tail.syncCount >= options.firstSegmentSyncsMax, let segment = tail.segment else { return false }
+        return segment.startsRun || segment.segment <= emptySpareSegment && !isWrittenInBulk
+    }
 
     /// The largest payload, in bytes.
     package var payloadMax: Int { options.segmentSize / 2 }
@@ -193,14 +203,14 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     /// - Parameter home: a shard that has others than this one. Its waiters are told there if the record is durable, without a turn
     ///   of this shard, and here of anything else.
     /// - Parameter isOversize: whether the payload may exceed `payloadMax`. Its segment then grows as much as it needs.
-    /// - Parameter owner: the array that `payload` is a view of, if there is one. A large payload is then copied off the shard.
+    /// - Parameter owner: what keeps `payload` unchanged and in place, if anything does. A large payload is then copied off the shard.
     /// - Throws: the reason why it is refused; then nothing is written and `waiter` isn't taken.
     func append(
         _ payload: ByteView,
         for waiter: inout CommitLogWaiter?,
         on home: Int? = nil,
         isOversize: Bool = false,
-        owner: [UInt8]? = nil
+        owner: AnyObject? = nil
     ) throws(CommitLogError) -> CommitLogPosition {
         invariant(!payload.isEmpty, "an empty commit-log record")
         if let failure { throw failure }
@@ -262,9 +272,9 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
         wake()
     }
 
-    private func appendPayload(_ payload: ByteView, owner: [UInt8]? = nil) -> CommitLogPosition {
+    private func appendPayload(_ payload: ByteView, owner: AnyObject? = nil) -> CommitLogPosition {
         let size = RecordLogFormat.recordOverhead + payload.count
-        if tail.segment == nil || tail.offset + size > segmentEnd || isFirstSegmentBusy && prepared.isReady {
+        if tail.segment == nil || tail.offset + size > segmentEnd || wantsPreallocation && prepared.isReady {
             let ended = tail.roll(salt: environment.random.next(), in: filling)
             if let ended { olderSegments.append(ended) }
         }
@@ -377,9 +387,11 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
 
     /// Sets space aside for the next segment when the current one is half full.
     private func prepareSpare() {
-        guard tail.offset > segmentEnd / 2 || isFirstSegmentBusy, spareSegment < tail.nextSegment else { return }
+        guard tail.offset > segmentEnd / 2 || wantsPreallocation, spareSegment < tail.nextSegment else { return }
         spareSegment = tail.nextSegment
-        environment.background.execute { [prepared, spareSegment] in prepared.prepare(spareSegment) }
+        let isEmpty: Bool = isWrittenInBulk
+        if isEmpty { emptySpareSegment = spareSegment }
+        environment.background.execute { [prepared, spareSegment] in prepared.prepare(spareSegment, isEmpty: isEmpty) }
     }
 
     /// - Parameter unbegun: what `CommitLogFiles.leaveSegment` has returned after a failure.

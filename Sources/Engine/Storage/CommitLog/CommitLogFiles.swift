@@ -166,8 +166,8 @@ final class CommitLogSpare: @unchecked Sendable {  // State: `lock`.
         }
     }
 
-    /// Makes the file of a segment that will begin soon. Takes as long as writing it whole.
-    func prepare(_ segment: UInt64) {
+    /// Makes the file of a segment that will begin soon. Takes as long as writing it whole, unless it `isEmpty`.
+    func prepare(_ segment: UInt64, isEmpty: Bool = false) {
         let begins = lock.withLock {
             // The next log of the folder gives its files the same names.
             let begins = !isClosed && segment > lastTaken
@@ -175,14 +175,14 @@ final class CommitLogSpare: @unchecked Sendable {  // State: `lock`.
             return begins
         }
         guard begins else { return }
-        make(segment)
+        make(segment, size: isEmpty ? 0 : size)
         lock.withLock {
             makingCount -= 1
             lock.broadcast()
         }
     }
 
-    private func make(_ segment: UInt64) {
+    private func make(_ segment: UInt64, size: Int) {
         let path = CommitLog.path(directory: directory, segment: segment) + CommitLogSpare.suffix
         guard let file = try? fileSystem.create(path) else { return }
         guard (try? file.reserve(size, isSyncedAtOnce: isSyncedAtOnce)) != nil else { return drop(file) }

@@ -21,7 +21,7 @@ struct CommitLogTail {
     }
 
     /// Appends a record to the current segment, if there is one; without payload it is a seal.
-    mutating func append(_ payload: ByteView, owner: [UInt8]? = nil, to batch: CommitLogBatch) {
+    mutating func append(_ payload: ByteView, owner: AnyObject? = nil, to batch: CommitLogBatch) {
         guard let segment else { return }
         batch.bytes.append(payload, owner: owner, salt: segment.salt, offset: offset, durable: durable)
         offset += RecordLogFormat.recordOverhead + payload.count

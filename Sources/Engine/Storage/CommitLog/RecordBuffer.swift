@@ -19,7 +19,7 @@ struct RecordBuffer: ~Copyable {
     private var slack: Int = 0
 
     /// The large records that have only their room so far, and where that begins.
-    private var deferred: [(start: Int, payload: [UInt8], salt: UInt64, offset: Int, durable: Int)] = []
+    private var deferred: [(start: Int, payload: ByteView, owner: AnyObject, salt: UInt64, offset: Int, durable: Int)] = []
 
     /// Call `complete` first.
     var view: ByteView { writer.view.dropFirst(padding) }
@@ -28,8 +28,8 @@ struct RecordBuffer: ~Copyable {
 
     /// Appends a record that will stand at `offset` of its segment.
     ///
-    /// - Parameter owner: the array with the payload, if there is one. A large one is kept until `complete`, and not copied.
-    mutating func append(_ payload: ByteView, owner: [UInt8]? = nil, salt: UInt64, offset: Int, durable: Int) {
+    /// - Parameter owner: what keeps the payload unchanged and in place, if anything does. A large one is copied only by `complete`.
+    mutating func append(_ payload: ByteView, owner: AnyObject? = nil, salt: UInt64, offset: Int, durable: Int) {
         if writer.count == 0, max(writer.capacity, payload.count) >= Self.alignedCapacityMin {
             writer.reserve(Self.blockSize + RecordLogFormat.recordOverhead + payload.count)
             padding = (offset &- Int(bitPattern: writer.view.base)) & (Self.blockSize - 1)
@@ -40,7 +40,7 @@ struct RecordBuffer: ~Copyable {
         guard payload.count >= Self.deferredSizeMin, let owner else {
             return RecordLogFormat.appendRecord(payload, salt: salt, offset: offset, durable: durable, to: &writer)
         }
-        deferred.append((writer.count, owner, salt, offset, durable))
+        deferred.append((writer.count, payload, owner, salt, offset, durable))
         writer.append(upTo: RecordLogFormat.recordOverhead + payload.count) { $0.count }
     }
 
@@ -51,9 +51,14 @@ struct RecordBuffer: ~Copyable {
         for record in exchange(&deferred, with: []) {
             // The writer keeps the bytes behind its end.
             writer.truncate(to: record.start)
-            record.payload.withView {
-                RecordLogFormat.appendRecord($0, salt: record.salt, offset: record.offset, durable: record.durable, to: &writer)
-            }
+            RecordLogFormat.appendRecord(
+                record.payload,
+                salt: record.salt,
+                offset: record.offset,
+                durable: record.durable,
+                to: &writer
+            )
+            extendLifetime(record.owner)
             writer.append(upTo: end - writer.count) { $0.count }
         }
     }

@@ -41,12 +41,14 @@ extension ShardStore {
     /// Appends a mutation of any size, and syncs it in every mode. It applies nothing.
     ///
     /// - Parameters:
+    ///   - owner: keeps the mutation unchanged and in place.
     ///   - timed: the table whose write latency it counts for.
     ///   - synced: called in a later turn. After an error the record may be durable or not. If the log had no room, it is called
     ///     again after each further try.
     /// - Returns: its segment, which the caller unpins once all rows are applied; nil if nothing was written.
     package func appendShared(
-        _ mutation: [UInt8],
+        _ mutation: ByteView,
+        of owner: AnyObject,
         timed: TableSchema,
         synced: @escaping @Sendable (WriteError?) -> Void
     ) -> SharedSegment? {
@@ -55,7 +57,7 @@ extension ShardStore {
         guard mutation.count < 1 << 20 || mutation.count < disk.free - diskReserve else { return nil }
         var waiter: CommitLogWaiter?
         guard (try? logPendingParts(to: log)) != nil,
-            let position = mutation.withView({ try? log.append($0, for: &waiter, isOversize: true, owner: mutation) })
+            let position = try? log.append(mutation, for: &waiter, isOversize: true, owner: owner)
         else { return nil }
         let segment = sharedSegment(position.segment)
         segment.pin()

@@ -92,7 +92,8 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
     private let requiredLogger: AtomicLazyReference<Shard> = AtomicLazyReference()
     private var writtenCount: Int = 0
     private var time: Int64 = 0
-    private var record: [UInt8] = []
+    /// It does not change once it is logged. A large one comes from the `BufferPool`.
+    private var record: ByteWriter = ByteWriter(capacity: 0)
     private var segment: SharedSegment?
     /// Its number in the `TransactionRegistry`, while plain reads wait for it.
     private var applyingNumber: UInt64?
@@ -255,7 +256,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         if let failure = shares.lazy.compactMap(\.failure).first { return abort(failure) }
         // The record and the log's copy of it are in memory at once.
         guard findings.size <= min(StoreOptions.documentMutationSizeMax, node.memory.size / 2) else { return abort(.declined) }
-        if isSynced { record.reserveCapacity(findings.size) }
+        if isSynced { record = ByteWriter(capacity: findings.size) }
         invariant(shares.allSatisfy { $0.positions[$0.latchedCount...].allSatisfy { $0 >= writtenCount } }, "each write is latched")
         let logger = requiredLogger.load() ?? node.currentShard ?? last.shard
         pickTime(above: min(findings.latest, .max - 2 - Int64(writtenCount)), logger: logger)
@@ -299,19 +300,19 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
                 }
                 let positions = open.prefix(source.turnLength(of: open)).prefix { $0 < writtenCount }
                 let start = record.count
-                record += mutation(of: positions)
+                record.append(mutation(of: positions))
                 share.chunks.append(start..<record.count)
                 open = open[positions.endIndex...]
                 if preemption.isDue(after: positions.count, on: logger.executor) { turnEnd = 0 }
             }
         }
         // What the tests have read may not be durable yet, and nobody may hear of it before it is.
-        guard !record.isEmpty else {
+        guard record.count > 0 else {
             let ending: Ending = .committed(count: writtenCount, time: time, skipped: shares.flatMap(\.skipped))
             return logger.store.whenDurable { [self] in abort($0 == nil ? ending : .declined) }
         }
         let timed = source.table(at: (0..<writtenCount).first { source.prerequisites(of: $0) != nil } ?? 0)
-        segment = logger.store.appendShared(record, timed: timed) { self.endSync($0) }
+        segment = logger.store.appendShared(record.view, of: self, timed: timed) { self.endSync($0) }
         if segment == nil { abort(.declined) }
     }
 
@@ -349,7 +350,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
                 }
             }
             guard size < Self.bytesPerTurn else { return executor.yield { self.apply(chunks[index...], of: share) } }
-            let write: () -> Void = { self.record.withView { share.shard.store.applyShared($0[chunk], from: segment) } }
+            let write: () -> Void = { share.shard.store.applyShared(self.record.view[chunk], from: segment) }
             if record.count > LargePage.byteCount { LargePage.avoid(during: write) } else { write() }
             size += chunk.count
             if preemption.isDue(after: chunk.count / 64, on: executor) { size = Self.bytesPerTurn }
