@@ -29,9 +29,19 @@ struct InsertBurst {
     {
         var relaxed = settings
         relaxed.scaling = [fanout, fanout, 4].map { CompactionSettings.Scaling($0 - 2) }
-        // A merged file is a little smaller than its inputs, and must still reach the next level.
-        relaxed.flushSize = Int(Levels(settings, conditions).flushSize(files) * 0.75)
+        // A merged file is smaller than its inputs, which may not be compressed, and must still reach the next level.
+        relaxed.flushSize = Int(Levels(settings, conditions).flushSize(files) * 0.75 / SSTableFormat.briefRatioMin)
         return relaxed
+    }
+}
+
+extension TableStore {
+    /// Whether so many flushes of a burst wait that the next one is merged with them even if the burst ends now.
+    var mergesNextFlush: Bool {
+        guard burst.isRunning, !isCompactionOff, mayPutOffMerges, let threshold = compaction.scaling.first?.threshold else {
+            return false
+        }
+        return sstables.count { $0.reader.statistics.origin == .flush && !busy.contains($0.number) } + 1 >= threshold
     }
 }
 

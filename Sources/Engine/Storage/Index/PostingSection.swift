@@ -38,7 +38,7 @@ final class PostingCollector {
     private let sorter: PostingSorter
     /// The covered indexes that have a definition.
     private let extracted: [UInt32]
-    private let traits: TraitsCollector?
+    private var traits: TraitsCollector?
     private let words: [WordCollector]
     /// Those of each index whose terms are words.
     private let libraries: [(index: UInt32, mark: LibraryMark)]
@@ -90,6 +90,9 @@ final class PostingCollector {
         known = postings
         if writesAddresses { knownAddresses = AddressTable(rowCount: rowCount, memory: sorter.memoryMax) }
     }
+
+    /// Uses a `TraitsCollector.part` in place of its own survey. Call it before `add`.
+    func adopt(_ part: TraitsCollector) { traits = part }
 
     /// Takes the postings of an entry.
     ///

@@ -22,6 +22,7 @@ final class PostingSorter {
     private var records: [PostingRecord] = []
     private var runs: [PostingRun] = []
     private var fileCount: Int = 0
+    private var attempts: CompressionAttempts = CompressionAttempts()
     /// One for each run, once the merge has begun.
     private var cursors: [PostingRunCursor] = []
     /// The next posting of each run, the least one last.
@@ -151,28 +152,31 @@ final class PostingSorter {
         fileCount += 1
         var output = try BlockOutput(fileSystem: fileSystem, path: runPath, salt: salt)
         var block = BlockBuilder(
-            restartInterval: SSTableFormat.dataRestartInterval,
+            // Nobody searches in a run.
+            restartInterval: .max,
             capacity: 2 * PostingSection.blockCount
         )
         var handles: [BlockHandle] = []
         var value = ByteWriter(capacity: 16)
         var last = ByteWriter(capacity: 256)
+        func storeBlock() throws(StorageError) {
+            let ratioMin: Double = SSTableFormat.briefRatioMin
+            handles.append(try output.store(block.finish(), codec: .lz4, level: 1, ratioMin: ratioMin, attempts: &attempts))
+            block.removeAll()
+            last.removeAll()
+        }
         do throws(StorageError) {
             try postings { (key, placeOffset, address) throws(StorageError) in
                 value.removeAll()
-                address.appendPosting(placeOffset: placeOffset, to: &value)
+                value.appendLittleEndian(UInt32(truncatingIfNeeded: placeOffset))
+                if address != .none { value.appendLittleEndian(address.bits) }
                 let shared: Int = last.view.commonPrefixCount(key)
                 block.append(key: key, shared: shared, value: value.view)
                 last.truncate(to: shared)
                 last.append(key.dropFirst(shared))
-                guard block.count >= PostingSection.blockCount else { return }
-                handles.append(try output.store(block.finish(), codec: .lz4, level: 1))
-                block.removeAll()
-                last.removeAll()
+                if block.count >= PostingSection.blockCount { try storeBlock() }
             }
-            if !block.isEmpty {
-                handles.append(try output.store(block.finish(), codec: .lz4, level: 1))
-            }
+            if !block.isEmpty { try storeBlock() }
             try output.finish()
             runs.append(try PostingRun(fileSystem, runPath, salt, handles, level: level))
         } catch {
@@ -183,7 +187,7 @@ final class PostingSorter {
     }
 }
 
-/// A run of sorted postings in a temporary file.
+/// A run of sorted postings in a temporary file. A value is the offset of the place (4 bytes), and the address (8) if there is one.
 private struct PostingRun {
     let file: any ReadableFile
     let salt: UInt64
@@ -248,12 +252,12 @@ private final class PostingRunCursor {
     }
 
     private func readValue() throws(StorageError) {
-        var reader = ByteReader(block.value)
-        guard let offset = try? reader.readCount(max: block.key.count), let address = try? RowAddress(inPosting: block.value) else {
+        let value: ByteView = block.value
+        guard value.count >= 4, case let offset = Int(value.loadLittleEndian(0, as: UInt32.self)), offset <= block.key.count else {
             throw malformed(run.handles[max(nextHandle - 1, 0)])
         }
         placeOffset = offset
-        self.address = address
+        address = value.count < 12 ? .none : RowAddress(bits: value.loadLittleEndian(4, as: UInt64.self))
     }
 
     private func malformed(_ handle: BlockHandle) -> StorageError {

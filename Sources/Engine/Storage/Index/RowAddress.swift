@@ -35,10 +35,10 @@ struct RowAddress: Equatable {
 
     /// Appends the value of a posting with this address.
     func appendPosting(placeOffset: Int, to writer: inout ByteWriter) {
-        writer.appendVarint(placeOffset)
+        writer.appendVarint(UInt64(placeOffset))
         guard self != .none else { return }
-        writer.appendVarint(blockOffset)
-        writer.appendVarint(entryOffset)
+        writer.appendVarint(UInt64(blockOffset))
+        writer.appendVarint(UInt64(entryOffset))
     }
 
     /// The value of the entry at this address; nil unless it has `key`.

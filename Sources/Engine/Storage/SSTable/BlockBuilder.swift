@@ -70,9 +70,9 @@ struct BlockBuilder: ~Copyable {
         entryCount += 1
         let unshared = key.count - shared
         content.reserve(3 * Varint.lengthMax + unshared + value.count)
-        content.appendVarint(shared)
-        content.appendVarint(unshared)
-        content.appendVarint(value.count)
+        content.appendVarint(UInt64(shared))
+        content.appendVarint(UInt64(unshared))
+        content.appendVarint(UInt64(value.count))
         content.append(ByteView(key.base + shared, count: unshared))
         content.append(value)
     }

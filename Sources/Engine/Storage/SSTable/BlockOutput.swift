@@ -65,6 +65,21 @@ struct BlockOutput: ~Copyable {
         return try endBlock(from: start)
     }
 
+    /// The same for one of a series of similar blocks, of which only some are tried after many that were stored as they are.
+    mutating func store(
+        _ content: ByteView,
+        codec: Codec,
+        level: Int,
+        dictionary: ZstdDictionary? = nil,
+        ratioMin: Double,
+        attempts: inout CompressionAttempts
+    ) throws(StorageError) -> BlockHandle {
+        guard attempts.triesNext() else { return try store(content, codec: .none, level: level) }
+        let handle: BlockHandle = try store(content, codec: codec, level: level, dictionary: dictionary, ratioMin: ratioMin)
+        attempts.note(isCompressed: handle.storedCount < content.count + SSTableFormat.trailerCount)
+        return handle
+    }
+
     /// Appends a block of `contentSize` bytes that the column codec has encoded.
     mutating func store(columns payload: ByteView, contentSize: Int) throws(StorageError) -> BlockHandle {
         let start = pending.count

@@ -119,6 +119,8 @@ package final class SequentialBlocks: BlockSource {
     /// Up to where blocks are read one by one, since the disk doesn't give all of them: each tells by itself whether it is one
     /// that can't be read. Who is told of another would find that sound later, and come back for nothing.
     private var singleEnd = 0
+    /// Whether the last block lay beyond the window, and was read by itself.
+    private var hasLookedAhead: Bool = false
     /// The first byte that was asked for, and the end of what was asked for last.
     private var firstOffset = Int.max
     private var lastEnd = 0
@@ -149,8 +151,11 @@ package final class SequentialBlocks: BlockSource {
         let isInside =
             owner == ObjectIdentifier(reader) && handle.offset >= windowOffset
             && handle.end <= windowOffset + window.count
+        // An index block follows its data blocks, which the scan needs next. Only a second block beyond the window moves that.
+        let isAhead: Bool = owner == ObjectIdentifier(reader) && handle.offset > windowOffset + window.count
+        hasLookedAhead = isAhead && !hasLookedAhead
         if !isInside {
-            guard handle.storedCount <= windowCount, handle.end > singleEnd, reader.contains(handle) else {
+            guard !hasLookedAhead, handle.storedCount <= windowCount, handle.end > singleEnd, reader.contains(handle) else {
                 return try reader.readBlock(handle, scratch: &scratch)
             }
             // A scan backwards gets the window that ends with the block.

@@ -57,6 +57,8 @@ package enum SSTableFormat {
     static let deletedBlocksMin = 4
     /// What compression must save for the compressed form to be kept: one part in eight.
     static let savingDivisor = 8
+    /// A file that is read once and removed gains less. Its blocks are compressed only if they shrink so many times.
+    static var briefRatioMin: Double { 2 }
 
     /// The seed of the checksum of what stands at `offset`: other files and other places have another,
     /// so that a block that was written to the wrong place is not taken for the right one.

@@ -173,6 +173,9 @@ package final class SSTableWriter {
     /// Uses a memtable's postings, which must be exactly those of the entries that will be added.
     func adopt(_ known: MemtablePostings, rowCount: Int) { postings?.adopt(known, rowCount: rowCount) }
 
+    /// Uses a `TraitsCollector.part`, whose whole is given all rows.
+    func adopt(_ traits: TraitsCollector) { postings?.adopt(traits) }
+
     /// The dictionary of its columns, once it has one.
     var columnDictionary: ZstdDictionary? { columns?.dictionary }
 
@@ -364,16 +367,14 @@ package final class SSTableWriter {
         {
             return try output.store(columns: payload, contentSize: content.count)
         }
-        let isTried = attempts.triesNext()
-        let handle = try output.store(
+        return try output.store(
             content,
-            codec: isTried ? options.codec : .none,
+            codec: options.codec,
             level: options.compressionLevel,
             dictionary: options.dictionary?.dictionary,
-            ratioMin: options.compressionRatioMin
+            ratioMin: options.compressionRatioMin,
+            attempts: &attempts
         )
-        if isTried { attempts.note(isCompressed: handle.storedCount < content.count + SSTableFormat.trailerCount) }
-        return handle
     }
 
     /// Counts an index block that was written.

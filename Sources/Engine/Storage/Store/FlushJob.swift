@@ -15,6 +15,8 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
     let ranges: [TokenRange]
     private var output: TableFiles.Output?
     private let hasWindows: Bool
+    /// Whether its file is about to be merged.
+    private let isBrief: Bool
     /// Set while the entries are counted, and `windows` afterwards.
     private var split: WindowSplit?
     private var windows: WindowFiles?
@@ -32,6 +34,7 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
         exactPostings = memtable.postings?.isExact(for: schema) == true ? memtable.postings : nil
         replacedShare = table.replacedShare
         self.ranges = ranges
+        isBrief = table.mergesNextFlush
         hasWindows = WindowSplit.isNeeded(for: memtable, of: table.schema)
     }
 
@@ -96,9 +99,11 @@ final class FlushJob: @unchecked Sendable {  // Owner: the background step that 
     /// Does what must precede the first file, and returns the dictionary.
     private func prepare(_ files: TableFiles) throws(StorageError) -> FileCompression {
         if let arrivals, let error = files.beforeFlush.value(arrivals.earliestUntaken) { throw .file(error) }
-        return files.compression(of: schema, level: 0) {
+        let compression: FileCompression = files.compression(of: schema, level: 0) {
             DictionaryTrainer.train(from: memtable, CompressionSettings(schema.options.compression, level: 0))
         }
+        if isBrief, case .plain = compression { return .brief }
+        return compression
     }
 
     /// The output, which the first call creates.

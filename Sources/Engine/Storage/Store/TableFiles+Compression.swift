@@ -5,6 +5,8 @@ internal import Model
 /// What a new file's blocks get beyond the codec that the table's options name.
 enum FileCompression {
     case plain
+    /// For a file that is about to be merged: blocks are compressed only if that saves much.
+    case brief
     case dictionary(TrainedDictionary)
     case columns(ColumnOptions)
 }

@@ -143,6 +143,7 @@ package final class TableFiles: Sendable {
         if schema.collection != nil, !schema.indexes.isEmpty { options.filterFalsePositiveChance /= 10 }
         switch compression {
         case .plain: break
+        case .brief: options.compressionRatioMin = max(options.compressionRatioMin, SSTableFormat.briefRatioMin)
         case .dictionary(let dictionary): (options.dictionary, options.codec) = (dictionary, .zstd)
         case .columns(let columns): options.columns = columns
         }

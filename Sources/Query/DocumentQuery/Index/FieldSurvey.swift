@@ -48,6 +48,8 @@ package struct FieldSurvey {
     private var names: [[UInt8]] = []
     private var nameBytes: [UInt8] = []
     private var entries: [Entry] = []
+    /// The `bit` of each name, which rules out most other fields without a comparison.
+    private var nameBits: UInt64 = 0
     /// The entries that every document has had; nil before the first.
     private var alwaysPresent: UInt64?
 
@@ -57,6 +59,7 @@ package struct FieldSurvey {
             names.append(name)
             entries.append(Entry(name: nameBytes.count..<nameBytes.count + name.count))
             nameBytes += name
+            nameBits |= name.withView(Self.bit)
         }
     }
 
@@ -70,16 +73,22 @@ package struct FieldSurvey {
                 present = 1
                 return
             }
-            Document(borrowing: document).forEachElement { type, name, payload in
-                guard let place = entries.firstIndex(where: { $0.name.count == name.count && known[$0.name].equals(name) }) else {
-                    return
-                }
+            let nameBits: UInt64 = nameBits
+            document.forEachElement { type, name, payload in
+                guard nameBits & Self.bit(of: name) != 0,
+                    let place = entries.firstIndex(where: { $0.name.count == name.count && known[$0.name].equals(name) })
+                else { return }
                 entries[place].kinds.formUnion(Self.kind(type, payload))
                 entries[place].predecessors |= present
                 present |= 1 << place
             }
         }
         alwaysPresent = present & (alwaysPresent ?? .max)
+    }
+
+    @inline(__always)
+    private static func bit(of name: ByteView) -> UInt64 {
+        name.isEmpty ? 1 : 1 &<< UInt64(truncatingIfNeeded: name.count &+ 5 &* Int(name[0]) &+ 11 &* Int(name[name.count &- 1]))
     }
 
     private static func kind(_ type: BSONType, _ payload: ByteView) -> FieldTraits.Kinds {

@@ -46,7 +46,8 @@ package enum StoredDocument {
     /// Whether a document can be stored as it is, judged quickly: false means that it needs a closer look.
     private static func isPlain(_ document: Document) -> Bool {
         var (isPlain, isFirst) = (document.size <= Document.sizeMax && !document.isEmpty, true)
-        document.forEachElement { type, name, payload in
+        defer { extendLifetime(document) }
+        document.bytes.forEachElement { type, name, payload in
             if isID(name) != isFirst { isPlain = false }
             switch type {
             case .document, .array:

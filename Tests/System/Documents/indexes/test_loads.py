@@ -53,6 +53,19 @@ def test_merges_wait_for_the_end_of_a_load(loader):
         assert list(client.d.c.find()) == documents(range(count))
 
 
+def test_a_load_compresses_little_that_it_merges_anyway(loader):
+    # Compression saves three eighths of each.
+    loaded = [each | {"text": each["text"][:5000] + bytes(3000)} for each in documents(range(6000))]
+    with loader.connect() as client:
+        for start in range(0, 6000, 100):
+            client.d.c.insert_many(loaded[start : start + 100])
+        loader.admin("flush")
+        wait_for(lambda: merges(loader) and is_idle(loader), "the merge after the flush")
+        stored = sum(path.stat().st_size for path in loader.data.glob("data/d/c-*/*.sst"))
+        assert sum(each["bytes_in"] for each in merges(loader)) > 5500 * 6000 > stored
+        assert list(client.d.c.find()) == loaded
+
+
 def test_a_reader_keeps_the_merges_going(loader):
     with loader.connect() as client:
         load(client.d.c, reads=True)

@@ -13,6 +13,8 @@ final class CompanionJob: @unchecked Sendable {  // Owner: the background step t
     private let walk: RowWalk
     private var waiting: [IndexSchema]
     private var writers: [(index: UInt32, writer: SSTableWriter)] = []
+    /// One survey of each row serves all indexes.
+    private var traits: TraitsCollector?
     private var hasAllRows: Bool = false
 
     init(_ indexes: [IndexSchema], of sstable: SSTableReader, in table: TableSchema, _ files: TableFiles) {
@@ -25,8 +27,7 @@ final class CompanionJob: @unchecked Sendable {  // Owner: the background step t
     /// Handles about `budget` bytes, and returns whether all companions are among the `TableFiles`.
     func step(budget: Int) throws(StorageError) -> Bool {
         do throws(StorageError) {
-            let count: Int = waiting.count
-            for index in exchange(&waiting, with: []) { writers.append((index.id, try makeWriter(index, among: count))) }
+            if !waiting.isEmpty { try begin(exchange(&waiting, with: [])) }
             if hasAllRows { try finishNext(budget: budget) } else { try addRows(budget: budget) }
             return writers.isEmpty
         } catch {
@@ -37,6 +38,15 @@ final class CompanionJob: @unchecked Sendable {  // Owner: the background step t
 
     /// Removes the files that are not complete.
     func abandon() { for (_, writer) in exchange(&writers, with: []) { writer.abandon() } }
+
+    private func begin(_ indexes: [IndexSchema]) throws(StorageError) {
+        traits = TraitsCollector(table.changing(indexes: indexes), extractors: files.termExtractors)
+        for index in indexes {
+            let writer: SSTableWriter = try makeWriter(index, among: indexes.count)
+            if let part = traits?.part(for: index.id) { writer.adopt(part) }
+            writers.append((index.id, writer))
+        }
+    }
 
     private func makeWriter(_ index: IndexSchema, among count: Int) throws(StorageError) -> SSTableWriter {
         let level: Int = sstable.statistics.level
@@ -51,14 +61,17 @@ final class CompanionJob: @unchecked Sendable {  // Owner: the background step t
     }
 
     private func addRows(budget: Int) throws(StorageError) {
+        let (walk, traits, writers): (RowWalk, TraitsCollector?, [SSTableWriter]) = (walk, traits, writers.map(\.writer))
         hasAllRows = try walk.advance(budget: budget / writers.count) { (key, length, value, address) throws(StorageError) in
-            for (_, writer) in writers {
+            traits?.add(value)
+            let shadow: Deletion? = walk.shadow
+            for writer in writers {
                 try writer.addPostings(
                     key: key,
                     partitionLength: length,
                     value: value,
                     address: address,
-                    shadow: walk.shadow,
+                    shadow: shadow,
                     malformed: walk.malformed
                 )
             }

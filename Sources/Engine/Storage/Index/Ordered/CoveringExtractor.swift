@@ -27,6 +27,8 @@ struct TraitsCollector {
     private let indexes: [UInt32]
     private let column: UInt32
     private let survey: any CellSurvey
+    /// Set if it is a `part` of another.
+    private var onlyIndex: UInt32?
 
     /// Nil if no index can rebuild cells.
     init?(_ table: TableSchema, extractors: TermExtractorFactory?) {
@@ -44,14 +46,22 @@ struct TraitsCollector {
         survey = first.extractor.makeSurvey(for: covering.map { $0.extractor })
     }
 
+    /// One that writes the traits of a single index, of the rows that are added to this one; nil if that index has none.
+    func part(for index: UInt32) -> TraitsCollector? {
+        guard indexes.contains(index) else { return nil }
+        var part: TraitsCollector = self
+        part.onlyIndex = index
+        return part
+    }
+
     func add(_ fragment: ByteView) {
-        guard var row = try? RowFragment(fragment) else { return }
+        guard onlyIndex == nil, var row = try? RowFragment(fragment) else { return }
         while let cell = try? row.nextCell() { if cell.column == column, cell.flags.hasValue { return survey.add(cell.value) } }
     }
 
     func write(to output: inout BlockOutput) throws(StorageError) -> [Section] {
         var list = ByteWriter()
-        for (index, traits) in zip(indexes, survey.traits) {
+        for (index, traits) in zip(indexes, survey.traits) where index == onlyIndex ?? index {
             list.appendBigEndian(index)
             list.appendBigEndian(traits)
         }

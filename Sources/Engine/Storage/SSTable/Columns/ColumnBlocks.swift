@@ -57,8 +57,8 @@ final class ColumnBlocks {
         var textSizes: [Int] = []
     }
 
-    /// A trial begins after so many blocks.
-    private static let trialInterval: Int = 1024
+    /// A trial begins after so many blocks. Each one in a row that columns lose doubles that.
+    private static let trialIntervals: ClosedRange<Int> = 1024...16_384
     private static let dictionarySizeMax: Int = 32 << 10
 
     private(set) var statistics: ColumnStatistics = ColumnStatistics()
@@ -73,7 +73,8 @@ final class ColumnBlocks {
     private let arePostings: Bool
     /// Each block of documents repeats their names. Tables have no dictionary, whose loss would cost all their blocks.
     private let isOfDocuments: Bool
-    private var blockNumber: Int = 0
+    private var blocksSinceTrial: Int = 0
+    private var trialInterval: Int = ColumnBlocks.trialIntervals.lowerBound
     private var trial: Trial = Trial()
     private var isInTrial: Bool = true
     /// The share of its content that a block took with LZ4 in the last trial.
@@ -127,9 +128,11 @@ final class ColumnBlocks {
     }
 
     private func advance() {
-        blockNumber += 1
+        blocksSinceTrial += 1
         if isInTrial, trial.contentSize >= (wantsDictionary ? 256 << 10 : 32 << 10) { endTrial() }
-        if blockNumber % Self.trialInterval == 0 { (isInTrial, isTried) = (true, true) }
+        guard blocksSinceTrial >= trialInterval else { return }
+        trialInterval = min(2 * trialInterval, Self.trialIntervals.upperBound)
+        (blocksSinceTrial, isInTrial, isTried) = (0, true, true)
     }
 
     private func endTrial() {
@@ -137,6 +140,7 @@ final class ColumnBlocks {
         // Compressed as one piece, the texts are about as small as each would be with a dictionary.
         if trial.texts.count > 0 { Codec.zstd.compress(trial.texts.view, into: &packed) }
         isTried = gains(trial.size + packed.count, over: trial.lz4Size)
+        if isTried { trialInterval = Self.trialIntervals.lowerBound }
         lz4Ratio = Double(trial.lz4Size) / Double(trial.contentSize)
         if isTried, wantsDictionary {
             let size: Int = min(trial.texts.count / 2, Self.dictionarySizeMax)
