@@ -77,9 +77,8 @@ final class ConstraintCheck {
             throw .invalid("\(refusal). It should be \(constraint.text(of: column))")
         case .length, .octetLength:
             try charge(value.count / 32)
-            // Cassandra counts the UTF-16 units of a text.
             let isOfBytes: Bool = constraint.kind == .octetLength || column.type == .blob
-            let length: Int = isOfBytes ? value.count : String(decoding: value.buffer, as: UTF8.self).utf16.count
+            let length: Int = isOfBytes ? value.count : GenericFunction.length(of: value)
             let bound: Int = Int(constraint.operand.withView { Int32(cql: $0) } ?? 0)
             guard !constraint.holds(length - bound) else { return }
             throw .invalid("\(refusal). It has a length of \(length) and it should be \(constraint.sign) \(bound)")

@@ -12,6 +12,7 @@ enum GenericFunction: Hashable, Sendable {
     case collectionCount, collectionMin, collectionMax, collectionSum, collectionAverage
     case maskNull, maskDefault, maskReplace, maskInner, maskOuter, maskHash
     case floor
+    case length, octetLength, formatBytes, formatTime
     case similarity(Similarity)
     case toJSON
     /// The parts of a list, set, map or tuple as one; a map's keys and values alternate.
@@ -31,6 +32,7 @@ enum GenericFunction: Hashable, Sendable {
         "mask_hash": .maskHash, "floor": .floor, "to_json": .toJSON, "tojson": .toJSON,
         "similarity_cosine": .similarity(.cosine), "similarity_euclidean": .similarity(.euclidean),
         "similarity_dot_product": .similarity(.dotProduct),
+        "length": .length, "octet_length": .octetLength, "format_bytes": .formatBytes, "format_time": .formatTime,
     ]
 
     /// The function of a name; nil if there is none.
@@ -61,7 +63,7 @@ enum GenericFunction: Hashable, Sendable {
     var takesOtherType: Bool {
         switch self {
         case .toJSON, .maskHash, .mapKeys, .mapValues, .collectionCount, .collectionMin, .collectionMax, .collectionSum,
-            .collectionAverage:
+            .collectionAverage, .octetLength, .formatBytes, .formatTime:
             true
         default: false
         }
@@ -74,6 +76,7 @@ enum GenericFunction: Hashable, Sendable {
         case .maskInner, .maskOuter: 3...4
         case .floor: 2...3
         case .maskHash: 1...2
+        case .formatBytes, .formatTime: 1...3
         default: 1...1
         }
     }
@@ -89,6 +92,7 @@ enum GenericFunction: Hashable, Sendable {
         switch (self, types.count) {
         case (.maskInner, 1...2), (.maskOuter, 1...2): .int
         case (.maskInner, 3), (.maskOuter, 3), (.maskHash, 1): .text
+        case (.length, 0), (.formatBytes, 1...2), (.formatTime, 1...2): .text
         case (.maskReplace, 1): types[0]
         case (.floor, 1): .duration
         case (.floor, 2): types[0] == .date ? .date : .timestamp
@@ -126,7 +130,9 @@ enum GenericFunction: Hashable, Sendable {
         case .collectionCount: "collection"
         case .collectionMin, .collectionMax: "set or list"
         case .collectionSum, .collectionAverage: "numeric set/list"
-        case .maskInner, .maskOuter: "text"
+        case .maskInner, .maskOuter, .length: "text"
+        case .octetLength: "native"
+        case .formatBytes, .formatTime: "whole number or text"
         case .floor: "timestamp, timeuuid, date or time"
         default: "numeric"
         }
@@ -151,6 +157,9 @@ enum GenericFunction: Hashable, Sendable {
         case .floor:
             if type == .timeuuid { return .timestamp }
             return [.timestamp, .date].contains(type) || (type == .time && types.count == 2) ? type : nil
+        case .length: return type == .text || type == .ascii ? .int : nil
+        case .octetLength: return type.isComposed ? nil : .int
+        case .formatBytes, .formatTime: return QuantityText.argumentTypes.contains(type) ? .text : nil
         case .maskHash: return .blob
         case .similarity: return .float
         case .toJSON, .jsonRow: return .text

@@ -29,8 +29,8 @@ extension GenericFunction {
         switch self {
         case .maskDefault: return 8 * types[0].maskedCount
         case .maskInner, .maskOuter, .maskHash: return 64 + 2 * size
-        case .mapKeys, .mapValues, .similarity: return size / 2
-        case .floor: return 64
+        case .mapKeys, .mapValues, .similarity, .length: return size / 2
+        case .floor, .formatBytes, .formatTime: return 64
         case .canonical: return 2 * (arguments[0]?.withView(types[0].work) ?? 0)
         case .operation, .rounding, .exponential, .logarithm, .decimalLogarithm:
             guard types.contains(where: { $0 == .decimal || $0 == .varint }) else { return 0 }
@@ -79,6 +79,10 @@ extension GenericFunction {
             return ValueCoding.float(try similarity.of(value, other))
         case .negation, .absolute, .exponential, .logarithm, .decimalLogarithm, .rounding:
             return try Arithmetic.apply(self, to: value, result)
+        case .length: return ValueCoding.int32(Int32(clamping: value.withView(Self.length)))
+        case .octetLength: return ValueCoding.int32(Int32(clamping: value.count))
+        case .formatBytes: return try QuantityText.bytes.text(of: value, types[0], symbols: arguments.dropFirst())
+        case .formatTime: return try QuantityText.time.text(of: value, types[0], symbols: arguments.dropFirst())
         case .canonical: return value.withView(result.canonical)
         case .mapKeys, .mapValues:
             return try value.withView { (view) throws(CQLError) -> [UInt8] in
@@ -88,6 +92,9 @@ extension GenericFunction {
         default: return try fold(value, types[0])
         }
     }
+
+    /// Cassandra counts the UTF-16 units of a text.
+    static func length(of text: ByteView) -> Int { String(decoding: text.buffer, as: UTF8.self).utf16.count }
 
     /// A value of the parts that a row has for it. Sets and maps have no null.
     private static func composed(_ parts: [[UInt8]?], _ type: CQLType) throws(CQLError) -> [UInt8] {
