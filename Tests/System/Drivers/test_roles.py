@@ -57,6 +57,7 @@ REFUSED = {
     "alterRole": "ALTER ROLE cassandra WITH PASSWORD = 'mine'",
     "dropRole": "DROP ROLE cassandra",
     "listRoles": "LIST ROLES OF cassandra",
+    "listSuperusers": "LIST SUPERUSERS",
     "grantRole": "GRANT cassandra TO nobody",
     "revokeRole": "REVOKE cassandra FROM nobody",
     "grant": "GRANT SELECT ON k.t TO nobody",
@@ -131,6 +132,25 @@ def test_every_kind_is_refused_without_the_permission(user):
     for statement in OPEN.values():
         user.execute(statement)
     assert rows(user, "LIST USERS") == [("nobody", False, "ALL")]
+
+
+def test_generated_names_and_passwords_log_in(root, log_in):
+    made = root.execute(
+        "CREATE GENERATED ROLE WITH GENERATED PASSWORD AND LOGIN = true AND OPTIONS = {'name_prefix': 'app_'}"
+    ).one()
+    name = made.generated_role_name
+    assert re.fullmatch("app_[0-9a-f]{32}", name)
+    own = log_in(name, password=made.generated_password)
+    changed = own.execute(own.prepare(f"ALTER USER {name} WITH GENERATED PASSWORD")).one().generated_password
+    assert changed != made.generated_password and rows(log_in(name, password=changed), "LIST USERS") == [(name, False, "ALL")]
+    assert rows(root, f"CREATE ROLE IF NOT EXISTS {name} WITH GENERATED PASSWORD") == []
+    refuse(root, f"ALTER ROLE {name} WITH GENERATED PASSWORD AND PASSWORD = 'other'", error=SyntaxException, words="Multiple")
+    refuse(root, "CREATE GENERATED ROLE WITH OPTIONS = {'name_size': 9}", error=InvalidRequest, words="from 10 to 32")
+    assert "secret" not in refuse(root, "CREATE GENERATED ROLE WITH OPTIONS = {} AND PASSWORD = secret", error=SyntaxException)
+    assert (name,) not in rows(root, "LIST SUPERUSERS")
+    root.execute(f"GRANT cassandra TO {name}")
+    assert {(name,), ("cassandra",)} <= set(rows(root, "LIST SUPERUSERS"))
+    root.execute(f"DROP ROLE {name}")
 
 
 def test_every_kind_is_refused_without_a_login(secured, root):

@@ -31,11 +31,9 @@ enum MissingFeatures {
             Construct("ATTACH", at: "ATTACH", serviceLevel),
             Construct("DETACH", at: "DETACH", serviceLevel),
             Construct("PRUNE", at: "PRUNE MATERIALIZED", "PRUNE MATERIALIZED VIEW"),
-            Construct("LIST", at: "LIST SUPERUSERS", "LIST SUPERUSERS"),
             Construct("", at: "SEARCH INDEX", "a search index"),
             Construct("RESTRICT", at: "RESTRICT", "RESTRICT"),
             Construct("UNRESTRICT", at: "UNRESTRICT", "UNRESTRICT"),
-            Construct("", at: "GENERATED PASSWORD", "GENERATED PASSWORD"),
             Construct("", at: "VECTOR_SEARCH_INDEXING ON", "the permission VECTOR_SEARCH_INDEXING"),
             Construct("", at: "AND PASSWORDS", "DESCRIBE with PASSWORDS"),
             Construct("", at: "BYPASS LARGE_DATA_GUARDRAILS", "BYPASS LARGE_DATA_GUARDRAILS"),
@@ -53,8 +51,7 @@ enum MissingFeatures {
         ]
 
     private static let functions: Set<String> = [
-        "format_bytes", "format_time", "length", "octet_length", "set_intersection", "geo_distance",
-        "count_rows", "countrows", "scylla_timeuuid_list_index", "scylla_counter_shard_list",
+        "set_intersection", "geo_distance", "count_rows", "countrows", "scylla_timeuuid_list_index", "scylla_counter_shard_list",
     ]
 
     /// Words in the names of index classes.
@@ -96,6 +93,12 @@ enum MissingFeatures {
     static func unknownFunction(_ name: String, at position: SourcePosition) -> CQLError {
         functions.contains(name.lowercased())
             ? .notYet("\(position) the function \(name)") : .invalid("\(position) Unknown function '\(name)'")
+    }
+
+    /// What to add to the error for a table that does not exist, if it may be one of Cassandra's virtual tables.
+    static func note(onTableOf keyspace: String) -> String {
+        guard ["system_views", "system_metrics", "system_guardrails", "system_accord_debug"].contains(keyspace) else { return "" }
+        return "; this virtual table is not supported, so use tholos admin or the Prometheus metrics"
     }
 
     static func check(_ index: CreateIndexStatement) throws(CQLError) {

@@ -213,12 +213,13 @@ extension Schema {
             )
         }
         guard let definition = keyspaces[keyspace], definition.dropTime == nil else {
-            throw .invalid("\(name.position) Keyspace '\(keyspace)' does not exist (keyspace \(keyspace) does not exist)")
+            throw .invalid("\(name.position) Keyspace '\(keyspace)' does not exist (keyspace \(keyspace) does not exist)"
+                + MissingFeatures.note(onTableOf: keyspace))
         }
         guard let table = definition.tables[name.name.name], !table.isHiddenFromCQL else {
             // The words of older and of newer versions of Cassandra: programs look for either.
             throw .invalid("\(name.position) unconfigured table \(name.name.name)"
-                + " (table \(name.name.name) does not exist in keyspace \(keyspace))")
+                + " (table \(name.name.name) does not exist in keyspace \(keyspace))" + MissingFeatures.note(onTableOf: keyspace))
         }
         return table
     }

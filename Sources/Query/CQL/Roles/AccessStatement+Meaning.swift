@@ -24,7 +24,8 @@ extension AccessStatement.Option {
     /// Its name in CQL.
     var name: String {
         switch self {
-        case .password: "PASSWORD"
+        case .password, .generatedPassword: "PASSWORD"
+        case .generatedName: "GENERATED ROLE"
         case .superuser: "SUPERUSER"
         case .login: "LOGIN"
         case .options: "OPTIONS"

@@ -36,6 +36,7 @@ package enum PasswordRedaction {
                 switch (previous, token.keyword) {
                 case (.create, .role), (.create, .user), (.alter, .role), (.alter, .user): return endOfName(after: token, &lexer)
                 case (.with, .password), (.with, .hashed), (.with, .login), (.with, .superuser): return token.end
+                case (.create, _) where lexer.spells(token, "generated"): continue
                 default: previous = token.keyword
                 }
             }

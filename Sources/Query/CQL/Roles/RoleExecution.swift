@@ -20,9 +20,10 @@ struct RoleExecution: Sendable {
         switch statement {
         case .listRoles(let role, let isRecursive): result = try listing.roles(of: role, isRecursive: isRecursive)
         case .listUsers: result = try listing.users()
+        case .listSuperusers: result = listing.superusers()
         case .listPermissions(let names, let resource, let role, let isRecursive):
             result = try listing.permissions(names, on: resource, of: role, isRecursive: isRecursive)
-        default: return hashPassword()
+        default: return hashPassword(try GeneratedCredentials(for: statement, random: processor.node.environment.random))
         }
         completion(StatementOutcome(.success(result)))
     }
@@ -31,26 +32,26 @@ struct RoleExecution: Sendable {
         RolePlanner(schema: schema, principal: origin.caller.principal, keyspace: origin.keyspace)
     }
 
-    private func hashPassword() {
+    private func hashPassword(_ generated: GeneratedCredentials) {
         // The planner reports a password that cannot be set.
-        guard let password = statement.plainPassword, PasswordVerifier.problem(withPassword: password) == nil else {
-            return change(verifier: nil)
+        guard let password = generated.statement.plainPassword, PasswordVerifier.problem(withPassword: password) == nil else {
+            return change(generated, verifier: nil)
         }
         processor.node.logins.makeVerifier(password: password) { result in
             switch result {
-            case .success(let verifier): change(verifier: verifier)
+            case .success(let verifier): change(generated, verifier: verifier)
             case .failure(let failure): completion(StatementOutcome(.failure(CQLError(.overloaded, failure.description))))
             }
         }
     }
 
-    private func change(verifier: PasswordVerifier?) {
+    private func change(_ generated: GeneratedCredentials, verifier: PasswordVerifier?) {
         let random = processor.node.environment.random
         let newID = UUID(random: random.next(), random.next())
         let planned = Collected(RolePlanner.Plan())
         processor.node.changeSchema { (schema) throws(CQLError) -> [SchemaEdit] in
             try processor.gate.authorizeAgain(.access(statement), origin, in: schema)
-            let plan = try planner(schema).plan(statement, verifier: verifier, newID: newID)
+            let plan = try planner(schema).plan(generated.statement, verifier: verifier, newID: newID)
             planned.change { $0 = plan }
             return plan.edits
         } done: { result in
@@ -64,7 +65,7 @@ struct RoleExecution: Sendable {
                     "Roles and permissions are stored, but not enforced until authenticator and authorizer are set"
                 )
             }
-            completion(StatementOutcome(.success(.void), warnings: plan.warnings))
+            completion(StatementOutcome(.success(plan.edits.isEmpty ? .void : generated.result), warnings: plan.warnings))
         }
     }
 }

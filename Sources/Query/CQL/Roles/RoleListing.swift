@@ -36,6 +36,11 @@ struct RoleListing {
         return Self.result("users", ["name": .text, "super": .boolean, "datacenters": .text], rows)
     }
 
+    /// Also the roles that are superusers through a role granted to them.
+    func superusers() -> StatementResult {
+        Self.result("roles", ["role": .text], roles.all.filter(roles.isSuperuser).map { [ValueCoding.text($0.name)] })
+    }
+
     /// A recursive listing includes the parents of the resource, and the roles that the grantee inherits from.
     func permissions(
         _ names: [String],
@@ -73,6 +78,10 @@ struct RoleListing {
     }
 
     private static func result(_ table: String, _ columns: KeyValuePairs<String, CQLType>, _ rows: [[[UInt8]]]) -> StatementResult {
+        result(table, columns: Array(columns), rows)
+    }
+
+    static func result(_ table: String, columns: [(key: String, value: CQLType)], _ rows: [[[UInt8]]]) -> StatementResult {
         guard !rows.isEmpty else { return .void }
         var cells = ByteWriter()
         for value in rows.joined() { cells.appendBytes(value) }

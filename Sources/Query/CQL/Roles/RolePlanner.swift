@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Access
+internal import Bytes
 internal import CQLProtocol
 internal import Model
 internal import Node
@@ -62,7 +63,7 @@ struct RolePlanner {
         case .grant(let names, let resource, let role): return try change(names, on: resource, of: role, isGrant: true)
         case .revoke(let names, let resource, let role): return try change(names, on: resource, of: role, isGrant: false)
         case .addIdentity, .dropIdentity: throw .notYet(statement.title)
-        case .listRoles, .listUsers, .listPermissions: return Plan()
+        case .listRoles, .listUsers, .listSuperusers, .listPermissions: return Plan()
         }
     }
 
@@ -192,7 +193,8 @@ struct RolePlanner {
             case .superuser(let isOn): role.isSuperuser = isOn
             case .login(let isOn): role.canLogin = isOn
             case .options(let entries): role.requestsPerSecondMax = try limit(in: entries)
-            case .datacenters(nil), .addressRanges(nil): break
+            case .datacenters(nil), .addressRanges(nil), .generatedName: break
+            case .generatedPassword: invariantFailure("a password is generated before its statement is planned")
             case .datacenters, .addressRanges: throw .notYet(option.name)
             }
         }
@@ -218,7 +220,7 @@ struct RolePlanner {
             switch option {
             case .superuser(let isOn), .login(let isOn): "\(option.name) = \(isOn)"
             case .options: "\(RoleSchema.limitOption) = \(role.requestsPerSecondMax ?? 0)"
-            case .password, .datacenters, .addressRanges: option.name
+            case .password, .generatedPassword, .generatedName, .datacenters, .addressRanges: option.name
             }
         }
         return "\(Resource.role(role.name))\(settings.isEmpty ? "" : " WITH ")\(settings.joined(separator: " AND "))"

@@ -146,6 +146,7 @@ struct StatementAuthorizer {
             try require(.authorize, on: resource)
             try require(Permissions(names: names).intersection(resource?.applicablePermissions ?? []), on: resource)
         case .listUsers, .listRoles(of: nil, _): break
+        case .listSuperusers: try require(.describe, on: .allRoles)
         case .listRoles(let role?, _):
             guard mayDescribe(role.name) else { throw AccessDenied("You are not authorized to view roles granted to \(role.name)") }
         case .listPermissions(_, _, let role, _):
@@ -161,7 +162,7 @@ struct StatementAuthorizer {
         if !isOwn { try require(.alter, on: .role(name)) }
         for option in options {
             switch option {
-            case .password: break
+            case .password, .generatedPassword, .generatedName: break
             case .superuser:
                 guard !has(role: name) else {
                     throw AccessDenied("You aren't allowed to alter your own superuser status or that of a role granted to you")

@@ -27,6 +27,9 @@ package enum AccessStatement: Sendable {
         case datacenters([String]?)
         /// The address ranges from which it may connect; nil for all.
         case addressRanges([String]?)
+        case generatedPassword
+        /// Of `CREATE GENERATED ROLE`, whose name is empty, with the options that shape it.
+        case generatedName([Property.Entry])
     }
 
     case createRole(Identifier, ifNotExists: Bool, [Option], isUser: Bool)
@@ -34,6 +37,7 @@ package enum AccessStatement: Sendable {
     case dropRole(Identifier, ifExists: Bool, isUser: Bool)
     case listRoles(of: Identifier?, isRecursive: Bool)
     case listUsers
+    case listSuperusers
     case grantRole(Identifier, to: Identifier)
     case revokeRole(Identifier, from: Identifier)
     /// Permissions in lower case; `all` for all of them. The same for the next two.

@@ -89,6 +89,7 @@ extension AccessStatement {
         case .dropRole(_, _, let isUser): isUser ? "DROP USER" : "DROP ROLE"
         case .listRoles: "LIST ROLES"
         case .listUsers: "LIST USERS"
+        case .listSuperusers: "LIST SUPERUSERS"
         case .grantRole, .grant: "GRANT"
         case .revokeRole, .revoke: "REVOKE"
         case .listPermissions: "LIST PERMISSIONS"

@@ -16,6 +16,20 @@ extension Parser {
         return .createRole(name, ifNotExists: ifNotExists, try roleOptions(), isUser: false)
     }
 
+    mutating func createGeneratedRole() throws(SyntaxError) -> AccessStatement {
+        let name: Identifier = Identifier("", at: position)
+        try expect(.role)
+        let nameOptions: Set<String> = ["name_prefix", "name_suffix", "name_size"]
+        var naming: [Property.Entry] = []
+        let options: [AccessStatement.Option] = try roleOptions().compactMap { option in
+            guard case .options(let entries) = option else { return option }
+            naming += entries.filter { nameOptions.contains($0.key.text) }
+            let others: [Property.Entry] = entries.filter { !nameOptions.contains($0.key.text) }
+            return others.isEmpty ? nil : .options(others)
+        }
+        return .createRole(name, ifNotExists: false, options + [.generatedName(naming)], isUser: false)
+    }
+
     mutating func alterRole() throws(SyntaxError) -> AccessStatement {
         try advance()
         let ifExists = try ifExists()
@@ -47,17 +61,26 @@ extension Parser {
     /// `WITH PASSWORD '…' SUPERUSER`, each part optional.
     private mutating func userOptions() throws(SyntaxError) -> [AccessStatement.Option] {
         var options: [AccessStatement.Option] = []
-        if try accept(.with) {
-            let isHashed = try accept(.hashed)
-            try expect(.password)
-            options.append(.password(try string("the password as a string"), isHashed: isHashed))
-        }
+        if try accept(.with) { options.append(try userPassword()) }
         if try accept(.superuser) {
             options.append(.superuser(true))
         } else if try accept(.nosuperuser) {
             options.append(.superuser(false))
         }
         return options
+    }
+
+    private mutating func userPassword() throws(SyntaxError) -> AccessStatement.Option {
+        if try acceptGeneratedPassword() { return .generatedPassword }
+        let isHashed = try accept(.hashed)
+        try expect(.password)
+        return .password(try string("the password as a string"), isHashed: isHashed)
+    }
+
+    private mutating func acceptGeneratedPassword() throws(SyntaxError) -> Bool {
+        guard try accept(word: "generated") else { return false }
+        try expect(.password)
+        return true
     }
 
     private mutating func roleOptions() throws(SyntaxError) -> [AccessStatement.Option] {
@@ -70,6 +93,7 @@ extension Parser {
     }
 
     private mutating func roleOption() throws(SyntaxError) -> AccessStatement.Option {
+        if try acceptGeneratedPassword() { return .generatedPassword }
         let isHashed = try accept(.hashed)
         if isHashed || at(.password) {
             try expect(.password)
@@ -142,6 +166,7 @@ extension Parser {
     mutating func listStatement() throws(SyntaxError) -> AccessStatement {
         try advance()
         if try accept(.users) { return .listUsers }
+        if try accept(word: "superusers") { return .listSuperusers }
         if try accept(.roles) {
             let hasRole = try accept(.of)
             let role = hasRole ? try role() : nil
@@ -181,7 +206,7 @@ extension Parser {
             }
             let name = parser.foldedWord
             try parser.advance()
-            _ = try parser.accept(.permission)
+            if try !parser.accept(.permission) { _ = try parser.accept(.permissions) }
             return name
         }
     }

@@ -72,6 +72,7 @@ extension Parser {
             if at(.aggregate) { return .createAggregate(try createAggregate(orReplace: true)) }
             throw expected("FUNCTION or AGGREGATE")
         default:
+            if try accept(word: "generated") { return .access(try createGeneratedRole()) }
             throw expected("what to create, such as TABLE, KEYSPACE or INDEX")
         }
     }
