@@ -216,7 +216,7 @@ struct ForeignOptions {
 
     private mutating func translateCompaction(_ map: inout [String: String]) {
         drop(
-            ["cold_reads_to_omit", "enable_optimized_twcs_queries", "max_sstables_per_shard_factor", "parallelize_output_shards"],
+            ["cold_reads_to_omit", "enable_optimized_twcs_queries"],
             of: "compaction",
             from: &map,
             "it tunes another storage engine"

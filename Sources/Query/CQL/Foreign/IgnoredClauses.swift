@@ -42,6 +42,7 @@ extension SchemaPlan {
     private static let storedOnlyOptions: Set<String> = [
         "additional_write_policy", "caching", "crc_check_chance", "incremental_backups", "max_index_interval",
         "memtable_flush_period_in_ms", "min_index_interval", "auto_training_enabled", "training_min_frequency",
+        "max_sstables_per_shard_factor", "parallelize_output_shards",
     ]
 
     private static let timeoutWarning: String =
@@ -55,6 +56,7 @@ extension SchemaPlan {
             let old = schema.table(id: table.id)?.options ?? TableOptions()
             var changed = table.options.all.filter { [all = old.all] option in !all.contains { $0 == option } }.map(\.name)
             changed += table.options.compression.filter { old.compression[$0.key] != $0.value }.keys.sorted()
+            changed += table.options.compaction.filter { old.compaction[$0.key] != $0.value }.keys.sorted()
             var warnings = changed.filter(Self.storedOnlyOptions.contains).map { "The option \($0) is stored, but has no effect" }
             let waits = [PurgeRule(old), table.purging].map { $0.isExplicit && $0.heedsAbsences }
             if waits == [false, true], !table.name.hasPrefix("$") { warnings.append(Self.timeoutWarning) }

@@ -65,6 +65,7 @@ enum CompactionOptions {
             "max_sstables_to_compact": .int(Int64(Int32.min)),
             // Not in Cassandra: what keeps the largest level merged.
             "max_space_amplification": .number(1),
+            "max_sstables_per_shard_factor": .number(0), "parallelize_output_shards": .boolean,
             "min_sstable_size": .size(0),
             "overlap_inclusion_method": .word(["NONE", "SINGLE", "TRANSITIVE"]),
             "scaling_parameters": .scaling, "sstable_growth": .part,
@@ -102,6 +103,9 @@ enum CompactionOptions {
             if let rule = rules[key] ?? common[key] { try check(key, value, rule) }
         }
         try checkThresholds(map)
+        if let factor = map["max_sstables_per_shard_factor"].flatMap({ Double($0) }), factor > 0, factor < 1 {
+            throw .configuration("max_sstables_per_shard_factor must be 0 or at least 1, but was \(factor)")
+        }
         if shortName == unified { try checkSizes(map) }
         map["class"] = package + shortName
         return map

@@ -100,6 +100,10 @@ extension SchemaPlanner {
         let field = try resolved(definition, type.keyspace)
         let what = "Cannot add new field \(field.name) of type \(field.type) to user type \(type.title) as"
         if field.type.mentions(type) { throw .invalid("\(what) it would create a circular reference") }
+        for table in schema.keyspaces[type.keyspace]?.tables.values.sorted(by: { $0.name < $1.name }) ?? []
+        where field.type.containsDuration && !table.isHiddenFromCQL && table.clustering.contains(where: { $0.type.mentions(type) }) {
+            throw .invalid("\(what) durations have no order, and the type is in the primary key of \(SchemaText.qualifiedName(table))")
+        }
         // A value with the field would be another partition than the same one without it.
         let tables = schema.keyspaces[type.keyspace]?.tables.values.filter { table in
             !table.isHiddenFromCQL && table.partitionKey.contains { $0.type.mentions(type) }

@@ -3,6 +3,7 @@
 
 import pytest
 from cassandra import InvalidRequest
+from cassandra.protocol import ConfigurationException
 from statements import run
 
 REPLICATION = "WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
@@ -91,3 +92,21 @@ def test_clients_are_listed(session):
     rows = session.execute("SELECT address, driver_name, keyspace_name, request_count FROM system_views.clients").all()
     own = [row for row in rows if row.keyspace_name == session.keyspace]
     assert own and all(row.address == "127.0.0.1" and "Python" in row.driver_name and row.request_count > 0 for row in own)
+
+
+def test_a_type_in_a_primary_key_gains_no_duration(session):
+    run(session, "CREATE TYPE part (a int)", "CREATE TYPE whole (part frozen<part>)")
+    session.execute("CREATE TABLE t (p int, c frozen<whole>, PRIMARY KEY (p, c))")
+    with pytest.raises(InvalidRequest, match=r"primary key of \w+\.t"):
+        session.execute("ALTER TYPE part ADD d list<duration>")
+    run(session, "DROP TABLE t", "ALTER TYPE part ADD d list<duration>")
+
+
+def test_the_newest_compaction_options_are_checked_and_described(session):
+    session.execute("CREATE TABLE t (p int PRIMARY KEY)")
+    alter = "ALTER TABLE t WITH compaction = {{'class': 'UnifiedCompactionStrategy', {}}}".format
+    for option in ["'max_sstables_per_shard_factor': '2.5'", "'parallelize_output_shards': 'false'"]:
+        assert "is stored, but has no effect" in session.execute(alter(option)).response_future.warnings[0]
+        assert option in described(session, "TABLE t")[0]
+    with pytest.raises(ConfigurationException, match="0 or at least 1"):
+        session.execute(alter("'max_sstables_per_shard_factor': '0.5'"))
