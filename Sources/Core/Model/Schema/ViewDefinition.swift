@@ -29,12 +29,36 @@ package struct ViewCondition: Hashable, Sendable {
         case greaterOrEqual = 5
         /// One of the values.
         case isIn = 6
+        case isNotIn = 7
+        /// An element of a frozen list or set, or a value of a frozen map.
+        case contains = 8
+        case notContains = 9
+        case containsKey = 10
+        case notContainsKey = 11
+
+        /// Whether it holds if no operand matches.
+        package var isNegated: Bool { self == .isNotIn || self == .notContains || self == .notContainsKey }
+
+        /// Whether it looks inside of a collection.
+        package var isOfElements: Bool { [.contains, .notContains, .containsKey, .notContainsKey].contains(self) }
+
+        fileprivate var isOfKeys: Bool { self == .containsKey || self == .notContainsKey }
+
+        /// The type of what a column is compared with.
+        package func operandType(for column: CQLType) -> CQLType {
+            guard isOfElements else { return column }
+            switch column {
+            case .list(let element, _), .set(let element, _): return element
+            case .map(let key, let value, _): return isOfKeys ? key : value
+            default: return column
+            }
+        }
     }
 
     /// The column's id.
     package let column: UInt32
     package let test: Test
-    /// What it is compared with: one value, for `isIn` any number, for `isNotNull` none.
+    /// What it is compared with: one value, for `isIn` and `isNotIn` any number, for `isNotNull` none.
     package let values: [[UInt8]]
 
     package init(column: UInt32, test: Test, values: [[UInt8]] = []) {
@@ -46,17 +70,32 @@ package struct ViewCondition: Hashable, Sendable {
     /// Whether a value of the column, which isn't null, meets it.
     package func isMet(by value: ByteView, of type: CQLType) -> Bool {
         if test == .isNotNull { return true }
-        return values.contains { bound in
-            let order = bound.withView { type.compare(value, $0) }
-            switch test {
-            case .isNotNull: return true
-            case .equal, .isIn: return order == 0
-            case .less: return order < 0
-            case .lessOrEqual: return order <= 0
-            case .greater: return order > 0
-            case .greaterOrEqual: return order >= 0
-            }
+        let isMatch: Bool = values.contains { bound in bound.withView { matches(value, of: type, $0) } }
+        return isMatch != test.isNegated
+    }
+
+    private func matches(_ value: ByteView, of type: CQLType, _ operand: ByteView) -> Bool {
+        switch test {
+        case .isNotNull: true
+        case .equal, .isIn, .isNotIn: type.compare(value, operand) == 0
+        case .less: type.compare(value, operand) < 0
+        case .lessOrEqual: type.compare(value, operand) <= 0
+        case .greater: type.compare(value, operand) > 0
+        case .greaterOrEqual: type.compare(value, operand) >= 0
+        case .contains, .notContains, .containsKey, .notContainsKey: isElement(operand, of: value, type)
         }
+    }
+
+    private func isElement(_ operand: ByteView, of collection: ByteView, _ type: CQLType) -> Bool {
+        let isMap: Bool = if case .map = type { true } else { false }
+        guard var reader = try? isMap ? ElementReader(map: collection) : ElementReader(collection: collection) else { return false }
+        let elementType: CQLType = test.operandType(for: type)
+        while !reader.isAtEnd {
+            let first: ByteView? = reader.nextField()
+            let last: ByteView? = isMap ? reader.nextField() : first
+            if let element = test.isOfKeys ? first : last, elementType.compare(element, operand) == 0 { return true }
+        }
+        return false
     }
 }
 

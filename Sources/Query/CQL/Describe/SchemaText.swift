@@ -86,7 +86,8 @@ package enum SchemaText {
     package static func condition(of view: TableSchema, on base: TableSchema) -> String {
         (view.view?.conditions ?? []).compactMap { condition in
             guard let column = base.columns.first(where: { $0.id == condition.column }) else { return nil }
-            let values = condition.values.map { $0.withView { column.type.literal($0) } }.joined(separator: ", ")
+            let type: CQLType = condition.test.operandType(for: column.type)
+            let values = condition.values.map { $0.withView { type.literal($0) } }.joined(separator: ", ")
             let comparison: String =
                 switch condition.test {
                 case .isNotNull: "IS NOT NULL"
@@ -96,6 +97,11 @@ package enum SchemaText {
                 case .greater: "> \(values)"
                 case .greaterOrEqual: ">= \(values)"
                 case .isIn: "IN (\(values))"
+                case .isNotIn: condition.values.count == 1 ? "!= \(values)" : "NOT IN (\(values))"
+                case .contains: "CONTAINS \(values)"
+                case .notContains: "NOT CONTAINS \(values)"
+                case .containsKey: "CONTAINS KEY \(values)"
+                case .notContainsKey: "NOT CONTAINS KEY \(values)"
                 }
             return "\(CQLIdentifier.quotedIfNeeded(column.name)) \(comparison)"
         }.joined(separator: " AND ")

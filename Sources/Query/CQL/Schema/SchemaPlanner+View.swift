@@ -296,7 +296,7 @@ private struct ViewPlan {
             throw .notYet("a condition on the collection \(column.name) in a materialized view")
         }
         let make = { (test: ViewCondition.Test, terms: [Term]) throws(CQLError) in
-            ViewCondition(column: column.id, test: test, values: try constants(terms, column))
+            ViewCondition(column: column.id, test: test, values: try constants(terms, test.operandType(for: column.type), column))
         }
         switch (relation.operator, relation.operand) {
         case (.isNotNull, _): return [try make(.isNotNull, [])]
@@ -306,17 +306,25 @@ private struct ViewPlan {
         case (.greater, .term(let term)): return [try make(.greater, [term])]
         case (.greaterOrEqual, .term(let term)): return [try make(.greaterOrEqual, [term])]
         case (.in, .list(let terms)): return [try make(.isIn, terms)]
+        case (.notEqual, .term(let term)): return [try make(.isNotIn, [term])]
+        case (.notIn, .list(let terms)): return [try make(.isNotIn, terms)]
+        case (.contains, .term(let term)), (.notContains, .term(let term)):
+            _ = try column.type.containedType(relation.position, column.name)
+            return [try make(relation.operator == .contains ? .contains : .notContains, [term])]
+        case (.containsKey, .term(let term)), (.notContainsKey, .term(let term)):
+            guard case .map = column.type else { throw .invalid("Cannot use CONTAINS KEY on non-map column \(column.name)") }
+            return [try make(relation.operator == .containsKey ? .containsKey : .notContainsKey, [term])]
         case (.between, .range(let low, let high)):
             return [try make(.greaterOrEqual, [low]), try make(.lessOrEqual, [high])]
         default: throw .notYet("the relation \(relation.operator.rawValue) in a materialized view")
         }
     }
 
-    private func constants(_ terms: [Term], _ column: ColumnSchema) throws(CQLError) -> [[UInt8]] {
+    private func constants(_ terms: [Term], _ type: CQLType, _ column: ColumnSchema) throws(CQLError) -> [[UInt8]] {
         var compiler = ExpressionCompiler(keyspace: base.keyspace, table: base.name)
         var values: [[UInt8]] = []
         for term in terms {
-            guard let constant = try compiler.compile(term, as: column.type, for: column.name).constantValue() else {
+            guard let constant = try compiler.compile(term, as: type, for: column.name).constantValue() else {
                 throw .invalid(
                     "The condition on \(column.name) in a materialized view must not depend on bind markers, the time or random values"
                 )

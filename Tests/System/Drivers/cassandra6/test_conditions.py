@@ -6,7 +6,7 @@ import random
 
 import pytest
 from cassandra import InvalidRequest
-from statements import run
+from statements import run, wait_for_texts
 
 ROWS = list(itertools.product(range(4), range(4)))
 
@@ -96,3 +96,26 @@ def test_a_transaction_takes_the_first_branch_that_holds(session):
     for expected in [{"a": 1, "first": 0}, {"a": 11, "first": 0, "before": 1}, {"a": 111, "before": 11}, {"a": 0, "before": 111}]:
         session.execute(step)
         assert dict(map(tuple, session.execute("SELECT k, n FROM t"))) == expected
+
+
+def test_a_write_names_a_negation_beside_an_equality(session):
+    session.execute("CREATE TABLE t (p int, c int, v int, PRIMARY KEY (p, c))")
+    for verb, column in itertools.product(["DELETE FROM t", "UPDATE t SET v = 1"], "pc"):
+        with pytest.raises(InvalidRequest, match=f"{column} cannot be restricted by more than one relation"):
+            session.execute(f"{verb} WHERE p = 1 AND c = 1 AND {column} != 2")
+
+
+def test_views_take_negations_and_conditions_on_elements(session):
+    session.execute("CREATE TABLE t (p int, c frozen<set<int>>, m frozen<map<text, int>>, PRIMARY KEY (p, c))")
+    views = {
+        "p != 1 AND c CONTAINS 7 AND m NOT CONTAINS KEY 'b'": ["2"],
+        "p NOT IN (2, 3) AND c NOT CONTAINS 9 AND m CONTAINS KEY 'a' AND m CONTAINS 5 AND m NOT CONTAINS 6": ["1"],
+    }
+    for number, where in enumerate(views):
+        session.execute(f"CREATE MATERIALIZED VIEW v{number} AS SELECT * FROM t WHERE {where} PRIMARY KEY (p, c, m)")
+        assert f"WHERE {where}\n" in session.execute(f"DESCRIBE MATERIALIZED VIEW v{number}").one().create_statement
+    rows = ["3, {7}, {'b': 5}", "4, {8, 9}, {'a': 5}", "5, {8}, {'a': 5, 'c': 6}", "6, {8}, {'c': 5}", "7, {8}, {'a': 4}"]
+    rows += ["1, {7}, {'a': 5}", "2, {6, 7}, {'a': 5}"]
+    run(session, *(f"INSERT INTO t (p, c, m) VALUES ({row})" for row in rows))
+    for number, expected in enumerate(views.values()):
+        wait_for_texts(session, f"SELECT p FROM v{number}", expected)
