@@ -26,6 +26,7 @@ package enum ClusterFeature: String, Sendable {
     case searchFilters = "postings of the filter fields of a vector search index"
     case seriesSummaries = "reports on time series from the summaries of files"
     case collectedSearches = "counting and sorting the matches of a search in its index"
+    case viewConditions = "!=, NOT IN and CONTAINS in a materialized view"
     case constraints = "CHECK and NOT NULL"
     case labels = "COMMENT ON and SECURITY LABEL"
     case replicaProjections = "scans whose replicas project the documents"
@@ -35,6 +36,7 @@ package enum ClusterFeature: String, Sendable {
         case .nodeKeys, .automaticReplication, .sharedReservations, .locksWithoutHistory, .lockWaits: .safeDefaults
         case .collatedIDs, .backupRecording, .folderMarks, .foldedLetters, .commitHolds, .copyMarks, .keptViews: .safeDefaults
         case .foldingAnalyzers, .exactIntegers, .libraryMarks, .analyzedIndexes, .searchFilters: .safeDefaults
+        case .viewConditions: .safeDefaults
         case .seriesSummaries, .collectedSearches, .constraints, .labels, .replicaProjections: .safeDefaults
         }
     }
@@ -50,6 +52,9 @@ package enum ClusterFeature: String, Sendable {
         case .setting(let name, _): return NodeKeys.isEntry(name) ? .nodeKeys : nil
         case .putLabels: return .labels
         case .putTable(let table):
+            if table.view?.conditions.contains(where: { $0.test.isNegated || $0.test.isOfElements }) == true {
+                return .viewConditions
+            }
             if table.hasConstraints { return .constraints }
             if !table.options.labels.isEmpty { return .labels }
             if table.indexes.contains(where: { $0.options[IndexSchema.foldedLettersOption] != nil }) { return .foldedLetters }
