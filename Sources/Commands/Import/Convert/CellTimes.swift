@@ -28,6 +28,8 @@ final class CellTimes {
     private struct Invalid: Error { let reason: String }
 
     private let columns: [RowConverter.Column]
+    /// The places of the `NOT NULL` columns.
+    private let required: [Int]
     private let format: ValueFormat
     private let numbers: ValueConverter = ValueConverter(.bigint)
     private let standard: RowWrite
@@ -38,9 +40,8 @@ final class CellTimes {
     private var timestamps: [Int64?] = []
     private var lifetimes: [Int64?] = []
 
-    init(_ columns: [RowConverter.Column], format: ValueFormat, options: WriteOptions) {
-        self.columns = columns
-        self.format = format
+    init(_ columns: [RowConverter.Column], required: [Int], format: ValueFormat, options: WriteOptions) {
+        (self.columns, self.required, self.format) = (columns, required, format)
         standard = RowWrite(timestamp: options.timestamp, timeToLive: options.timeToLive)
         slots = Array(repeating: (.max, .max), count: columns.count + 1)
     }
@@ -61,7 +62,7 @@ final class CellTimes {
             if let write = try commonWrite(fields, rows, first, liveness) {
                 rows.writes.append(write)
             } else {
-                replaceRow(at: first, with: try parts(fields, rows, first, liveness), &rows)
+                replaceRow(at: first, with: try completed(parts(fields, rows, first, liveness)), &rows)
             }
             return nil
         } catch {
@@ -134,6 +135,26 @@ final class CellTimes {
         }
         for index in parts.indices where liveness != .unknown && !parts[index].isStatic && parts[index].write.mode == .insert {
             if liveness != .written(parts[index].write) { parts[index].write.mode = .update }
+        }
+        return parts
+    }
+
+    /// Each write must give the `NOT NULL` columns, so older parts repeat their values, which their own write then replaces.
+    private func completed(_ parts: [Part]) throws(Invalid) -> [Part] {
+        var parts: [Part] = parts
+        for place in required {
+            guard let own = parts.first(where: { $0.cells[place] != nil }) else { continue }
+            for (index, part) in parts.enumerated() where part.cells[place] == nil && (own.isStatic || !part.isStatic) {
+                let (time, ownTime): (Int64, Int64) = (part.write.timestamp ?? .max, own.write.timestamp ?? .max)
+                let isReplaced: Bool = time < ownTime || time == ownTime && part.write.timeToLive == own.write.timeToLive
+                guard isReplaced, !columns[place].converter.type.isMultiCell else {
+                    throw Invalid(
+                        reason: "column \(columns[place].name) is NOT NULL, but the record has a write without it;"
+                            + " add the constraint after the import"
+                    )
+                }
+                parts[index].cells[place] = own.cells[place]
+            }
         }
         return parts
     }

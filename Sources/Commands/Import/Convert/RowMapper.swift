@@ -35,8 +35,8 @@ final class RowMapper {
             deletesNulls: job.options.writes.deletesNulls,
             quoting: file.nullQuoting
         )
-        times = CellTimes(converter.columns, format: format, options: job.options.writes)
         check = RecordCheck(table.constraints, names: columns.map(\.name))
+        times = CellTimes(converter.columns, required: check?.requiredPlaces ?? [], format: format, options: job.options.writes)
         let byName = Dictionary(zip(columns.map(\.name), 0...)) { first, _ in first }
         places = table.columns.map { byName[$0.name] }
         fieldCount = file.header?.count

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Bytes
+internal import CQL
 internal import CQLProtocol
 internal import Model
 
@@ -41,9 +42,7 @@ struct WriteStatement: Sendable {
             return
         }
         var assignments: [(text: String, marker: Marker)] = []
-        for index in used where kind.mode == .update && !columns[index].role.isKey {
-            assignments.append(("\(names[index]) = ?", .cell(index)))
-        }
+        let required: [Int] = RecordCheck(table.constraints, names: columns.map(\.name))?.requiredPlaces ?? []
         for index in used where kind.mode == .append && (columns[index].type.isMultiCell || columns[index].type == .counter) {
             guard case .userDefined(let type, _) = columns[index].type else {
                 assignments.append(("\(names[index]) = \(names[index]) + ?", .cell(index)))
@@ -54,6 +53,11 @@ struct WriteStatement: Sendable {
             }
         }
         if let list = kind.list { assignments = [("\(names[list]) += ? AT ?", .list(list))] }
+        // Each write must give the `NOT NULL` columns, also one that adds elements.
+        let replaced = used.filter {
+            kind.mode == .update ? !columns[$0].role.isKey : required.contains($0) && !columns[$0].type.isMultiCell
+        }
+        assignments.insert(contentsOf: replaced.map { ("\(names[$0]) = ?", .cell($0)) }, at: 0)
         let listTimes: [Marker] = kind.list == nil ? [] : [.listTimes]
         let key = used.filter { columns[$0].role.isKey }
         text =

@@ -19,6 +19,9 @@ package struct RecordCheck {
         columns = constraints.sorted { $0.key.id < $1.key.id }.map { ($0.key, names.firstIndex(of: $0.key.name), $0.value) }
     }
 
+    /// The places in a record of the columns that each write must give.
+    package var requiredPlaces: [Int] { columns.filter { $0.constraints.contains { $0.kind == .notNull } }.compactMap(\.place) }
+
     /// Why a record is refused; nil if it is not.
     ///
     /// - Parameter isStaticOnly: whether it is a partition without rows.

@@ -360,6 +360,10 @@ struct WritePlanner {
         let restrictions = try planner.plan(relations)
         compiler = planner.compiler
         try checkPartition(restrictions, kind)
+        for column in restrictions.filters.map(\.column)
+        where column.kind == .partitionKey || column.kind == .clustering && column.position < restrictions.clusteringPrefixCount {
+            throw .invalid("\(column.name) cannot be restricted by more than one relation if it includes an Equal or an IN")
+        }
         if isOfStatics, restrictions.mentionsClustering {
             throw .invalid(
                 "Invalid restrictions on clustering columns since the \(kind.title) statement modifies only static"
@@ -432,9 +436,11 @@ struct WritePlanner {
     }
 
     /// No write reads its row for this, so each that can make one must give all such columns. `RowCheck` tests their values.
-    private func checkNotNull(_ kind: WritePlan.Kind) throws(CQLError) {
+    private func checkNotNull(_ kind: WritePlan.Kind, _ restrictions: Restrictions) throws(CQLError) {
         let changed: Set<UInt32> = Set((regular + statics).map(\.column.id))
+        let isOfStatics: Bool = regular.isEmpty && !statics.isEmpty && !restrictions.mentionsClustering
         for column in table.columns where table.options.constraints[column.id]?.contains(where: { $0.kind == .notNull }) == true {
+            if isOfStatics, column.kind == .regular { continue }
             guard changed.contains(column.id) == (kind == .delete) else { continue }
             throw .invalid("Column '\(column.name)' " + (kind == .delete ? "can not be set to null." : "has to be specified as part of this query."))
         }
@@ -447,7 +453,7 @@ struct WritePlanner {
         _ condition: WritePlan.Condition
     ) throws(CQLError) -> WritePlan {
         if table.isCounter { try checkCounter(using, condition) }
-        if table.hasConstraints { try checkNotNull(kind) }
+        if table.hasConstraints { try checkNotNull(kind, restrictions) }
         var timestamp: Expression?
         if let term = using.timestamp {
             if condition.isConditional {

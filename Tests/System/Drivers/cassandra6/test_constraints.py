@@ -8,7 +8,7 @@ from cassandra import InvalidRequest
 from cassandra.query import UNSET_VALUE
 from node import Node
 from nodes import BINARY
-from statements import run
+from statements import run, tholos
 
 KEYSPACE = "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"
 VALUES = {
@@ -146,3 +146,45 @@ def test_a_restore_names_a_later_constraint_before_it_writes(session, node, tmp_
     assert session.execute("SELECT * FROM t").all() == []
     subprocess.run([*command, "--replace"], capture_output=True, timeout=120, check=True)
     assert session.execute("SELECT v FROM t").one() == (-1,)
+
+
+def test_a_write_of_static_columns_needs_no_regular_column(session):
+    session.execute("CREATE TABLE t (p int, c int, s int STATIC, v int NOT NULL, PRIMARY KEY (p, c))")
+    run(session, "INSERT INTO t (p, s) VALUES (1, 1)", "UPDATE t SET s = 2 WHERE p = 1")
+    refuses(session, "INSERT INTO t (p, c, s) VALUES (1, 1, 3)", "'v' has to be specified")
+    assert session.execute("SELECT c, s FROM t").all() == [(None, 2)]
+
+
+def test_an_import_keeps_the_write_times_beside_not_null_columns(fresh_node, tmp_path):
+    columns = "(p int, c int, s int STATIC {0}, v int {0}, w int, m set<int>, l list<int>, PRIMARY KEY (p, c))"
+    query = "SELECT c, s, v, w, m, l, writetime(s), writetime(v), writetime(w), writetime(m), ttl(v), ttl(s) FROM k.{}"
+    remote = ["--host", f"127.0.0.1:{fresh_node.port}"]
+    with fresh_node.start().connect() as cluster, cluster.connect() as session:
+        run(
+            session,
+            KEYSPACE,
+            "CREATE TABLE k.t " + columns.format(""),
+            *(f"CREATE TABLE k.{name} " + columns.format("NOT NULL") for name in ["remote", "embedded"]),
+            "INSERT INTO k.t (p, c, s, v, w, m, l) VALUES (1, 1, 1, 1, 1, {1}, [1]) USING TIMESTAMP 10 AND TTL 9999",
+            "UPDATE k.t USING TIMESTAMP 20 SET s = 2, v = 2, m = m + {2}, l = l + [2] WHERE p = 1 AND c = 1",
+            "UPDATE k.t USING TIMESTAMP 30 SET s = 3, v = 3 WHERE p = 1 AND c = 1",
+            "INSERT INTO k.t (p, c, s, v) VALUES (1, 2, 4, 4) USING TIMESTAMP 40",
+        )
+        expected = session.execute(query.format("t")).all()
+        # No write to a table with the constraint could have left w newer than v.
+        session.execute("UPDATE k.t USING TIMESTAMP 1 SET v = 5 WHERE p = 1 AND c = 3")
+        session.execute("UPDATE k.t USING TIMESTAMP 2 SET w = 5 WHERE p = 1 AND c = 3")
+        tholos("export", *remote, "--ttl", "--writetime", "k.t", tmp_path / "t.csv")
+
+    def imports(table, *target):
+        command = [BINARY, "import", *target, "--rejects", f"{table}.bad", f"k.{table}", "t.csv"]
+        done = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, timeout=120, check=False)
+        assert done.returncode == 1, done.stdout + done.stderr
+        assert "column v is NOT NULL" in (tmp_path / f"{table}.bad").read_text()
+
+    imports("remote", *remote)
+    fresh_node.terminate()
+    imports("embedded", "--embedded", fresh_node.data)
+    with fresh_node.start().connect() as cluster, cluster.connect() as session:
+        for table in ["remote", "embedded"]:
+            assert session.execute(query.format(table)).all() == expected, table
