@@ -9,7 +9,7 @@ internal import Bytes
 package enum OrderedKey {
     package static func encode(_ value: Value, collator: (any Collator)? = nil) -> [UInt8] {
         var key: [UInt8] = []
-        key.reserveCapacity(16)
+        key.reserveCapacity(32)
         append(value, collator: collator, to: &key)
         return key
     }
@@ -18,6 +18,18 @@ package enum OrderedKey {
         let start = key.count
         key.append(value.type.rank)
         appendPayload(value, collator, to: &key)
+        if descending { invert(&key, from: start) }
+    }
+
+    /// The same for the value of a field. A string is not decoded for it.
+    package static func append(valueOf field: Field, descending: Bool, collator: (any Collator)?, to key: inout [UInt8]) {
+        guard field.type == .string, let text = field.stringBytes else {
+            return append(field.value, descending: descending, collator: collator, to: &key)
+        }
+        defer { extendLifetime(field) }
+        let start: Int = key.count
+        key.append(field.type.rank)
+        if let collator { collator.sortKey(text).withView { appendText($0, to: &key) } } else { appendText(text, to: &key) }
         if descending { invert(&key, from: start) }
     }
 

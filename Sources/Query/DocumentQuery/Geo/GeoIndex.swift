@@ -23,7 +23,7 @@ enum GeoIndex: Sendable {
         in document: Document,
         limits: ShapeLimits? = nil
     ) throws(DocumentError) -> [(geometry: Geometry, source: Field)] {
-        var found: [(Geometry, Field)] = []
+        var found: [(geometry: Geometry, source: Field)] = []
         var fields: [Field] = []
         path.appendFields(in: document, to: &fields)
         for field in fields where field.container?.isEmpty != true {

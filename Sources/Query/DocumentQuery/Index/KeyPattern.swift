@@ -23,7 +23,16 @@ struct KeyPattern: Sendable {
 
         /// What a hashed field has in the place of a value's key: the key of its hash.
         static func hashed(_ key: [UInt8]) -> [UInt8] {
-            OrderedKey.encode(.int64(Int64(bitPattern: key.withView { Checksum.xxh3($0) })))
+            var hashed: [UInt8] = key
+            hash(&hashed, from: 0)
+            return hashed
+        }
+
+        /// The same in place, for the value's key at the end of a longer one.
+        fileprivate static func hash(_ key: inout [UInt8], from start: Int) {
+            let hash: UInt64 = key.withView { Checksum.xxh3($0.dropFirst(start)) }
+            key.removeLast(key.count - start)
+            OrderedKey.append(.int64(Int64(bitPattern: hash)), to: &key)
         }
     }
 
@@ -36,6 +45,8 @@ struct KeyPattern: Sendable {
         case array(Document, step: Int)
         /// A value of a field with a `Derivation`, and bytes that go before its key.
         indirect case derived(Value, prefix: [UInt8] = [])
+
+        fileprivate var isArray: Bool { if case .array = self { true } else { false } }
 
         var value: Value {
             switch self {
@@ -129,7 +140,7 @@ struct KeyPattern: Sendable {
             let place = advance(index, in: document, step: 0, &summary)
             guard summary.multikeyFields == 0, case let work = work(on: place), work < 256 || Work.charge(work) else { return nil }
             if case .value = place { isPresent = true }
-            append(place.value, as: parts[index], to: &key)
+            append(place, as: index, to: &key)
         }
         return isPresent
     }
@@ -145,54 +156,61 @@ struct KeyPattern: Sendable {
         return 16 + (collator == nil ? size / 2 : 8 * size)
     }
 
-    private func append(_ value: Value, as part: Part, to key: inout [UInt8]) {
-        if part.isHashed {
-            key += Part.hashed(OrderedKey.encode(value, collator: collator))
-        } else {
-            OrderedKey.append(value, descending: part.isDescending, collator: collator, to: &key)
+    @inline(__always)
+    private func append(_ place: borrowing Place, as part: Int, to key: inout [UInt8]) {
+        let (start, isHashed): (Int, Bool) = (key.count, parts[part].isHashed)
+        let isDescending: Bool = !isHashed && parts[part].isDescending
+        switch place {
+        case .value(let field): OrderedKey.append(valueOf: field, descending: isDescending, collator: collator, to: &key)
+        default: OrderedKey.append(place.value, descending: isDescending, collator: collator, to: &key)
         }
+        if isHashed { Part.hash(&key, from: start) }
+    }
+
+    /// Passes on the key of places that have no array left to enter.
+    private func emit(_ places: [Place], _ key: inout [UInt8], _ summary: inout Summary, _ body: ([UInt8], [Place]) -> Void) {
+        var units: Int = 0
+        for index in places.indices { units += work(on: places[index]) }
+        guard Work.charge(units) else { return (summary.bytes, summary.fault) = (Self.bytesMax + 1, .tooLarge) }
+        key.removeAll(keepingCapacity: true)
+        for index in places.indices {
+            if hasDerivedParts, case .derived(_, let prefix) = places[index] { key += prefix }
+            append(places[index], as: index, to: &key)
+        }
+        summary.bytes += key.count
+        body(key, places)
     }
 
     private func expand(_ places: [Place], _ key: inout [UInt8], _ summary: inout Summary, _ body: ([UInt8], [Place]) -> Void) {
-        var places = places
-        var shared: (array: Document, part: Int)?
-        for (index, place) in places.enumerated() {
-            guard case .array(let array, _) = place else { continue }
-            guard let first = shared else {
-                shared = (array, index)
-                continue
-            }
-            if first.array.bytes.base != array.bytes.base {
-                summary.fault = .parallelArrays(parts[first.part].path, parts[index].path)
-                places[index] = .missing
-            }
+        guard let first = places.indices.first(where: { places[$0].isArray }), case .array(let array, _) = places[first] else {
+            return emit(places, &key, &summary, body)
         }
-        guard let array = shared?.array else {
-            guard Work.charge(places.reduce(0) { $0 + work(on: $1) }) else {
-                return (summary.bytes, summary.fault) = (Self.bytesMax + 1, .tooLarge)
+        var next = places
+        // The parts that enter the array, which is the same for each element.
+        var entering: [(part: Int, step: Int, isAtEnd: Bool)] = []
+        for index in first..<places.count {
+            guard case .array(let own, let step) = places[index] else { continue }
+            if own.bytes.base == array.bytes.base {
+                entering.append((index, step, step == parts[index].path.depth))
+            } else {
+                summary.fault = .parallelArrays(parts[first].path, parts[index].path)
+                next[index] = .missing
             }
-            key.removeAll(keepingCapacity: true)
-            for (part, place) in zip(parts, places) {
-                if case .derived(_, let prefix) = place { key += prefix }
-                append(place.value, as: part, to: &key)
-            }
-            summary.bytes += key.count
-            return body(key, places)
         }
         var elements = array.makeIterator()
         var element = elements.next()
-        var next = places
         repeat {
             guard summary.bytes <= Self.bytesMax else { return summary.fault = .tooLarge }
-            for (index, place) in places.enumerated() {
-                guard case .array(_, let step) = place else { continue }
-                if step == parts[index].path.depth {
+            var hasArray: Bool = false
+            for (index, step, isAtEnd) in entering {
+                if isAtEnd {
                     next[index] = element.map(Place.value) ?? .emptyArray
                 } else {
                     next[index] = element?.subdocument.map { advance(index, in: $0, step: step, &summary) } ?? .missing
+                    hasArray = hasArray || next[index].isArray
                 }
             }
-            expand(next, &key, &summary, body)
+            if hasArray { expand(next, &key, &summary, body) } else { emit(next, &key, &summary, body) }
             element = elements.next()
         } while element != nil
     }

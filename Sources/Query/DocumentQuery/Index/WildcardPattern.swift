@@ -64,7 +64,9 @@ struct WildcardPattern: Sendable, Equatable {
     }
 
     /// The bytes that the terms of a path begin with.
-    static func termPrefix(_ path: QueryPath) -> [UInt8] { OrderedKey.encode(.string(path.text)) }
+    static func termPrefix(_ path: QueryPath) -> [UInt8] { termPrefix(path.text) }
+
+    private static func termPrefix(_ path: String) -> [UInt8] { OrderedKey.encode(.string(path)) }
 
     /// The terms of all paths below one.
     static func range(below path: QueryPath) -> TermRange {
@@ -85,40 +87,58 @@ struct WildcardPattern: Sendable, Equatable {
     ///
     /// - Returns: how many there were, and whether one of their paths meets an array.
     func forEachValue(in document: Document, _ body: (KeyPattern.Place) -> Bool) -> (count: Int, meetsArray: Bool) {
-        var (path, count, meetsArray, goesOn) = ([[UInt8]](), 0, false, true)
+        var (count, meetsArray, goesOn) = (0, false, true)
+        // The names of the present path, which point into the document, and the same with dots between them.
+        var path: [ByteView] = []
+        var dotted: ByteWriter = ByteWriter(capacity: 64)
         let pathWork: Int = 16 + 4 * (included.count + excluded.count)
-        func emit(_ field: Field?, or value: Value = .null) {
-            goesOn = goesOn && Work.charge(pathWork + 2 * (field?.payload.count ?? 0))
-            guard goesOn, holds(path) else { return }
-            count += 1
-            goesOn = body(.derived(field?.value ?? value, prefix: Self.termPrefix(QueryPath(components: path))))
+        /// Whether one of it and the present path begins with the other.
+        func agrees(_ other: [[UInt8]]) -> Bool {
+            (0..<min(other.count, path.count)).allSatisfy { step in other[step].withView { $0.equals(path[step]) } }
         }
-        func visit(_ field: Field) {
-            guard let children = field.subdocument else { return emit(field) }
+        func emit(_ field: Field?, or value: Value = .null, isHeld: Bool) {
+            goesOn = goesOn && Work.charge(pathWork + 2 * (field?.payload.count ?? 0))
+            guard goesOn, isHeld else { return }
+            count += 1
+            goesOn = body(
+                .derived(field?.value ?? value, prefix: Self.termPrefix(String(decoding: dotted.view.buffer, as: UTF8.self)))
+            )
+        }
+        func visit(_ field: Field, isHeld: Bool) {
+            guard let children = field.subdocument else { return emit(field, isHeld: isHeld) }
             let before = count
             visit(children: children)
-            if count == before { emit(nil, or: [:]) }
+            if count == before { emit(nil, or: [:], isHeld: isHeld) }
         }
         func visit(children: Document) {
+            let length: Int = dotted.count
             for child in children {
                 goesOn = goesOn && Work.charge(pathWork)
                 guard goesOn else { return }
-                path.append(child.nameBytes.array)
-                defer { path.removeLast() }
-                guard holds(path) || included.contains(where: { $0.starts(with: path) }) else { continue }
+                if !path.isEmpty { dotted.append(UInt8(ascii: ".")) }
+                dotted.append(child.nameBytes)
+                path.append(child.nameBytes)
+                defer {
+                    path.removeLast()
+                    dotted.truncate(to: length)
+                }
+                let isHeld: Bool =
+                    included.contains { $0.count <= path.count && agrees($0) }
+                    && !excluded.contains { $0.count <= path.count && agrees($0) }
+                guard isHeld || included.contains(where: { $0.count >= path.count && agrees($0) }) else { continue }
                 guard let elements = child.elements else {
-                    visit(child)
+                    visit(child, isHeld: isHeld)
                     continue
                 }
                 meetsArray = true
-                if elements.isEmpty { emit(nil, or: .undefined) }
+                if elements.isEmpty { emit(nil, or: .undefined, isHeld: isHeld) }
                 for element in elements {
                     guard goesOn else { return }
-                    visit(element)
+                    visit(element, isHeld: isHeld)
                 }
             }
         }
-        visit(children: document)
+        withExtendedLifetime(document) { visit(children: document) }
         return (count, meetsArray)
     }
 }
