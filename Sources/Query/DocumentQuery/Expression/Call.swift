@@ -32,6 +32,13 @@ final class CallSite: @unchecked Sendable {  // Nothing changes `operands` after
         }
     }
 
+    /// Testing its class is much cheaper than the cast of an existential value.
+    private final class Kept<Made: Sendable>: Sendable {
+        let value: Made
+
+        init(_ value: Made) { self.value = value }
+    }
+
     private static let cacheCountMax = 32
 
     let name: String
@@ -43,7 +50,7 @@ final class CallSite: @unchecked Sendable {  // Nothing changes `operands` after
     /// The units of `Work` for a call, and for its constant arguments.
     let cost: Int
     private let operands: UnsafeMutableBufferPointer<Operand>
-    private let cache = Mutex<[(key: (String, String), value: any Sendable)]>([])
+    private let cache = Mutex<[(key: (String, String), value: any AnyObject & Sendable)]>([])
 
     init(_ name: String, _ arguments: [ExpressionNode?], _ context: QueryContext, _ function: @escaping Call.Function) {
         self.name = name
@@ -74,12 +81,15 @@ final class CallSite: @unchecked Sendable {  // Nothing changes `operands` after
 
     /// Keeps what is costly to make from text, such as a compiled pattern or a time zone, for later documents.
     func cached<Made: Sendable>(_ text: String, _ options: String = "", make: () throws -> Made) rethrows -> Made {
-        let known = cache.withLock { $0.first { $0.key.0.hasSameBytes(as: text) && $0.key.1 == options }?.value }
-        if let known = known as? Made { return known }
+        let known: (any AnyObject & Sendable)? = cache.withLock { entries in
+            entries.indices.first { entries[$0].key.1 == options && entries[$0].key.0.hasSameBytes(as: text) }
+                .map { entries[$0].value }
+        }
+        if let known, type(of: known) == Kept<Made>.self { return unsafeDowncast(known, to: Kept<Made>.self).value }
         let made = try make()
         cache.withLock { entries in
             if entries.count == Self.cacheCountMax { entries.removeLast() }
-            entries.append(((text, options), made))
+            entries.append(((text, options), Kept(made)))
         }
         return made
     }

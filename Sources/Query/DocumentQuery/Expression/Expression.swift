@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import BSON
+internal import Bytes
 
 /// An aggregation expression, parsed once and evaluated for each document.
 package struct Expression: Sendable {
@@ -115,7 +116,13 @@ extension String {
     /// `hasPrefix` would compare whole characters.
     var startsWithDollar: Bool { utf8.first == UInt8(ascii: "$") }
 
-    func hasSameBytes(as other: String) -> Bool { utf8.count == other.utf8.count && utf8.elementsEqual(other.utf8) }
+    func hasSameBytes(as other: String) -> Bool {
+        guard utf8.count == other.utf8.count else { return false }
+        var (own, other): (String, String) = (self, other)
+        return own.withUTF8 { own in
+            other.withUTF8 { ByteView(UnsafeRawBufferPointer(own)).equals(ByteView(UnsafeRawBufferPointer($0))) }
+        }
+    }
 
     func droppingBytes(_ count: Int) -> String { String(decoding: utf8.dropFirst(count), as: UTF8.self) }
 }

@@ -16,6 +16,8 @@ final class Aggregate {
         run: run
     )
 
+    private static let cursorFields: FieldNames = FieldNames(["batchSize"])
+
     let namespace: Namespace
     /// What the leading stages read.
     let input: QueryStream
@@ -102,7 +104,7 @@ final class Aggregate {
         guard let options = try invocation.arguments.document("cursor").map({ Arguments($0, of: "aggregate.cursor") }) else {
             throw DocumentError(.failedToParse, "aggregate needs the option 'cursor', unless it is explained")
         }
-        try options.allow(only: ["batchSize"])
+        try options.allow(cursorFields)
         return try options.count("batchSize")
     }
 
