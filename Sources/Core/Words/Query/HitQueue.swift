@@ -44,6 +44,7 @@ package struct HitQueue<Hit: RankedHit> {
     /// Takes the hits of a round, best first, in the place of those of the last.
     package mutating func take(_ round: [Hit], upTo horizon: Hit?, isLast: Bool) {
         (hits, self.horizon, isExhausted) = (round[...], horizon, isLast)
+        if seen.isEmpty { seen.reserveCapacity(round.count) }
         dropJudged()
     }
 
@@ -57,9 +58,13 @@ package struct HitQueue<Hit: RankedHit> {
     /// The keys of the rows that are likely to be judged next, from that of `first` on.
     package func keys(count: Int) -> [[UInt8]] {
         guard let first else { return [] }
-        let later: [Hit] = Array(hits.prefix(count)) + rescored.prefix(count)
-        let others: [Hit] = later.filter { $0.key != first.hit.key }.sorted { $0.precedes($1) }
-        return [first.hit.key] + others.prefix(count - 1).map(\.key)
+        var later: ArraySlice<Hit> = hits.prefix(count)
+        if !rescored.isEmpty { later = (later + rescored.prefix(count)).sorted { $0.precedes($1) }[...] }
+        var keys: [[UInt8]] = []
+        keys.reserveCapacity(later.count + 1)
+        keys.append(first.hit.key)
+        for hit in later where keys.count < count && hit.key != first.hit.key { keys.append(hit.key) }
+        return keys
     }
 
     /// Takes out `first`, whose row has been judged.

@@ -42,7 +42,8 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
     private var limit: Int = 0
     private var needsSweep: Bool = false
     private var isSweeping: Bool = false
-    private var rows: [[UInt8]: [UInt8]] = [:]
+    /// The rows of the last read, and the place of the one that is likely to be judged next.
+    private var read: (keys: [[UInt8]], rows: [[UInt8]?], next: Int) = ([], [], 0)
     private var keyBytes: Int = 0
     private var needsRows: Bool
 
@@ -90,12 +91,12 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
     }
 
     package func take(rows found: [[UInt8]?], of keys: [[UInt8]]) {
-        rows = Dictionary(zip(keys, found.map { $0 ?? [] })) { first, _ in first }
+        read = (keys, found, 0)
         readCount += found.count
     }
 
     /// Frees the rows that were not given out, so that a later call reads their current versions.
-    package func dropRows() { rows = [:] }
+    package func dropRows() { read = ([], [], 0) }
 
     /// The next row; nil if it needs something first, or if `Work` has stopped it. It then goes on with the same row.
     ///
@@ -106,7 +107,7 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
                 queue.remove(entry)
                 return leaving(entry.hit.key, score: entry.hit.score, fragment: [])
             }
-            guard let fragment = rows[entry.hit.key] else { return nil }
+            guard let fragment = row(of: entry.hit.key) else { return nil }
             let verdict: (score: Float?, version: UInt64) = try fragment.withView { (view) throws(MalformedBytes) in
                 guard let cell = try reader.cell(in: view, now: now), Work.charge(16 + view.count / 64) else { return (nil, 0) }
                 let version: UInt64 = cell.version
@@ -127,6 +128,14 @@ package final class RankedRows: @unchecked Sendable {  // Owner: the step of its
             queue.push(rescored: scored)
         }
         return nil
+    }
+
+    /// Nil unless it was read, and empty if it does not exist.
+    private func row(of key: [UInt8]) -> [UInt8]? {
+        let isNext: Bool = read.next < read.rows.count && read.keys[read.next] == key
+        guard let place = isNext ? read.next : read.keys.prefix(read.rows.count).firstIndex(of: key) else { return nil }
+        read.next = max(read.next, place + 1)
+        return read.rows[place] ?? []
     }
 
     /// A row that has improved cannot overtake those that have left.

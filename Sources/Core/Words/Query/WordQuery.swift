@@ -207,34 +207,39 @@ package struct WordQuery: Hashable, Sendable {
         }
     }
 
-    /// The words and fields whose counts `weigh` needs, each once.
+    /// The words whose counts `weigh` needs, in order. Each run of them with one field follows that field.
     package var countedTerms: [[UInt8]] {
-        var seen: Set<[UInt8]> = []
         var (terms, lastField): ([[UInt8]], [UInt8]) = ([], [])
-        terms.reserveCapacity(leaves.count + 1)
-        seen.reserveCapacity(leaves.count + 1)
         for leaf in leaves where !leaf.field.isEmpty {
             guard case .term(let term) = leaf.test else { continue }
-            if leaf.field != lastField, seen.insert(leaf.field).inserted { terms.append(leaf.field) }
-            if seen.insert(term).inserted { terms.append(term) }
-            lastField = leaf.field
+            if terms.isEmpty { terms.reserveCapacity(leaves.count + 1) }
+            if exchange(&lastField, with: leaf.field) != leaf.field { terms.append(leaf.field) }
+            terms.append(term)
         }
         return terms
     }
 
     /// Gives the words their weights, and the fields their average lengths.
-    package mutating func weigh(by counts: [[UInt8]: TermCount]) {
-        let rowCounts: [Int] = leaves.map { if case .term(let term) = $0.test { counts[term]?.rows ?? 0 } else { 0 } }
+    ///
+    /// - Parameter counts: those of `countedTerms`.
+    package mutating func weigh(by counts: [TermCount]) {
+        var (rest, lastField, ofField): (ArraySlice<TermCount>, [UInt8], TermCount) = (counts[...], [], TermCount())
+        let found: [(rowCount: Int, field: TermCount)] = leaves.map { leaf in
+            guard !leaf.field.isEmpty, case .term = leaf.test else { return (0, TermCount()) }
+            if exchange(&lastField, with: leaf.field) != leaf.field { ofField = rest.removeFirst() }
+            return (rest.removeFirst().rows, ofField)
+        }
         var commonest: [Int: Int] = [:]
-        for (leaf, count) in zip(leaves, rowCounts) {
-            if let group = leaf.group { commonest[group] = max(commonest[group] ?? 0, count) }
+        for (leaf, count) in zip(leaves, found) {
+            if let group = leaf.group { commonest[group] = max(commonest[group] ?? 0, count.rowCount) }
         }
         for (number, clause) in clauses.enumerated() where clause.kind != .compound && !leaves[clause.first].field.isEmpty {
-            let field: TermCount = counts[leaves[clause.first].field] ?? TermCount()
+            let field: TermCount = found[clause.first].field
             var weight: Float = 0
             for index in clause.first..<clause.first + clause.count {
                 leaves[index].scoring = .bm25(averageLength: max(Float(Double(field.occurrences) / Double(max(field.rows, 1))), 1))
-                weight += BM25.weight(rowCount: leaves[index].group.flatMap { commonest[$0] } ?? rowCounts[index], of: field.rows)
+                let rowCount: Int = leaves[index].group.flatMap { commonest[$0] } ?? found[index].rowCount
+                weight += BM25.weight(rowCount: rowCount, of: field.rows)
             }
             if !clause.isConstant { clauses[number].weight *= weight }
         }

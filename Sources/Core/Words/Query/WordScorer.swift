@@ -34,8 +34,7 @@ package final class WordScorer {
         phrases.initialize(repeating: .unknown)
         leaves = .allocate(capacity: query.leaves.count)
         leaves.initialize(repeating: .none)
-        clauses = .allocate(capacity: query.clauses.count)
-        _ = clauses.initialize(fromContentsOf: query.clauses)
+        clauses = Self.shortened(query.clauses)
         stack = .allocate(capacity: query.clauses.count + 1)
         stack.initialize(repeating: (.none, .should))
     }
@@ -45,6 +44,23 @@ package final class WordScorer {
         phrases.deallocate()
         clauses.deallocate()
         stack.deallocate()
+    }
+
+    /// A copy without the compounds that only pass on the match of one child, as most of a plain query's do.
+    private static func shortened(_ clauses: [WordQuery.Clause]) -> UnsafeMutableBufferPointer<WordQuery.Clause> {
+        let kept: UnsafeMutablePointer<WordQuery.Clause> = .allocate(capacity: clauses.count)
+        var count: Int = 0
+        for clause in clauses {
+            if clause.kind == .compound, clause.count == 1, clause.bound == 1, clause.weight == 1, !clause.isConstant,
+                kept[count - 1].role == .should
+            {
+                kept[count - 1].role = clause.role
+            } else {
+                (kept + count).initialize(to: clause)
+                count += 1
+            }
+        }
+        return UnsafeMutableBufferPointer(start: kept, count: count)
     }
 
     package func evaluate() -> Match {

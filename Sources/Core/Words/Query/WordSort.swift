@@ -7,7 +7,7 @@ internal import Bytes
 /// Of rows with equal values, any may be named. So an answer is complete only up to the value of its last hit.
 ///
 ///     sort = query column descending (1) reversed (1) start (length-prefixed) limit (varint)
-///     hit  = value key (length-prefixed) version (8)
+///     hit  = value key (length-prefixed) version (8) exact (1)
 package struct WordSort: Sendable {
     package struct Hit: Equatable, Sendable {
         /// The beginning of the row's value. It is empty if the index does not know that, and such rows come first.
@@ -15,8 +15,12 @@ package struct WordSort: Sendable {
         package let key: [UInt8]
         /// The `Cell.version` that was indexed.
         package let version: UInt64
+        /// Whether that version matches for certain.
+        package let isExact: Bool
 
-        package init(value: [UInt8], key: [UInt8], version: UInt64) { (self.value, self.key, self.version) = (value, key, version) }
+        package init(value: [UInt8], key: [UInt8], version: UInt64, isExact: Bool) {
+            (self.value, self.key, self.version, self.isExact) = (value, key, version, isExact)
+        }
     }
 
     /// Values that share so many bytes count as equal. The term of a long one ends in a hash, which has no order.
@@ -50,6 +54,7 @@ package struct WordSort: Sendable {
             $0.value == $1.value ? $0.key.lexicographicallyPrecedes($1.key) : precedes($0.value, $1.value)
         }
         var first: [Hit] = []
+        first.reserveCapacity(min(limit, hits.count))
         for hit in sorted where first.count < limit && hit != first.last { first.append(hit) }
         return first
     }

@@ -93,7 +93,9 @@ package enum WordStep: Sendable {
                 }
             }
         case .rank(_, let limit, _):
-            for hit in answers.flatMap(\.hits).sorted(by: { $0.precedes($1) }) where merged.hits.count < limit {
+            let hits: [WordHit] = answers.count == 1 ? answers[0].hits : answers.flatMap(\.hits).sorted { $0.precedes($1) }
+            merged.hits.reserveCapacity(min(hits.count, limit))
+            for hit in hits where merged.hits.count < limit {
                 guard let last = merged.hits.last, !last.precedes(hit) else {
                     merged.hits.append(hit)
                     continue
@@ -149,6 +151,7 @@ package struct WordAnswer: Sendable {
                 writer.append(term: hit.value)
                 writer.append(term: hit.key)
                 writer.appendBigEndian(hit.version)
+                writer.append(hit.isExact ? 1 : 0)
             }
         }
     }
@@ -165,9 +168,9 @@ package struct WordAnswer: Sendable {
         case 1: tally = try WordTally.Counts(from: &reader)
         case 2:
             for _ in 0..<(try reader.readCount(max: WordStep.limitMax)) {
-                sorted.append(
-                    WordSort.Hit(value: try reader.readTerm(), key: try reader.readKey(), version: try reader.readBigEndian())
-                )
+                let (value, key): ([UInt8], [UInt8]) = (try reader.readTerm(), try reader.readKey())
+                let (version, isExact): (UInt64, Bool) = (try reader.readBigEndian(), try reader.readByte() != 0)
+                sorted.append(WordSort.Hit(value: value, key: key, version: version, isExact: isExact))
             }
         default: throw MalformedBytes(offset: reader.offset, expected: "the answer to a tally or a sort")
         }

@@ -40,9 +40,13 @@ struct SearchOptions {
     }
 
     /// Nil if the option is absent.
-    func read<Output>(_ option: String, needs: String, _ convert: (Value) -> Output?) throws(DocumentError) -> Output? {
+    func read<Output>(
+        _ option: String,
+        needs: @autoclosure () -> String,
+        _ convert: (Value) -> Output?
+    ) throws(DocumentError) -> Output? {
         guard let value = self[option] else { return nil }
-        guard let converted = convert(value) else { throw wrong(option, needs: needs) }
+        guard let converted = convert(value) else { throw wrong(option, needs: needs()) }
         return converted
     }
 

@@ -11,10 +11,13 @@ package protocol SearchSource: AnyObject {
     /// The terms that live documents have.
     func terms(like similar: SimilarTerms) async throws(DocumentError) -> [[UInt8]]
 
-    /// Expands the fuzzy words of a query, and weighs its words.
-    func prepare(_ query: WordQuery) async throws(DocumentError) -> WordQuery
+    /// Expands the fuzzy words of a query.
+    func expand(_ query: WordQuery) async throws(DocumentError) -> WordQuery
 
-    /// The matches of a prepared query, best first, as `result` makes them. That is metered, and may be repeated.
+    /// Weighs the words of an expanded query, which scores need.
+    func weigh(_ query: WordQuery) async throws(DocumentError) -> WordQuery
+
+    /// The matches of a weighed query, best first, as `result` makes them. That is metered, and may be repeated.
     ///
     /// - Parameters:
     ///   - places: only the matches between these two are given.
@@ -27,10 +30,13 @@ package protocol SearchSource: AnyObject {
         result: @escaping (Document, _ score: Float, _ place: WordHit) throws(DocumentError) -> Document?
     ) -> any DocumentStream
 
-    /// Some matches of a prepared query, in no order. Among them are the first `count` of a sort that `result` keeps, and their ties.
+    /// Some matches of an expanded query, in no order. Among them are the first `count` of a sort that `result` keeps, and their ties.
+    ///
+    /// - Parameter isWeighed: if false, only the matches that tie in the sort's column need their true scores.
     func matches(
         leading count: Int,
         of sort: WordSort,
+        isWeighed: Bool,
         result: @escaping (Document, _ score: Float) throws(DocumentError) -> Document?
     ) -> any DocumentStream
 
@@ -60,11 +66,14 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
     private let sequel: SearchSequel
     /// Whether its documents get the hidden field of `MetadataFlow`.
     private var carriesMetadata: Bool = true
+    /// Whether scores do more than order the ties of a sort.
+    private var showsScores: Bool = true
 
     /// - Parameter later: the other stages of its pipeline.
     static func parse(_ operand: Value, _ context: QueryContext, before later: ArraySlice<Field>) throws -> SourceStage {
         var stage: SearchStage = try SearchStage(name, operand, context, SearchSequel(later))
-        stage.carriesMetadata = stage.order != nil || stage.start != nil || MetadataFlow.isRead(by: later, context)
+        let isMetadataUsed: Bool = stage.start != nil || MetadataFlow.isRead(by: later, context)
+        (stage.carriesMetadata, stage.showsScores) = (isMetadataUsed || stage.order != nil, isMetadataUsed || stage.order == nil)
         var kinds: [Metadata.Kind] = [.searchScore]
         if stage.highlighter != nil { kinds.append(.searchHighlights) }
         if stage.sequel.wantsSummary { kinds.append(.searchSummary) }
@@ -138,7 +147,7 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
             if let operatorOwner { try compiler.add(operatorIn: operatorOwner) } else { compiler.query.combine(0, matching: 0) }
             return isScored ? compiler.query : compiler.query.unscored
         }
-        return (try await source.prepare(query), words)
+        return (try await source.expand(query), words)
     }
 
     /// The paths that the indexed documents have.
@@ -153,7 +162,8 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
     }
 
     private func results(of source: any SearchSource, in namespace: String) async throws(DocumentError) -> any DocumentStream {
-        let (query, words): (WordQuery, DocumentWords) = try await prepare(source, isScored: true)
+        let (expanded, words): (WordQuery, DocumentWords) = try await prepare(source, isScored: true)
+        let query: WordQuery = showsScores ? try await source.weigh(expanded) : expanded
         let pages: SearchPages? = start == nil && !sequel.wantsTokens ? nil : try await pages(of: query, in: namespace)
         let summary: Document? = sequel.wantsSummary ? try await summary.document(of: query, source, words, context) : nil
         var narrowed: WordQuery = pages?.query ?? query
@@ -195,11 +205,12 @@ struct SearchStage: @unchecked Sendable {  // Immutable after `init`.
         }
         let matches: any DocumentStream
         if let limit, let sort = order?.step(for: narrowed, from: pages?.values, isReversed: isReversed, words) {
-            matches = source.matches(leading: limit, of: sort) { (document, score) throws(DocumentError) in
+            matches = source.matches(leading: limit, of: sort, isWeighed: showsScores) { (document, score) throws(DocumentError) in
                 try result(document, score, nil)
             }
         } else {
             let places: (after: WordHit?, before: WordHit?) = isReversed ? (nil, pages?.hit) : (pages?.hit, nil)
+            if !showsScores { narrowed = try await source.weigh(narrowed) }
             matches = source.matches(of: narrowed, between: places, needsDocuments: true, result: result)
         }
         return try ordered(matches, limit: limit, isReversed: isReversed, words)

@@ -49,6 +49,10 @@ def check(draw, documents, collection, count, has_true_scores=True):
         expected = [each["_id"] for each in sorted(passed, key=lambda each: (direction * each["n"], each["_id"]))][:limit]
         first = found(collection, operator | {"sort": {"n": direction, "_id": 1}}, *stages, {"$limit": limit}, PLACE)
         assert ids(first) == expected, (operator, direction, stages)
+        # If no stage reads the scores, they still order the ties.
+        by_number = operator | {"sort": {"n": direction}}
+        unscored = found(collection, by_number, *stages, {"$limit": limit})
+        assert ids(unscored) == ids(found(collection, by_number, *stages, {"$limit": limit}, PLACE)), (operator, direction, stages)
         if has_true_scores:
             assert [each["score"] for each in first] == pytest.approx([scores[id] for id in expected], rel=1e-5), operator
             by_score = operator | {"sort": {"score": SCORE, "n": direction}}
@@ -130,6 +134,7 @@ def test_any_values_sort_and_narrow_as_they_do_in_the_documents(new_node, seed):
                 search = ALL | {"sort": {path: direction}}
                 whole, place = found(texts, search, PLACE), draw.randrange(60)
                 assert pages(texts, search, 17) == whole, search
+                assert ids(found(texts, search, {"$limit": 20})) == ids(whole[:20]), search
                 earlier = found(texts, search | {"searchBefore": whole[place]["token"]}, {"$limit": 5}, PLACE)
                 assert earlier == whole[:place][::-1][:5], (search, place)
         for _ in range(50):

@@ -30,16 +30,26 @@ package struct WordSearch: Sendable {
     ///
     /// - Returns: nil if the expansions are more than `WordQuery.leavesMax`.
     package func prepare(_ written: WordQuery, through proxy: StorageProxy) async throws(ProxyError) -> WordQuery? {
+        guard let query = try await expand(written, through: proxy) else { return nil }
+        return try await weigh(query, through: proxy)
+    }
+
+    /// The first half of `prepare`, which is enough to find the matches.
+    package func expand(_ written: WordQuery, through proxy: StorageProxy) async throws(ProxyError) -> WordQuery? {
         var query: WordQuery = written
         if case let words = query.similarTerms, !words.isEmpty {
             query.expand(to: try await run(.expand(words), at: level, tokens: [.all], proxy).expansions)
         }
-        guard query.leaves.count <= WordQuery.leavesMax else { return nil }
+        return query.leaves.count <= WordQuery.leavesMax ? query : nil
+    }
+
+    /// The second half, which scores need.
+    package func weigh(_ expanded: WordQuery, through proxy: StorageProxy) async throws(ProxyError) -> WordQuery {
+        var query: WordQuery = expanded
         guard case let terms = query.countedTerms, !terms.isEmpty else { return query }
         // One replica of each token, so that scores do not depend on the replication factor.
         let one: Consistency = level == .localOne || level == .localQuorum ? .localOne : .one
-        let counts: [TermCount] = try await run(.count(terms), at: one, tokens: [.all], proxy).counts
-        query.weigh(by: Dictionary(zip(terms, counts)) { first, _ in first })
+        query.weigh(by: try await run(.count(terms), at: one, tokens: [.all], proxy).counts)
         return query
     }
 

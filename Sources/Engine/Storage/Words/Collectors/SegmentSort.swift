@@ -45,11 +45,11 @@ final class SegmentSort: SegmentTask {
             let number: Int = sort.isDescending ? values.count - rank : rank - 1
             let value: [UInt8] = rank == 0 ? [] : values.withName(number) { Self.cut($0).array }
             let (key, version): (ByteView, UInt64) = try state.segment.row(ordinal)
-            hits.append(WordSort.Hit(value: value, key: key.array, version: version))
+            hits.append(WordSort.Hit(value: value, key: key.array, version: version, isExact: matches.isExact))
             budget -= 80
             guard budget > 0 else { return false }
         }
-        answer.sorted = sort.first(of: answer.sorted + hits)
+        if !hits.isEmpty { answer.sorted = sort.first(of: answer.sorted + hits) }
         return true
     }
 

@@ -78,13 +78,34 @@ struct WordPosting {
     }
 
     /// Becomes the next posting of its list.
+    ///
+    /// The sizes of its parts are hard to predict, so a head of up to two bytes and a frequency of up to one take no branch.
     @inline(__always)
     mutating func readNext(from reader: inout ByteReader) throws(MalformedBytes) {
-        let head: Int = try reader.readCount(max: 1 << 34)
-        frequency = head & 1 == 1 ? 1 : try reader.readCount(max: 1 << 32)
-        lengthCode = try reader.readByte()
-        ordinal += head >> 1
+        let word: Int = reader.remaining >= 8 ? reader.view.loadLittleEndian(reader.offset, as: Int.self) : -1
+        let (extraHeadSize, frequencySize): (Int, Int) = (word &>> 7 & 1, ~word & 1)
+        let (secondByte, tail): (Int, Int) = (word &>> 8 & (0 &- extraHeadSize), word &>> (8 &+ 8 &* extraHeadSize))
+        let stated: Int = tail & (0 &- frequencySize)
+        if _fastPath((secondByte | stated) & 0x80 == 0) {
+            ordinal &+= (word & 0x7F) &>> 1 | (secondByte & 0x7F) &<< 6
+            frequency = stated & 0x7F | word & 1
+            lengthCode = UInt8(truncatingIfNeeded: tail &>> (8 &* frequencySize))
+            reader.offset &+= 2 &+ extraHeadSize &+ frequencySize
+        } else {
+            (self, reader.offset) = try next(in: reader)
+        }
         gapCount &+= WordPositions.count(forFrequency: frequency)
+    }
+
+    /// Reads a posting of any size. It works on copies, so that the caller's loop can keep both in registers.
+    @inline(never)
+    private func next(in reader: ByteReader) throws(MalformedBytes) -> (posting: WordPosting, end: Int) {
+        var (next, rest): (WordPosting, ByteReader) = (self, reader)
+        let head: Int = try rest.readCount(max: 1 << 34)
+        next.frequency = head & 1 == 1 ? 1 : try rest.readCount(max: 1 << 32)
+        next.lengthCode = try rest.readByte()
+        next.ordinal += head >> 1
+        return (next, rest.offset)
     }
 }
 

@@ -17,6 +17,7 @@ final class SegmentRanking: SegmentTask {
         let borrowed: Unmanaged<WordCursor>
         let scoring: WordQuery.Scoring
         let best: Match
+        let rowCount: Int
         /// The last ordinal of the chunk whose bound was last found competitive.
         var checkedChunk: Int = -1
         /// Up to this value, it cannot make a row competitive that has only optional leaves besides.
@@ -42,6 +43,8 @@ final class SegmentRanking: SegmentTask {
 
     /// Trying each leaf as an optional one takes quadratic time. Of more leaves, only the commonest are tried, together.
     private static let triedLeavesMax: Int = 32
+    /// A row's bound is computed anew before each of so many leaves is read.
+    private static let sparedLeavesMax: Int = 4
 
     private let state: SegmentState
     private let query: WordQuery
@@ -81,6 +84,7 @@ final class SegmentRanking: SegmentTask {
         if !isScanned {
             guard try scan(&budget) else { return false }
             keepBest()
+            hits.reserveCapacity(found.count)
             isScanned = true
         }
         while hits.count < found.count {
@@ -90,8 +94,21 @@ final class SegmentRanking: SegmentTask {
             budget -= 60
             guard budget > 0 else { return false }
         }
-        answer.hits = Array((answer.hits + hits).sorted { $0.precedes($1) }.prefix(limit))
+        answer.hits = answer.hits.isEmpty ? hits : merged(with: answer.hits)
         return true
+    }
+
+    /// The best of its hits and of those of other segments. Both are in order.
+    private func merged(with others: [WordHit]) -> [WordHit] {
+        guard !hits.isEmpty else { return others }
+        var (all, own, other): ([WordHit], Int, Int) = ([], 0, 0)
+        all.reserveCapacity(min(hits.count + others.count, limit))
+        while all.count < min(hits.count + others.count, limit) {
+            let takesOwn: Bool = other == others.count || own < hits.count && hits[own].precedes(others[other])
+            all.append(takesOwn ? hits[own] : others[other])
+            if takesOwn { own += 1 } else { other += 1 }
+        }
+        return all
     }
 
     private func open(least: Float) throws(StorageError) {
@@ -99,12 +116,22 @@ final class SegmentRanking: SegmentTask {
             afterOrdinal = try (after.key + [0]).withView { (key) throws(StorageError) in try file.firstRow(atOrAfter: key).ordinal
             }
         }
+        leaves.reserveCapacity(lists.cursors.count)
+        found.reserveCapacity(min(2 * limit, 64))
         for (number, cursor) in lists.cursors.enumerated() {
             scorer.leaves[number] = cursor == nil ? Match(.maybe, 1) : .none
             guard let cursor, cursor.whole.count.rows > 0 else { continue }
             let scoring: WordQuery.Scoring = query.leaves[number].scoring
             let best: Match = Match(.maybe, cursor.whole.bound(scoring))
-            leaves.append(Leaf(number: number, borrowed: .passUnretained(cursor), scoring: scoring, best: best))
+            leaves.append(
+                Leaf(
+                    number: number,
+                    borrowed: .passUnretained(cursor),
+                    scoring: scoring,
+                    best: best,
+                    rowCount: cursor.whole.count.rows
+                )
+            )
         }
         (self.least, isOpen) = (least, true)
         chooseOptional()
@@ -128,7 +155,7 @@ final class SegmentRanking: SegmentTask {
             for place in leaves.indices { scorer.leaves[leaves[place].number] = place < count ? leaves[place].best : .none }
             return self.isCompetitive()
         }
-        leaves.sort { $0.cursor.whole.count.rows > $1.cursor.whole.count.rows }
+        leaves.sort { $0.rowCount > $1.rowCount }
         for place in leaves.indices { (leaves[place].checkedChunk, leaves[place].weakValue) = (-1, -1) }
         guard isCompetitive(with: leaves.count) else { return next = WordCursor.end }
         visitsAll = isCompetitive(with: 0)
@@ -222,9 +249,11 @@ final class SegmentRanking: SegmentTask {
             return nil
         }
         guard optionalCount > 0 else { return bound }
-        for place in 0..<optionalCount {
+        for place in (0..<optionalCount).reversed() {
             try leaves[place].advance(to: ordinal)
             note(leaves[place], at: ordinal)
+            // The commonest lists are the dearest to read, and most rows fail without them.
+            guard place == 0 || place > Self.sparedLeavesMax || isCompetitive() else { return nil }
         }
         return competitiveMatch()
     }

@@ -62,7 +62,12 @@ private final class WordJob: @unchecked Sendable {  // Owner: the shard's execut
 
     /// The largest segment goes first, since it sets the best threshold for the others.
     func begin(_ view: WordView, _ columns: ColumnCache) {
-        states = view.segments.filter { $0.rowCount > 0 }.map { SegmentState($0, columns) }.sorted { $0.rowCount < $1.rowCount }
+        states = []
+        states.reserveCapacity(view.files.count + 1)
+        for segment in view.segments where segment.rowCount > 0 {
+            let state: SegmentState = SegmentState(segment, columns)
+            states.insert(state, at: states.prefixCount { $0.rowCount <= state.rowCount })
+        }
         (answer, task) = (step.merge([]), nil)
         beginCount += 1
     }

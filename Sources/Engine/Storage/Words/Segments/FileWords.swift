@@ -49,7 +49,7 @@ final class FileWords: WordSegment {
     }
 
     /// False once a read has found its postings damaged.
-    var isUsable: Bool { holder.indexes != nil }
+    var isUsable: Bool { !holder.hasDamagedPostings }
 
     /// The tokens from its first key to its last, as far as it is live for them.
     var tokens: [TokenRange] { sstable.tokens.map { (sstable.ranges ?? [.all]).common(with: [$0]) } ?? [] }

@@ -20,6 +20,8 @@ final class WordCursor {
     private var bytes: ByteWriter
     private var listKeySize: Int = 0
     private var bitmap: RowBitmap?
+    /// The first ordinal of the present chunk of a file.
+    private var chunkFirst: Int = 0
 
     /// A list in memory.
     init(_ postings: [UInt8], positions gaps: [UInt8] = []) {
@@ -108,7 +110,7 @@ final class WordCursor {
             return reader = ByteReader(bytes.view)
         }
         // The section lets go of the old chunk, also if the new one must be waited for.
-        let isNear: Bool = chunkLast >= 0 && target - chunkLast <= WordEntry.postingsPerChunk
+        let isNear: Bool = chunkLast >= 0 && target - chunkLast <= chunkLast - chunkFirst
         chunkLast = -1
         bytes.truncate(to: listKeySize)
         WordEntry.append(number: min(target, 1 << 32), to: &bytes)
@@ -129,6 +131,8 @@ final class WordCursor {
         (positions, chunk) = (WordPositions(head.positions), summary)
         let suffix: ByteView = section.key.dropFirst(listKeySize)
         chunkLast = suffix.count == WordEntry.numberSize ? WordEntry.number(suffix) : Self.end
+        var (first, rest): (WordPosting, ByteReader) = (WordPosting(), reader)
+        if chunkLast != Self.end, (try? first.readNext(from: &rest)) != nil { chunkFirst = first.ordinal }
         return head.followsChunk
     }
 

@@ -13,7 +13,7 @@ final class SearchedDocuments: SearchSource {
     private let operation: Operation
 
     init(index name: String, of collection: Collection, _ operation: Operation) throws(DocumentError) {
-        let quoted: String = ExtendedJSON.quoted(name)
+        var quoted: String { ExtendedJSON.quoted(name) }
         guard let (index, parts) = collection.searchIndexes.first(where: { $0.index.name == name }) else {
             throw DocumentError(.indexNotFound, "\(collection.namespace) has no search index \(quoted); see createSearchIndexes")
         }
@@ -27,9 +27,9 @@ final class SearchedDocuments: SearchSource {
         try await search.run(.expand([similar]), for: operation).expansions[0]
     }
 
-    func prepare(_ query: WordQuery) async throws(DocumentError) -> WordQuery {
+    func expand(_ query: WordQuery) async throws(DocumentError) -> WordQuery {
         let prepared: WordQuery?
-        do { prepared = try await search.prepare(query, through: operation.proxy) } catch {
+        do { prepared = try await search.expand(query, through: operation.proxy) } catch {
             throw search.failure(error, of: operation)
         }
         guard let prepared else {
@@ -40,6 +40,8 @@ final class SearchedDocuments: SearchSource {
         }
         return prepared
     }
+
+    func weigh(_ query: WordQuery) async throws(DocumentError) -> WordQuery { try await search.weigh(query, for: operation) }
 
     func matches(
         of query: WordQuery,
@@ -62,10 +64,11 @@ final class SearchedDocuments: SearchSource {
     func matches(
         leading count: Int,
         of sort: WordSort,
+        isWeighed: Bool,
         result: @escaping (Document, Float) throws(DocumentError) -> Document?
     ) -> any DocumentStream {
         let reader: WordReader = WordReader(search.index, of: search.table, SearchExtractor(mappings))
-        return SortedMatches(leading: count, of: sort, in: search, reader, operation, result: result)
+        return SortedMatches(leading: count, of: sort, isWeighed: isWeighed, in: search, reader, operation, result: result)
     }
 
     func counts(of tally: WordTally) async throws(DocumentError) -> WordTally.Counts? {

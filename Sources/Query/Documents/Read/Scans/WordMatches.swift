@@ -19,6 +19,10 @@ extension WordSearch {
         do { return try await run(step, through: operation.proxy) } catch { throw failure(error, of: operation) }
     }
 
+    func weigh(_ query: WordQuery, for operation: Operation) async throws(DocumentError) -> WordQuery {
+        do { return try await weigh(query, through: operation.proxy) } catch { throw failure(error, of: operation) }
+    }
+
     func collect(_ step: WordStep, for operation: Operation) async throws(DocumentError) -> WordAnswer? {
         do { return try await collect(step, through: operation.proxy) } catch { throw failure(error, of: operation) }
     }
