@@ -97,7 +97,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
         if buffer.isEmpty, count > 0, remaining > 0 { try await read(count: count, room: sizeMax) }
         if count == .max, hasLongBatches || buffer.count >= Self.defaultBatch.countMin {
             // The last page may be a little larger than expected.
-            return min(Self.defaultBatch.size + (16 << 10), sizeMax)
+            return min(Self.defaultBatch.size + (64 << 10), sizeMax)
         }
         // A large document must not be copied again for the few bytes behind it.
         return min(buffer.prefix(count).reduce(0) { $0 + $1.size + 8 }, max(1 << 20, (buffer.first?.size ?? 0) + 256))
@@ -112,6 +112,9 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
         isDivisible = buffer.count > count || changes != nil
         isDrained = buffer.isEmpty && tail?.isCaughtUp == true
     }
+
+    /// How many documents fill a default batch, if `count` of them have `size` bytes. Each gets a type and an index in the array.
+    static func countOfDefaultBatch(like count: Int, size: Int) -> Int { defaultBatch.size * count / (size + 6 * count) }
 
     /// How many more documents like those that it has would fill a default batch; 0 if they are not worth a read.
     private static func restOfDefaultBatch(count: Int, size: Int) -> Int {

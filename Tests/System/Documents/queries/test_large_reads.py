@@ -3,8 +3,10 @@
 
 import random
 import re
+import urllib.request
 from pathlib import Path
 
+import bson
 import pytest
 
 COUNT = 3000
@@ -47,6 +49,23 @@ def test_a_cached_collection_is_sorted_only_if_few_documents_match(new_node):
             found = items.find({"n": {"$mod": [step, 0]}})
             assert (found.explain()["executionStats"]["executionStages"]["idIndexKeysExamined"] < 4000) == is_sorted
             assert [each["n"] for each in found] == list(range(0, 8000, step))
+
+
+def test_a_batch_of_a_cached_collection_visits_each_shard_once(new_node):
+    node = new_node(num_shards=2).start()
+
+    def visits():
+        with urllib.request.urlopen(f"http://127.0.0.1:{node.admin_port}/metrics") as answer:
+            return int(re.search(r'tholos_table_reads_total\{keyspace="app",table="items"\} (\d+)', answer.read().decode())[1])
+
+    with node.connect() as client:
+        client.app.items.insert_many({"_id": n, "text": "x" * 480} for n in range(5000))
+        cursor = client.app.items.find_raw_batches()
+        first, before = next(cursor), visits()
+        batches = list(cursor)
+    assert [each["_id"] for each in bson.decode_all(b"".join([first, *batches]))] == list(range(5000))
+    assert len(batches) == 3 and max(map(len, batches)) < 1 << 20
+    assert visits() - before == 2 * len(batches)
 
 
 def test_batches_of_many_documents_end_near_a_megabyte_unless_the_client_sets_their_size(events):

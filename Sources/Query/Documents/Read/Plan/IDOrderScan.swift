@@ -49,7 +49,7 @@ final class IDOrderScan: DocumentStream {
     private static let sortMemoryMax: Int = 32 << 20
     /// So many documents are read through the index before it is judged.
     private static let probeCount: Int = 256
-    /// No more are given at once, as from the index, since a cursor's batch takes a whole page.
+    /// A sort gives no more at once, since a cursor's batch takes a whole page.
     private static let pageCountMax: Int = 1024
     /// About the bytes that a sort needs for a document besides its own.
     private static let sortOverhead: Int = 64
@@ -138,7 +138,7 @@ final class IDOrderScan: DocumentStream {
         }
         let before = index.hasPage ? 0 : examinedCount
         let start: UInt64? = index.hasPage ? nil : now
-        guard let documents = try await index.next(wanted: wanted) else {
+        guard let documents = try await index.next(wanted: sort == nil ? wanted : min(wanted, Self.pageCountMax)) else {
             sort = nil
             return nil
         }

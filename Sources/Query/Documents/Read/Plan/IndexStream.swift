@@ -60,6 +60,8 @@ final class IndexStream: PlanStream {
     private var spareCount: Int = 0
     /// Whether the caller drops the documents in order, so that they may share buffers.
     var sharesBuffers: Bool = false
+    /// A page for a cursor fills a whole batch, since each visit to the shards and replicas costs as much as some hundred documents.
+    private var pageCountMax: Int = 1024
     /// Whether the filter is tested here, after the repeats are dropped. Shards would draw again for each term of a row.
     private var drawsRandomly: Bool { remembersRows && request?.predicate != nil && scan.filter.isRandom }
 
@@ -89,7 +91,8 @@ final class IndexStream: PlanStream {
         guard var request else { return nil }
         request.skipCount = skipCount
         request.rowsMax =
-            skipCount > 0 ? min(min(skipCount, 4096) + min(max(wanted - skipCount, 0), 128), 4096) : min(max(wanted, 1), 1024)
+            skipCount > 0
+            ? min(min(skipCount, 4096) + min(max(wanted - skipCount, 0), 128), 4096) : min(max(wanted, 1), pageCountMax)
         if drawsRandomly {
             request.predicate = nil
             request.rowsMax = max(request.rowsMax, 64)
@@ -120,7 +123,11 @@ final class IndexStream: PlanStream {
             progress = nil
             return nil
         }
-        scan.operation.notePage(size: documents.totalSize)
+        let size: Int = documents.totalSize
+        scan.operation.notePage(size: size)
+        if sharesBuffers, skipped == 0, size > 0 {
+            pageCountMax = min(max(Cursor.countOfDefaultBatch(like: documents.count, size: size), 1024), 4096)
+        }
         request?.after = next
         request?.singleKeyFields = 0
         request?.keysMax = max(asked.keysMax, min(asked.keysMax * 4, 2048))
