@@ -80,7 +80,7 @@ package struct Describer {
         let keyspace = try keyspace(name.keyspace?.name)
         guard let table = keyspace.tables[name.name.name], table.view == nil, !table.isHiddenFromCQL else {
             throw DescribeError(
-                message: "Table '\(name.name.name)' not found in keyspace '\(keyspace.name)'")
+                message: "Table '\(name.name.name)' not found in keyspace '\(keyspace.name)'" + MissingFeatures.note(onTableOf: keyspace.name))
         }
         return .statements(elements(of: table, in: keyspace, internals))
     }
