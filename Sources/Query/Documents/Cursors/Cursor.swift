@@ -16,9 +16,6 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     /// So much of a command, and of a blocking stage, has no reservation of its own.
     private static let uncountedCommandSize: Int = 16 << 10
     private static let uncountedStageSize: Int = 64 << 10
-    /// A batch of many documents, for which the client has set no size, ends here. A longer one would save few round trips, and
-    /// each of its copies would need fresh pages of memory.
-    private static let defaultBatch: (countMin: Int, size: Int) = (1000, 1000 << 10)
 
     /// As replies show it.
     let namespace: String
@@ -34,7 +31,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     var tail: TailScan?
     /// Whether the last read has found that a tailable cursor has nothing new.
     private var isDrained: Bool = false
-    /// Whether a batch has reached `defaultBatch`, so that the next one probably will.
+    /// Whether a batch has reached `DefaultBatch`, so that the next one probably will.
     private var hasLongBatches: Bool = false
     /// Whether a default batch may end within `buffer`. A scan gives no more than is wanted, and what is left of its page would be
     /// read twice.
@@ -95,9 +92,9 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
     @inline(__always)
     func prepare(count: Int, sizeMax: Int) async throws(DocumentError) -> Int {
         if buffer.isEmpty, count > 0, remaining > 0 { try await read(count: count, room: sizeMax) }
-        if count == .max, hasLongBatches || buffer.count >= Self.defaultBatch.countMin {
+        if count == .max, hasLongBatches || buffer.count >= DefaultBatch.countMin {
             // The last page may be a little larger than expected.
-            return min(Self.defaultBatch.size + (64 << 10), sizeMax)
+            return min(DefaultBatch.size + (64 << 10), sizeMax)
         }
         // A large document must not be copied again for the few bytes behind it.
         return min(buffer.prefix(count).reduce(0) { $0 + $1.size + 8 }, max(1 << 20, (buffer.first?.size ?? 0) + 256))
@@ -113,13 +110,10 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
         isDrained = buffer.isEmpty && tail?.isCaughtUp == true
     }
 
-    /// How many documents fill a default batch, if `count` of them have `size` bytes. Each gets a type and an index in the array.
-    static func countOfDefaultBatch(like count: Int, size: Int) -> Int { defaultBatch.size * count / (size + 6 * count) }
-
     /// How many more documents like those that it has would fill a default batch; 0 if they are not worth a read.
     private static func restOfDefaultBatch(count: Int, size: Int) -> Int {
-        let fitting = (defaultBatch.size - size) * count / size
-        return max(defaultBatch.countMin - count, fitting > count / 64 ? fitting : 0)
+        let fitting = (DefaultBatch.size - size) * count / size
+        return max(DefaultBatch.countMin - count, fitting > count / 64 ? fitting : 0)
     }
 
     /// Appends up to `count` documents, and up to `sizeMax` bytes but at least one, as the elements of an array.
@@ -150,7 +144,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
             }
             let size: Int = reply.size + document.size
             guard added == 0 || size <= sizeMax else { return }
-            if isDefault, isDivisible, size > Self.defaultBatch.size, added >= Self.defaultBatch.countMin { return }
+            if isDefault, isDivisible, size > DefaultBatch.size, added >= DefaultBatch.countMin { return }
             if size > reserved {
                 reserved = max(size, min(2 * reserved, sizeMax))
                 if added == 0 || !mayShrink {
@@ -159,7 +153,7 @@ final class Cursor: @unchecked Sendable {  // Owner: the task that took it from 
                     return
                 }
             }
-            let end = min(reserved, sizeMax, isDefault && isDivisible ? Self.defaultBatch.size : Document.sizeMax)
+            let end = min(reserved, sizeMax, isDefault && isDivisible ? DefaultBatch.size : Document.sizeMax)
             let taken = append(to: &reply, at: added..<added + min(count - added, remaining), upTo: end)
             let last = buffer[buffer.startIndex + taken - 1]
             buffer.removeFirst(taken)

@@ -126,7 +126,7 @@ final class IndexStream: PlanStream {
         let size: Int = documents.totalSize
         scan.operation.notePage(size: size)
         if sharesBuffers, skipped == 0, size > 0 {
-            pageCountMax = min(max(Cursor.countOfDefaultBatch(like: documents.count, size: size), 1024), 4096)
+            pageCountMax = min(max(DefaultBatch.count(like: documents.count, total: size), 1024), 4096)
         }
         request?.after = next
         request?.singleKeyFields = 0
