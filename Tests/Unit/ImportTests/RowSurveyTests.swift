@@ -71,7 +71,7 @@ import Testing
         "firm,seat,n|Shell,UK,5|Total,FR,5|Total Wine,,7", "film,n|Alien,1|Total Recall,1|Up,1", "id,n,m|1,NA,NA|2,5,6",
         "film,n|Up,4|Alien,1|Mission: Impossible,", "id,note|1,a|2,Source: b", "task,hours|Shop,|Cook,2|Note: call Bob,",
         "name,n|" + (0...24).map { "a,\(1 << max($0 - 1, 0))" }.joined(separator: "|"), "name,n|a,0|b,0|c,1234567|d,1234567",
-        "name,a,b|Ann,(300.00),(20.00)|Bob,5.00,7.00", "group,n|a,10|b,20|All,40",
+        "name,a,b|Ann,(300.00),(20.00)|Bob,5.00,7.00", "group,n|a,10|b,20|All,40", "p,c,s,l,v,w|1,1,4,x,3,1|1,2,4,,4,|1,3,4,,5,5",
     ])
     func aRecordThatResemblesOtherRowsStays(text: String) throws { #expect(try omitted(text) == []) }
 
@@ -100,5 +100,18 @@ import Testing
             if (try? omitted(text)) == nil { refusedCount += 1 }
         }
         #expect(refusedCount <= 2)
+    }
+
+    /// The export of a table repeats its partition keys, and has many empty fields.
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func aSparseTableLosesNoRow(seed: UInt64) throws {
+        let random = SeededRandom(seed: seed)
+        for _ in 0..<40 {
+            let rows = (1...2 + random.next() % 3).map { row in
+                let values = (0..<4).map { _ in random.next() % 3 == 0 ? "" : "\(random.next() % (2 * row) + 1)" }
+                return (["\(random.next() % 3 + 1)", "\(row)"] + values).joined(separator: ",")
+            }
+            let text = (["p,c,a,b,d,e"] + rows).joined(separator: "|")
+            #expect(try omitted(text, "--keep-rows", "doubtful") == [], "\(text)")
+        }
     }
 }

@@ -67,6 +67,8 @@ struct TotalsFinder {
         var digitCount: Int = 0
         /// Whether its only sum is in the first column, which usually has identifiers.
         var sumsOnlyFirst: Bool = false
+        /// Whether it has no text, and a number in the first column. That may be a key, however well it adds up.
+        var mayHaveKey: Bool = false
         /// Whether some sum holds only if the earlier candidates are records.
         var countsCandidates: Bool = false
 
@@ -191,6 +193,11 @@ struct TotalsFinder {
                 let counts = column.isCounter && value - 1 == column.last?.number.x
                 let terms = counts && index == 0 ? nil : terms(of: cell.number, in: column)
                 if index < labelPlace ?? 1, terms == nil { row.hasOwnValues = true }
+                if index == 0, labelPlace == nil {
+                    row.mayHaveKey = true
+                    // The rows of a partition repeat its key.
+                    if cell.hash == column.last?.hash { row.hasOwnValues = true }
+                }
                 row.numberCount += 1
                 if value >= column.largest { row.largeCount += 1 }
                 if abs(value) >= abs(column.sum.value.max()) { row.hugeCount += 1 }
@@ -251,7 +258,7 @@ struct TotalsFinder {
                 row.hasMisplacedText
                 || (row.hasText ? isLong && row.digitCount > 4 : isLong || row.sumCount > 1 || row.gapCount > 1)
             // A transfer that empties an account has the sum too.
-            let isCertain = isProven && !row.hasName && !row.sumsOnlyFirst
+            let isCertain = isProven && !row.hasName && !row.sumsOnlyFirst && !row.mayHaveKey
             return (isProven && row.digitCount > 2 ? .doubtful : .record, isCertain ? .certain : .doubtful)
         }
         // What remains may be a total whose sums are out of date, or an average below a total.
