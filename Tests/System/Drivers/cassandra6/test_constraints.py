@@ -177,7 +177,7 @@ def test_an_import_keeps_the_write_times_beside_not_null_columns(fresh_node, tmp
         tholos("export", *remote, "--ttl", "--writetime", "k.t", tmp_path / "t.csv")
 
     def imports(table, *target):
-        command = [BINARY, "import", *target, "--keep-rows", "all", "--rejects", f"{table}.bad", f"k.{table}", "t.csv"]
+        command = [BINARY, "import", *target, "--rejects", f"{table}.bad", f"k.{table}", "t.csv"]
         done = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, timeout=120, check=False)
         assert done.returncode == 1, done.stdout + done.stderr
         assert "column v is NOT NULL" in (tmp_path / f"{table}.bad").read_text()
