@@ -16,6 +16,7 @@
 namespace {
 
 using Index = hnswlib::HierarchicalNSW<float>;
+using Candidate = std::pair<float, hnswlib::tableint>;
 
 // The last vectors serve as queries before they are linked, to find the breadth that this data needs.
 constexpr size_t held_out = 100, neighbors = 10, breadth_min = 12, breadth_max = 640;
@@ -35,9 +36,13 @@ const uint8_t *fetch(const uint8_t *stored, const VectorSet *set) {
     return stored;
 }
 
+float distance(const uint8_t *a, const uint8_t *b, const VectorSet *set) {
+    return float(std::min<double>(set->between(a, b, set->dimension), FLT_MAX));
+}
+
 float link_distance(const void *a, const void *b, const void *context) {
     auto set = static_cast<const VectorSet *>(context);
-    return float(std::min<double>(set->between(pointee(a), fetch(pointee(b), set), set->dimension), FLT_MAX));
+    return distance(pointee(a), fetch(pointee(b), set), set);
 }
 
 struct Space : hnswlib::SpaceInterface<float> {
@@ -70,6 +75,9 @@ struct VectorGraph {
     // Appends a node without links.
     void append(size_t level) {
         hnswlib::tableint node = hnswlib::tableint(linked());
+        if (level > 0 && !(index.linkLists_[node] = static_cast<char *>(calloc(level, index.size_links_per_element_)))) {
+            throw std::bad_alloc();
+        }
         index.element_levels_[node] = int(level);
         index.cur_element_count++;
         const uint8_t *stored = set->at(node);
@@ -82,10 +90,7 @@ struct VectorGraph {
     void add() {
         uint32_t node = uint32_t(linked());
         auto [found, is_new] = groups.try_emplace(bytes(node), Group{node, node, 1});
-        if (is_new) {
-            const uint8_t *stored = set->at(node);
-            return void(index.addPoint(&stored, node));
-        }
+        if (is_new) return insert(node);
         append(0);
         Group &group = found->second;
         uint32_t *list = links(node, 0);
@@ -93,11 +98,32 @@ struct VectorGraph {
         group.last = node;
     }
 
-    // HNSW's search, nearest first. It waits mostly for memory, so unlike hnswlib's it fetches all neighbors of a node at once.
+    // HNSW's insertion, with `walk` in place of hnswlib's search, whose waits for memory grow with the graph.
+    void insert(uint32_t node) {
+        const uint8_t *stored = set->at(node);
+        int top = std::min(index.getRandomLevel(index.mult_), int(level_max));
+        append(top);
+        auto connect = [&](int level, const std::vector<VectorSet::Scored> &best) {
+            std::priority_queue<Candidate, std::vector<Candidate>, Index::CompareByFirst> nearest(best.begin(), best.end());
+            index.mutuallyConnectNewElement(&stored, node, nearest, level, false);
+        };
+        if (node > 0) walk([&](const uint8_t *other) { return distance(stored, other, set); }, index.ef_construction_, top, connect);
+        if (top > index.maxlevel_) index.enterpoint_node_ = node, index.maxlevel_ = top;
+    }
+
+    // Nearest first.
     std::vector<VectorSet::Scored> search(const VectorSet::Query &query, size_t kept) const {
+        auto best = walk([&](const uint8_t *stored) { return set->score(query, stored); }, kept, 0, [](int, const auto &) {});
+        std::sort_heap(best.begin(), best.end());
+        return best;
+    }
+
+    // HNSW's search, which gives a heap. It waits mostly for memory, so unlike hnswlib's it fetches all neighbors of a node at once.
+    // It is greedy above the level `top`, and tells `found` the best nodes of each other level.
+    template <class Score, class Found> std::vector<VectorSet::Scored> walk(Score score, size_t kept, int top, Found found) const {
         // cppcheck-suppress knownConditionTrueFalse ; the counter wraps around
         if (visits.empty() || ++visit == 0) visits.assign(set->count, 0), visit = 1;
-        std::vector<VectorSet::Scored> best{{set->score(query, set->at(index.enterpoint_node_)), index.enterpoint_node_}}, open;
+        std::vector<VectorSet::Scored> best{{score(set->at(index.enterpoint_node_)), index.enterpoint_node_}}, open;
         std::vector<std::pair<uint32_t, const uint8_t *>> fresh;
         visits[index.enterpoint_node_] = visit;
         for (int level = index.maxlevel_; level >= 0; level--) {
@@ -115,20 +141,20 @@ struct VectorGraph {
                     if (std::exchange(visits[node], visit) != visit) fresh.emplace_back(node, fetch(set->at(node), set));
                 }
                 for (auto [node, stored] : fresh) {
-                    VectorSet::Scored scored{set->score(query, stored), node};
+                    VectorSet::Scored scored{score(stored), node};
                     if (best.size() == kept && !(scored.first < best.front().first)) continue;
-                    __builtin_prefetch(links(node, 0));
+                    // A list of links has several lines.
+                    for (size_t word = 0; word < 48; word += 16) __builtin_prefetch(links(node, 0) + word);
                     open.push_back(scored);
                     std::push_heap(open.begin(), open.end(), std::greater<>());
                     best.push_back(scored);
                     std::push_heap(best.begin(), best.end());
                     if (best.size() > kept) std::pop_heap(best.begin(), best.end()), best.pop_back();
                 }
-                // On upper levels the walk is greedy.
-                if (level > 0 && (open.empty() || open.front().first >= from)) break;
+                if (level > top && (open.empty() || open.front().first >= from)) break;
             }
+            if (level <= top) found(level, best);
         }
-        std::sort_heap(best.begin(), best.end());
         return best;
     }
 
@@ -163,7 +189,6 @@ struct VectorGraph {
         }
         release(groups);
         release(index.link_list_locks_);
-        release(index.label_lookup_);
         release_update_locks(index);
     }
 
@@ -235,7 +260,7 @@ ptrdiff_t vector_graph_save(const VectorGraph *graph, ptrdiff_t first, ptrdiff_t
     return count;
 }
 
-bool vector_graph_load(VectorGraph *graph, const void *words, ptrdiff_t count) {
+bool vector_graph_load(VectorGraph *graph, const void *words, ptrdiff_t count) try {
     Index &index = graph->index;
     const char *next = static_cast<const char *>(words), *end = next + 4 * count;
     auto read = [&](uint32_t &word, size_t limit) {
@@ -248,7 +273,6 @@ bool vector_graph_load(VectorGraph *graph, const void *words, ptrdiff_t count) {
         hnswlib::tableint node = hnswlib::tableint(graph->linked());
         uint32_t top;
         if (node == graph->set->count || !read(top, level_max)) return false;
-        if (top > 0 && !(index.linkLists_[node] = static_cast<char *>(calloc(top, index.size_links_per_element_)))) return false;
         graph->append(top);
         for (size_t level = 0; level <= top; level++) {
             uint32_t *list = graph->links(node, level);
@@ -259,6 +283,8 @@ bool vector_graph_load(VectorGraph *graph, const void *words, ptrdiff_t count) {
         }
     }
     return true;
+} catch (...) {
+    return false;
 }
 
 bool vector_graph_finish_load(VectorGraph *graph, uint32_t entry, uint32_t breadth) {
