@@ -15,7 +15,7 @@ from cassandra import ConsistencyLevel, ReadTimeout, Unavailable, WriteTimeout
 from cassandra.cluster import Cluster, NoHostAvailable
 from cassandra.protocol import ErrorMessage
 from cassandra.policies import FallthroughRetryPolicy
-from cassandra.query import SimpleStatement
+from cassandra.query import BatchStatement, SimpleStatement
 
 from nodes import BINARY, wait_for
 from indexed_table import analyze, fill
@@ -87,6 +87,23 @@ def test_explain_analyze_has_the_figures_of_every_replica(nodes, each):
     assert analyze("SELECT * FROM k.explained WHERE p IN (0, 1) AND c IN (2, 3, 20)") == ([2, 0, 2, 1, 3], [2, 2, 2])
     assert analyze("SELECT * FROM k.explained WHERE p IN (0, 1, 0)") == ([20, 0, 20, 1, 3], [20, 20, 20])
     assert analyze("SELECT * FROM k.explained WHERE p IN (0, 1) AND v = 2 ALLOW FILTERING") == ([20, 15, 5, 1, 3], [20, 20, 20])
+
+
+def test_replicas_with_other_files_agree_on_a_narrow_scan(nodes, each):
+    def run(statement):
+        return list(each[0].execute(SimpleStatement(statement, consistency_level=ConsistencyLevel.ALL)))
+
+    run("CREATE TABLE k.narrow (p int, c int, a int, b int, PRIMARY KEY (p, c)) WITH compression = {'class': 'ColumnCompressor'}")
+    insert, batch = each[0].prepare("INSERT INTO k.narrow (p, c, a, b) VALUES (0, ?, ?, ?)"), BatchStatement()
+    for c in range(900):
+        batch.add(insert, (c, c, c))
+    batch.consistency_level = ConsistencyLevel.ALL
+    each[0].execute(batch)
+    admin(nodes, 2, "flush", "k", "narrow")
+    run("UPDATE k.narrow SET a = 1 WHERE p = 0 AND c = 900")
+    # Digests that differ would make the replicas read once more.
+    assert [row.rows_read for row in run("EXPLAIN ANALYZE SELECT b FROM k.narrow") if row.operation == "Replica"] == [901] * 3
+    assert [row.b for row in run("SELECT b FROM k.narrow")] == [*range(900), None]
 
 
 def test_counters_count_once_whichever_node_is_asked(each):

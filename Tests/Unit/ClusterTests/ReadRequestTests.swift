@@ -28,6 +28,17 @@ import Testing
         #expect(decoded.writeTimes.map { $0.time } == keys.map { Int64($0) + 1 })
     }
 
+    @Test(arguments: [false, true]) func onlyAProjectedRequestForADigestNamesColumns(isProjected: Bool) throws {
+        let bounds = KeyBounds(lower: key(5), upper: key(9))
+        var request = ReadRequest(storageID: UUID(high: 7, low: 8), bounds: bounds, rowsMax: 9, now: 5, timeout: 1, wantsDigest: true)
+        request.isProjected = isProjected
+        let column = ColumnSchema(id: 1, name: "p", type: .int, kind: .partitionKey)
+        let columns = [column, ColumnSchema(id: 2, name: "v", type: .int, kind: .regular)]
+        let table = TableSchema(id: request.storageID, keyspace: "k", name: "t", columns: columns, nextColumnID: 3, options: TableOptions())
+        request.omittedColumns = ColumnSet(of: table, except: [column])
+        #expect(try ReadRequest(decoding: request.bytes) == (isProjected ? request : request.untrimmed))
+    }
+
     @Test(arguments: [false, true]) func theUsageComesWithDigestsAndData(hasData: Bool) throws {
         let bounds = KeyBounds(lower: key(5), upper: key(9))
         var request = ReadRequest(storageID: UUID(high: 7, low: 8), bounds: bounds, rowsMax: 1, now: 5, timeout: 1)

@@ -121,6 +121,23 @@ import Testing
         }
     }
 
+    @Test(arguments: [false, true]) func aFilesOwnRangeDeletionIsPassedByBlocks(isReversed: Bool) throws {
+        let store = TableStore.test(table)
+        for number: UInt32 in 0..<6000 { try store.write(row(number, liveness: Liveness(timestamp: 1))) }
+        var value = ByteWriter()
+        TestEntries.marker(partition, 5989, end: Key.endAfter).withView {
+            RangeDeletion.append(end: $0, deletion: Deletion(timestamp: 2, localTime: 1), to: &value)
+        }
+        try store.write(TestEntry(key: TestEntries.marker(partition, 10, end: Key.endBefore), value: value.array))
+        try store.flushToMemory()
+        var run = run(10..<6000, now: 1)
+        if isReversed { run = self.run(0..<5990, now: 1) }
+        run.isReversed = isReversed
+        let first = try firstKey(run, of: store)
+        // Each deleted row that is looked at counts twice. Only those in the blocks of the two markers are.
+        #expect(first.key == TestEntries.row(partition, isReversed ? 9 : 5990) && first.work < 6000, "\(first.work)")
+    }
+
     @Test func theHeadOfAQueueCostsTheSameWhileItIsConsumed() throws {
         let store = TableStore.test(table)
         for number: UInt32 in 0..<1000 { try store.write(row(number, liveness: Liveness(timestamp: 1))) }

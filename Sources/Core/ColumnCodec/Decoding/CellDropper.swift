@@ -9,9 +9,9 @@ struct CellDropper {
 
     /// What the codec knows of `RowFragment` and `Cell.Flags`.
     private static var lastingRow: UInt8 { 1 }
-    private static var tombstone: UInt8 { 1 }
-    private static var expiring: UInt8 { 2 }
-    private static var path: UInt8 { 4 }
+    static var tombstone: UInt8 { 1 }
+    static var expiring: UInt8 { 2 }
+    static var path: UInt8 { 4 }
 
     /// The ids of the columns that stay.
     let columns: [UInt32]
@@ -42,7 +42,7 @@ struct CellDropper {
     }
 
     /// Nil unless the shape is that of a row that was inserted without a TTL.
-    private static func firstCell(of shape: Range<Step>) -> Step? {
+    static func firstCell(of shape: Range<Step>) -> Step? {
         var step: Step = shape.lowerBound
         while step < shape.upperBound, step.pointee.pointee.kind != .endKey { step += 1 }
         guard shape.upperBound - step >= 2 else { return nil }
@@ -52,7 +52,7 @@ struct CellDropper {
 
     /// The cell with which some steps begin; nil unless they are cut as `EntrySplitter` cuts a cell without a document.
     @inline(__always)
-    private static func cell(at steps: Range<Step>) -> (column: UInt32, flags: UInt8, end: Step)? {
+    static func cell(at steps: Range<Step>) -> (column: UInt32, flags: UInt8, end: Step)? {
         var step: Step = steps.lowerBound
         var literal: BytePointer = step.pointee.pointee.literal
         var literalEnd: BytePointer = literal + Int(step.pointee.pointee.literalSize)

@@ -12,13 +12,13 @@ package final class ColumnDecoder {
     private var text: Scratch<UInt8> = Scratch()
     private var cellLiterals: Scratch<UInt8> = Scratch()
     private var fields: Scratch<DecodedField> = Scratch()
-    /// The fields of all shapes, and where each shape begins among them.
     private var steps: Scratch<UnsafeMutablePointer<DecodedField>> = Scratch()
     private var shapeStarts: Scratch<Int> = Scratch()
     /// The shape of each entry, and what is needed to read those.
     private var rowShapes: Scratch<UInt64> = Scratch()
     private var values: Scratch<UInt64> = Scratch()
     private var entry: Scratch<UInt8> = Scratch()
+    private var gatherer: CellGatherer = CellGatherer()
 
     /// The most bytes that a block of the codec has.
     package static var blockSizeMax: Int { ColumnFormat.blockSizeMax }
@@ -46,6 +46,32 @@ package final class ColumnDecoder {
         return try? decoder.decode(payload, into: base, size: target.count, dictionary: dictionary, dropper: dropper)
     }
 
+    /// The values that some columns have in a block of rows: first those of all rows for one column, then those for the next.
+    ///
+    /// They are valid until the thread decodes another block. Nil if `CellGatherer` cannot take the block, or if it is damaged.
+    package static func values(
+        of columns: [UInt32],
+        in payload: ByteView,
+        blockSize: Int,
+        dictionary: ZstdDictionary?
+    ) -> (rowCount: Int, values: UnsafeBufferPointer<ByteView?>)? {
+        guard blockSize <= blockSizeMax else { return nil }
+        return try? threads.object { ColumnDecoder() }.values(of: columns, in: payload, size: blockSize, dictionary: dictionary)
+    }
+
+    private func values(
+        of columns: [UInt32],
+        in source: ByteView,
+        size: Int,
+        dictionary: ZstdDictionary?
+    ) throws(ColumnFailure) -> (rowCount: Int, values: UnsafeBufferPointer<ByteView?>) {
+        var (shapes, numbers, text) = try begin(source, size: size, dictionary: dictionary)
+        guard gatherer.plan(columns, shapes), canDropFields(count: shapes.fieldCount) else { throw ColumnFailure() }
+        let strings: BytePointer = text.place
+        try readColumns(&numbers, &text, fieldCount: shapes.fieldCount)
+        return (shapes.rowCount, gatherer.gather(shapes, strings: strings))
+    }
+
     private func decode(
         _ source: ByteView,
         into block: BytePointer,
@@ -53,6 +79,36 @@ package final class ColumnDecoder {
         dictionary: ZstdDictionary?,
         dropper: CellDropper?
     ) throws(ColumnFailure) -> Int {
+        var (shapes, numbers, text) = try begin(source, size: size, dictionary: dictionary)
+        if let dropper, !narrow(shapes, by: dropper) {
+            return try decode(source, into: block, size: size, dictionary: dictionary, dropper: nil)
+        }
+        let strings: BytePointer = text.place
+        try readColumns(&numbers, &text, fieldCount: shapes.fieldCount)
+        guard dropper != nil || numbers.input.remaining == 0 && text.remaining == 0 else { throw ColumnFailure() }
+        var writer: EntryWriter = try EntryWriter(
+            block: block,
+            size: size,
+            rowCount: shapes.rowCount,
+            strings: strings,
+            scratch: entry.prepare(EntryWriter.scratchSize(blockSize: size))
+        )
+        for row in 0..<shapes.rowCount {
+            let shape: Int = Int(truncatingIfNeeded: shapes.ofRows[row])
+            try writer.write(from: shapes.steps + shapes.starts[shape], to: shapes.steps + shapes.starts[shape &+ 1])
+        }
+        guard dropper == nil else { return writer.closeGap(blockSize: size) }
+        try writer.finish()
+        return size
+    }
+
+    /// Reads a payload up to its columns.
+    @inline(__always)
+    private func begin(
+        _ source: ByteView,
+        size: Int,
+        dictionary: ZstdDictionary?
+    ) throws(ColumnFailure) -> (DecodedShapes, NumberDecoder, PaddedReader) {
         guard source.count <= 2 * ColumnFormat.blockSizeMax else { throw ColumnFailure() }
         UnsafeMutableRawPointer(payload.prepare(source.count)).copyMemory(from: source.base, byteCount: source.count)
         var input: PaddedReader = PaddedReader(place: payload.base, end: payload.base + source.count)
@@ -77,39 +133,33 @@ package final class ColumnDecoder {
             fieldCount: fieldCount,
             blockSize: size
         )
-        if let dropper, !narrowShapes(by: dropper, shapeCount: shapeCount, fieldCount: fieldCount) {
-            return try decode(source, into: block, size: size, dictionary: dictionary, dropper: nil)
-        }
-        let strings: BytePointer = text.place
-        try readColumns(&numbers, &text, fieldCount: fieldCount)
-        guard numbers.input.remaining == 0, text.remaining == 0 else { throw ColumnFailure() }
-        var writer: EntryWriter = try EntryWriter(
-            block: block,
-            size: size,
+        let decoded: DecodedShapes = DecodedShapes(
             rowCount: rowCount,
-            strings: strings,
-            scratch: entry.prepare(EntryWriter.scratchSize(blockSize: size))
+            fieldCount: fieldCount,
+            count: shapeCount,
+            ofRows: shapes,
+            uses: uses,
+            steps: steps.base,
+            starts: shapeStarts.base
         )
-        let (steps, starts) = (steps.base, shapeStarts.base)
-        for row in 0..<rowCount {
-            let shape: Int = Int(truncatingIfNeeded: shapes[row])
-            try writer.write(from: steps + starts[shape], to: steps + starts[shape &+ 1])
-        }
-        guard dropper == nil else { return writer.closeGap(blockSize: size) }
-        try writer.finish()
-        return size
+        return (decoded, numbers, text)
     }
 
-    /// False if some entries need a field that others drop, since its values would then go to the wrong ones.
-    private func narrowShapes(by dropper: CellDropper, shapeCount: Int, fieldCount: Int) -> Bool {
-        let (steps, starts) = (steps.base, shapeStarts.base)
+    /// Returns `canDropFields`.
+    private func narrow(_ shapes: DecodedShapes, by dropper: CellDropper) -> Bool {
+        let (steps, starts) = (shapes.steps, shapes.starts)
         var start: Int = 0
-        for shape in 0..<shapeCount {
+        for shape in 0..<shapes.count {
             let end: Int = starts[shape + 1]
             starts[shape + 1] = dropper.narrow(steps + start..<steps + end, to: steps + starts[shape]) - steps
             start = end
         }
-        return !UnsafeBufferPointer(start: fields.base, count: fieldCount).contains { $0.isKept && $0.isDropped }
+        return canDropFields(count: shapes.fieldCount)
+    }
+
+    /// False if some entries need a field that others drop, since its values would then go to the wrong ones.
+    private func canDropFields(count: Int) -> Bool {
+        !UnsafeBufferPointer(start: fields.base, count: count).contains { $0.isKept && $0.isDropped }
     }
 
     private func readText(
@@ -191,21 +241,28 @@ package final class ColumnDecoder {
     /// The value of a string is its offset among the strings times 2^32, plus its size.
     private func readColumns(_ numbers: inout NumberDecoder, _ text: inout PaddedReader, fieldCount: Int) throws(ColumnFailure) {
         let fields = UnsafeMutableBufferPointer(start: fields.base, count: fieldCount)
-        var (total, longest): (Int, Int) = (0, 0)
-        for field in fields where field.kind.hasColumn {
+        // Nothing behind the last field that is needed is read, and no sizes behind the last string.
+        var (total, longest, end, stringsEnd): (Int, Int, Int, Int) = (0, 0, 0, 0)
+        for (index, field) in fields.enumerated() where field.kind.hasColumn {
             (total, longest) = (total + Int(field.count), max(longest, Int(field.count)))
+            if !field.isDropped { (end, stringsEnd) = (index + 1, field.kind.hasNumbers ? stringsEnd : index + 1) }
         }
         var next: WordPointer = values.prepare(total + longest + NumberDecoder.spareCount(count: longest))
         let distinct: WordPointer = next + total
         numbers.spare = distinct + longest
         let strings: BytePointer = text.place
-        for index in fields.indices where fields[index].kind.hasColumn {
+        for index in 0..<end where fields[index].kind.hasColumn {
             let count: Int = Int(fields[index].count)
             guard count > 0, numbers.input.remaining > 0 else { throw ColumnFailure() }
             fields[index].next = next
             defer { next += count }
             guard fields[index].kind.hasNumbers else {
                 let distinctCount: Int = count - (try numbers.input.count(max: count - 1))
+                guard index < stringsEnd else {
+                    try numbers.skipIntegers(count: distinctCount)
+                    if distinctCount < count { try numbers.skipIntegers(count: count) }
+                    continue
+                }
                 let sizes: WordPointer = distinctCount == count ? next : distinct
                 try numbers.readIntegers(into: sizes, count: distinctCount)
                 for string in 0..<distinctCount {
@@ -246,6 +303,19 @@ package final class ColumnDecoder {
         let repeated: WordPointer = fields[source].next
         for row in 0..<count { values[row] = repeated[row] &+ offset }
     }
+}
+
+/// The shapes of the block that is being decoded.
+struct DecodedShapes {
+    let rowCount: Int
+    let fieldCount: Int
+    let count: Int
+    /// The shape of each entry, and how many entries have each shape.
+    let ofRows: WordPointer
+    let uses: WordPointer
+    /// The fields of all shapes, and where each shape begins among them.
+    let steps: EntryWriter.Step
+    let starts: UnsafeMutablePointer<Int>
 }
 
 /// A field of the block that is being decoded.

@@ -118,10 +118,10 @@ extension ReplicaService {
 }
 
 extension ReadRequest {
-    /// The only columns that need to be decoded; nil for all, as when the answer may be compared with another replica's.
+    /// The only columns that need to be decoded; nil for all, as when other replicas' digests cover all.
     func narrowedColumns(of table: TableSchema, _ terms: RequestTerms) -> [UInt32]? {
         // Only a scan of this node's own store is bound to no epoch, and stays on the node.
-        guard terms.isLocal, terms.epoch == .max, !omittedColumns.isEmpty else { return nil }
+        guard terms.isLocal && terms.epoch == .max || isProjected && conditions.isEmpty, !omittedColumns.isEmpty else { return nil }
         return table.columns.map(\.id).filter { !omittedColumns.contains($0) }
     }
 }

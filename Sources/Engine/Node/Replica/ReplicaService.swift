@@ -429,7 +429,8 @@ package final class ReplicaService: Sendable {
             let contents: TableStore = try terms.contents(of: table, for: run, on: shard)
             result =
                 try request.parts.isEmpty
-                ? ReplicaRead.read(run, of: contents) : ReplicaRead.read(request.parts, in: run, of: contents)
+                ? ReplicaRead.read(run, of: contents, columns: request.isProjected ? request.narrowedColumns(of: table.schema, terms) : nil)
+                : ReplicaRead.read(request.parts, in: run, of: contents)
             result.keepView(for: run, of: table)
         } catch {
             throw RequestFailure(error)

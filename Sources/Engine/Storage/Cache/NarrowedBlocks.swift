@@ -9,7 +9,8 @@ internal import Model
 final class NarrowedBlocks: BlockSource {
     private let blocks: ShardBlocks
     private let columns: [UInt32]
-    private var last: BlockHandle?
+    /// The block that the cursor has had last.
+    var last: BlockHandle?
 
     init(_ blocks: ShardBlocks, columns: [UInt32]) { (self.blocks, self.columns) = (blocks, columns) }
 

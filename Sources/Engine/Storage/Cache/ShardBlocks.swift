@@ -60,6 +60,8 @@ package final class ShardBlocks: BlockSource {
     private var rowBlock: Block?
     let scanBuffers: IndexScanBuffers = IndexScanBuffers()
 
+    var cellIndexes: CellIndexes = CellIndexes()
+
     /// Where a block is stored.
     struct Place: Hashable {
         let file: UInt64
@@ -145,10 +147,19 @@ package final class ShardBlocks: BlockSource {
         return row
     }
 
+    /// Counts a block that a `CellScan` has read by itself.
+    func noteScanned(size: Int, of reader: SSTableReader) {
+        readAtOnceCount += 1
+        note(size: size, of: reader)
+    }
+
     @inline(__always)
-    private func note(_ block: Block, of reader: SSTableReader) {
+    private func note(_ block: Block, of reader: SSTableReader) { note(size: block.count, of: reader) }
+
+    @inline(__always)
+    private func note(size: Int, of reader: SSTableReader) {
         seen.blocks += 1
-        seen.bytes += block.count
+        seen.bytes += size
         guard isCounting else { return }
         counted.blocks += 1
         counted.note(file: reader.fileNumber)

@@ -195,12 +195,28 @@ package final class CandidateRead: @unchecked Sendable {  // Used on one shard's
 
     /// Takes entries until it is time for others; the key behind which it goes on, nil at the cursor's end.
     private func take(_ cursor: any EntryCursor, _ table: TableStore) throws(StorageError) -> [UInt8]? {
+        let merge: MergeCursor? = cursor as? MergeCursor
+        let skip: (bounds: ColumnBounds, scan: CellScan)? = merge == nil ? nil : makeSkip()
         while try next(cursor) {
             try take(entryOf: cursor, table)
             if isFull || cursor.cost.work >= cursor.workMax { return cursor.key.array }
+            if let merge, let skip, merge.isAtEndOfColumnBlock {
+                _ = try skip.scan.pass(merge) { cells in
+                    guard skip.bounds.firstCandidate(among: cells[0]) == cells.rowCount else { return .declined }
+                    usage.rowsFiltered += cells.rowCount
+                    return .taken
+                }
+            }
             move(to: cursor.key)
         }
         return cursor.isPaused ? cursor.resumeKey : nil
+    }
+
+    /// What passes over the blocks in which one column has no value that meets its condition.
+    private func makeSkip() -> (bounds: ColumnBounds, scan: CellScan)? {
+        guard let bounds = columnBounds?.first(where: \.testsValues), let column = schema.regulars.first(where: { $0.id == bounds.column })
+        else { return nil }
+        return CellScan([column], of: schema).map { (bounds, $0) }
     }
 
     private func next(_ cursor: any EntryCursor) throws(StorageError) -> Bool {

@@ -42,16 +42,29 @@ struct DeadRange {
     }
 }
 
+extension TableStore {
+    /// Whether a partition is known to begin with many deleted rows. Only a cursor that begins behind the static row skips them.
+    package func beginsWithDeadRange(_ partition: ArraySlice<UInt8>) -> Bool {
+        guard !tombstoneRuns.isEmpty else { return false }
+        let firstRow: [UInt8] = partition + [Key.clustered]
+        return tombstoneRuns.deadRange(near: firstRow)?.lower == firstRow
+    }
+}
+
 extension MergeCursor {
     /// Caches what the first `next` has passed, if that was much.
     func noteDeadRange(in table: TableStore, hasRow: Bool) {
         guard cost.work >= DeadRange.workMin, let now else { return }
         var range = DeadRange(lower: lower, upper: upper, isReversed: isReversed, since: now)
+        // The static row may be live.
+        let firstRow: [UInt8] = lower.withView { Key.partition(of: $0).array } + [Key.clustered]
+        if lower.sortsBefore(firstRow) { range.lower = firstRow }
         if hasRow {
             range.exclude(key)
         } else if let resumeKey {
             if isReversed { range.lower = resumeKey } else { range.upper = resumeKey + [0] }
         }
+        guard range.lower.sortsBefore(range.upper) else { return }
         table.tombstoneRuns.insert(range)
         table.blocks.tombstoneRunLimit.noteGrowth(of: table)
     }

@@ -34,10 +34,9 @@ extension MergeCursor {
             // As far as the deletion is open for certain: to the next entry of its source.
             setLimit(toPartition: true)
             if shadow == partitionDeletion { return .writtenBy(shadow.timestamp) }
-            guard let owner = open.firstIndex(where: { $0 == shadow }), owner != index else {
-                return nil
-            }
-            tightenLimit(to: owner)
+            guard let owner = open.firstIndex(where: { $0 == shadow }) else { return nil }
+            // The file's own deletion ends at a marker, whose block is not passed.
+            if owner != index { tightenLimit(to: owner) }
             return .writtenBy(shadow.timestamp)
         }
         guard isInDeletedRun, !emitsDeletions else { return nil }
@@ -55,7 +54,7 @@ extension MergeCursor {
 
     /// Makes the limit that of what a source may pass over among deletions. They hide nothing that is one itself: so it is where
     /// another source has something.
-    private func limitToOthers(_ index: Int) {
+    func limitToOthers(_ index: Int) {
         setLimit(toPartition: false)
         for other in sources.indices where other != index { tightenLimit(to: other) }
     }

@@ -99,7 +99,7 @@ package final class MergeCursor {
     /// A source that has passed over entries and may have another range deletion open than is noted.
     var passedSource: Int?
     /// Where cursors are taken back.
-    private let blocks: ShardBlocks?
+    let blocks: ShardBlocks?
     /// How far a source may pass over.
     var passLimit = ByteWriter(capacity: 0)
     /// What the cursor has cost so far.
@@ -107,6 +107,8 @@ package final class MergeCursor {
     /// After the first `next`: the deletions that hold where the read begins, if that is inside of a
     /// partition.
     private(set) var deletionsAtStart: (partition: Deletion?, range: Deletion?) = (nil, nil)
+    /// With it, long rows may lack the other elements of its collections. Set it before the first `next`.
+    package var elementSlices: ElementSlices?
 
     /// A cursor over [lower, upper). Backward, both bounds are of one partition. Cursors over SSTables
     /// are given back to `blocks` in the end. Rows of which nothing is live at `now` don't come out, unless that is nil or the
@@ -178,7 +180,7 @@ package final class MergeCursor {
         pendingCount = 0
         guard findLeader(), heads[leader].word < endWord else { return false }
         let (key, value) = (heads[leader].key, valueOfSource(leader))
-        guard RowFragment.isLasting(value) else { return false }
+        guard RowFragment.isLasting(value), value.count < Memtable.longRowMin || elementSlices == nil else { return false }
         if !isInPartition(key, word: heads[leader].word) { enterPartition(of: key) }
         guard key.count > partition.count, key[partition.count] == Key.clustered, !Key.isMarker(key) else { return false }
         (self.key, self.value) = (key, value)
@@ -191,13 +193,12 @@ package final class MergeCursor {
 
     @inline(never)
     private func nextEntry() throws(StorageError) -> Bool {
-        if !hasStarted {
-            try start()
-            if let table = deadRangeOwner.take() {
-                let hasRow = try nextEntry()
-                noteDeadRange(in: table, hasRow: hasRow)
-                return hasRow
-            }
+        if !hasStarted { try start() }
+        // No row has come yet, but perhaps the static one.
+        if deadRangeOwner != nil, let table = deadRangeOwner.take(), cost.rows <= 1 {
+            let hasRow = try nextEntry()
+            if hasRow, isStaticRow { deadRangeOwner = table } else { noteDeadRange(in: table, hasRow: hasRow) }
+            return hasRow
         }
         try advancePending()
         while try gather() {
@@ -409,6 +410,15 @@ package final class MergeCursor {
         }
     }
 
+    /// Makes the row current to which the only pending source has moved by itself, where nothing is deleted.
+    func follow(_ index: Int, rowCount: Int) {
+        (key, value) = (sources[index].key, sources[index].value)
+        noteHead(index, key)
+        enterPartition(of: key)
+        cost.fragments += rowCount
+        cost.rows += rowCount
+    }
+
     @inline(__always)
     private func enterPartition(of key: ByteView) {
         partition.removeAll()
@@ -515,6 +525,11 @@ package final class MergeCursor {
         cost.fragments += pendingCount
         let first = pending[0]
         isInDeletedRun = false
+        if let row = elementSlices?.row(at: self, shadow: shadow) {
+            value = row
+            cost.rows += 1
+            return true
+        }
         if pendingCount == 1, shadow == nil, elementFilter == nil {
             value = valueOfSource(first)
             if !emitsDeletions, SSTableCursor.isDeletedRow(value, at: now) {

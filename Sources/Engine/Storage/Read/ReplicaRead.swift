@@ -113,6 +113,7 @@ package struct ReplicaRead: ~Copyable {
     /// The range deletion that is open behind the last entry, and where it opened.
     private var open: Deletion?
     private var openEdge: [UInt8] = []
+    private var projection: RowProjection?
 
     private init(_ run: Run, _ table: TableSchema, _ horizon: PurgeHorizon) {
         self.run = run
@@ -126,7 +127,8 @@ package struct ReplicaRead: ~Copyable {
 
     /// Reads a run of a table's keys on its shard.
     ///
-    /// - Parameter columns: as for `MergeCursor.narrow`; nil for whole rows.
+    /// - Parameter columns: the only ones that rows keep if they last; nil for whole rows. Such a result must never be stored.
+    ///   It does not depend on the replica's files, so it can be compared with another for the same columns.
     /// - Throws: `.wouldBlock` when a block has to come from the disk (`ShardStore.read`).
     package static func read(_ run: Run, of table: TableStore, columns: [UInt32]? = nil) throws(StorageError) -> Result {
         table.blocks.beginCount()
@@ -158,7 +160,10 @@ package struct ReplicaRead: ~Copyable {
             emitsDeletions: true
         )
         if !run.omittedCollections.isEmpty { cursor.elementFilter = ElementFilter(columns: run.omittedCollections) }
-        if let columns { cursor.narrow(to: columns, in: table.blocks) }
+        if let columns {
+            cursor.narrow(to: columns, in: table.blocks)
+            reader.projection = RowProjection(columns)
+        }
         var result = try reader.finish(cursor)
         result.omittedSize = cursor.elementFilter?.removedSize ?? 0
         return try checked(result, run, table)
@@ -377,7 +382,7 @@ package struct ReplicaRead: ~Copyable {
         } else if value[0] & EntryHeader.partitionDeletion != 0 {
             take(try EntryHeader.readPartitionDeletion(value), at: cursor.key)
         } else {
-            let isLive: Bool = try add(row: cursor.key, value)
+            let isLive: Bool = try add(row: cursor.key, projection?.apply(to: value) ?? value)
             guard !cursor.isStaticRow else { return }
             if isLive { rowCount += 1 } else { deadRowCount += 1 }
         }

@@ -369,11 +369,16 @@ extension TableStore {
         var lower = lower
         var upper = upper
         var skipsDeadRange = false
-        if let now, let partitionLength, !emitsDeletions, conditions.isEmpty, unreadable.isEmpty, ids == .all,
-            lower.count > partitionLength, lower[partitionLength] == Key.clustered
+        if let now, let partitionLength, !emitsDeletions, unreadable.isEmpty, ids == .all, lower.count > partitionLength,
+            lower[partitionLength] == Key.clustered || lower[partitionLength] == Key.staticRow && !isReversed
         {
             skipsDeadRange = true
             if let dead = tombstoneRuns.deadRange(near: lower) {
+                // No key lies between the static row and the first place of the others.
+                let isBehindStatic: Bool = lower[partitionLength] == Key.staticRow && lower.count > partitionLength + 1
+                if isBehindStatic, dead.lower.sortsBefore(upper), dead.lower == lower[..<partitionLength] + [Key.clustered] {
+                    lower = dead.lower
+                }
                 let sampled: KeyBounds? = samplesCacheUse() ? KeyBounds(lower: lower, upper: upper) : nil
                 dead.skip(&lower, &upper, isReversed: isReversed, now: now)
                 if let sampled {
@@ -429,7 +434,7 @@ extension TableStore {
         self.fileCount = fileCount - (later.map { sources.count - $0.start } ?? 0)
         readDebt.note(seeks: hash == nil ? 0 : self.fileCount, glances: hash == nil ? min(fileCount, openedEnd) : files.count)
         var bounds = (lower: lower, upper: upper)
-        if !conditions.isEmpty {
+        if !conditions.isEmpty, lower != upper {
             guard let left = candidates(conditions, lower: lower, upper: upper, isReversed: isReversed, readers) else {
                 return MergeCursor(sources: [], lower: lower, upper: upper)
             }

@@ -98,6 +98,8 @@ struct TombstoneRuns {
     private var useCount: Int = 0
     fileprivate var byteCount: Int = 0
 
+    var isEmpty: Bool { byteCount == 0 }
+
     mutating func removeAll() { self = TombstoneRuns() }
 
     /// The valid segments that lie wholly within some bounds of one partition, in key order.

@@ -375,6 +375,13 @@ package final class SSTableCursor {
         try enter(openDeletion: try openDeletionInBlock())
     }
 
+    /// Stands at the last entry of the block at which the index stands, which the caller has decoded. It must have no markers.
+    func enterLast(of content: Block) -> Bool {
+        dataOffset = -1
+        isValid = data.attach(content) && data.seekToLast()
+        return isValid
+    }
+
     private func enter(openDeletion: Deletion?) throws(StorageError) {
         self.openDeletion = openDeletion
         isValid = true

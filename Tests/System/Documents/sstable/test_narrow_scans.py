@@ -12,21 +12,32 @@ ROWS = 3000
 OTHERS = "c, d, e, f, g"
 
 
+def pages(cql, text, size):
+    """The rows of all pages, with integers for cells."""
+    rows, state = [], b""
+    while True:
+        body = cql.call(query(text, options=struct.pack(">Bi", 14 if state else 6, size) + state))
+        flags, width = struct.unpack_from(">ii", body, 4)
+        state = body[12 : 16 + int.from_bytes(body[12:16], "big")] if flags & 2 else b""
+        offset, cells = 16 + len(state), []
+        while offset < len(body):
+            (length,) = struct.unpack_from(">i", body, offset)
+            offset += 4 + max(length, 0)
+            cells.append(None if length < 0 else int.from_bytes(body[offset - length : offset], "big", signed=True))
+        assert len(cells) <= size * width
+        rows += [cells[start : start + width] for start in range(0, len(cells), width)]
+        if not state:
+            return rows
+
+
 def whole_rows(cql):
     """The first four columns of all rows, which are p, k, a and b."""
-    body = cql.call(query("SELECT * FROM k.t", options=b"\2"))
-    (width,) = struct.unpack_from(">i", body, 8)
-    offset, cells = 16, []
-    while offset < len(body):
-        (size,) = struct.unpack_from(">i", body, offset)
-        offset += 4 + max(size, 0)
-        cells.append(None if size < 0 else int.from_bytes(body[offset - size : offset], "big", signed=True))
-    return [cells[start : start + 4] for start in range(0, len(cells), width)]
+    return [row[:4] for row in pages(cql, "SELECT * FROM k.t", ROWS)]
 
 
-def aggregates(cql, *selectors):
+def aggregates(cql, *selectors, where=""):
     """They are of type bigint, and end an answer that begins with a warning."""
-    body = cql.call(query(f"SELECT {', '.join(selectors)} FROM k.t"))
+    body = cql.call(query(f"SELECT {', '.join(selectors)} FROM k.t {where}"))
     return [value for _, value in struct.iter_unpack(">iq", body[-12 * len(selectors) :])]
 
 
@@ -37,6 +48,10 @@ def check(cql):
     assert aggregates(cql, "count(*)", "sum(b)", "min(b)", "max(b)") == [len(rows), sum(values), min(values), max(values)]
     assert cql.numbers("SELECT k FROM k.t WHERE a > 40 ALLOW FILTERING") == [k for _, k, a, _ in rows if (a or 0) > 40]
     assert cql.numbers("SELECT k FROM k.t WHERE p = 1 ORDER BY k DESC") == [k for p, k, _, _ in reversed(rows) if p == 1]
+    assert cql.numbers("SELECT b FROM k.t WHERE b >= 97 ALLOW FILTERING") == [b for b in values if b >= 97]
+    assert pages(cql, "SELECT a, b FROM k.t", 700) == [row[2:] for row in rows]
+    assert pages(cql, "SELECT a, b FROM k.t WHERE p = 1 LIMIT 750", 600) == [row[2:] for row in rows if row[0] == 1][:750]
+    assert aggregates(cql, "count(b)", where="WHERE a = 7 ALLOW FILTERING") == [sum(a == 7 and b is not None for *_, a, b in rows)]
     return len(rows)
 
 

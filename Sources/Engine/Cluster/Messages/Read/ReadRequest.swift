@@ -49,7 +49,11 @@ package struct ReadRequest: MessageBody, Hashable {
     package var omitsTombstones: Bool = false
     /// For a read of one row: whether the replica first waits for the open writes of its partition.
     package var awaitsWrites: Bool = false
-    /// The columns whose values need not be sent. The digest still covers them.
+    /// For a plain scan: whether rows that last lack `omittedColumns` in the digest too, so that no replica decodes those.
+    ///
+    /// It needs `ClusterFeature.replicaProjections`.
+    package var isProjected: Bool = false
+    /// The columns whose values need not be sent. The digest still covers them, unless it `isProjected`.
     package var omittedColumns: ColumnSet = ColumnSet()
     /// If set, a promise of Paxos has only the run's `latestTimestamp`, and only if that is not before this one.
     /// Plain reads set it only for counters, where `.max` asks for the row too (`CounterFence`).
@@ -108,6 +112,7 @@ package struct ReadRequest: MessageBody, Hashable {
         var whole = self
         whole.omitsTombstones = false
         whole.omittedColumns = ColumnSet()
+        whole.isProjected = false
         whole.timestampsFrom = nil
         return whole
     }
@@ -157,8 +162,9 @@ package struct ReadRequest: MessageBody, Hashable {
             for condition in conditions { condition.append(to: &writer) }
         }
         if !parts.isEmpty { parts.append(to: &writer) }
-        let hasColumns = !wantsDigest && !omittedColumns.isEmpty
-        let omissions: UInt8 = (omitsTombstones ? 1 : 0) | (hasColumns ? 2 : 0) | (timestampsFrom == nil ? 0 : 4) | (awaitsWrites ? 16 : 0)
+        let hasColumns = (!wantsDigest || isProjected) && !omittedColumns.isEmpty
+        var omissions: UInt8 = (omitsTombstones ? 1 : 0) | (hasColumns ? 2 : 0) | (timestampsFrom == nil ? 0 : 4) | (awaitsWrites ? 16 : 0)
+        if isProjected { omissions |= 32 }
         if omissions != 0 || view != nil { writer.append(view == nil ? omissions : omissions | 8) }
         if hasColumns { omittedColumns.bits.withView { writer.appendLengthPrefixed($0) } }
         if let timestampsFrom { writer.appendSignedVarint(timestampsFrom) }
@@ -188,11 +194,12 @@ package struct ReadRequest: MessageBody, Hashable {
         if head.flags & 16 != 0 { parts = try [KeyBounds](from: &reader, countMax: Self.partsMax) }
         guard !reader.isAtEnd else { return }
         let omissions = try reader.readByte()
-        guard (1...31).contains(omissions), omissions & 2 == 0 || !wantsDigest else {
+        guard (1...63).contains(omissions), omissions & 2 == 0 || !wantsDigest || omissions & 32 != 0 else {
             throw MalformedBytes(offset: reader.offset - 1, expected: "the omissions of a read")
         }
         omitsTombstones = omissions & 1 != 0
         awaitsWrites = omissions & 16 != 0
+        isProjected = omissions & 32 != 0
         if omissions & 2 != 0 { omittedColumns = ColumnSet(bits: try reader.readLengthPrefixed().array) }
         if omissions & 4 != 0 { timestampsFrom = try reader.readSignedVarint() }
         if omissions & 8 != 0 { view = try ViewUse(from: &reader) }

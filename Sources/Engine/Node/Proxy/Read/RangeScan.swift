@@ -96,6 +96,8 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
     private var view: ReadView?
     /// As for `MergeCursor.narrow`; nil for whole rows. Set it before the start.
     var columns: [UInt32]?
+    /// The request's sink, if it takes blocks too. Set it before the start.
+    var cellSink: (any CellSink)?
 
     init(
         _ request: ScanRequest,
@@ -213,6 +215,7 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
         let workMax = max(request.examinedMax - work, 1)
         cursor.workMax = workMax
         let sink = request.sink
+        let cellScan: CellScan? = cellSink?.cellScan
         var preemption: Preemption = Preemption()
         // Between two rows of a CQL partition, a reader would see half of a batch.
         let preempting: Shard? = request.table.collection == nil ? nil : shard
@@ -227,6 +230,9 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
                 if let sink {
                     // Rows that replicas have sent are all taken, since they would have to be sent again.
                     if !sink.take(key: cursor.key, fragment: cursor.value), shard != nil {
+                        return resume(at: cursor.key.array + [0])
+                    }
+                    if let cellScan, cursor.isAtEndOfColumnBlock, try !takeBlocks(behind: cursor, cellScan) {
                         return resume(at: cursor.key.array + [0])
                     }
                 } else if request.filter?(cursor.key, cursor.value) ?? true {
@@ -254,6 +260,14 @@ final class RangeScan: @unchecked Sendable {  // Owner: the shard's executor.
             throw error
         }
         resume(at: cursor.isPaused ? cursor.resumeKey.map { $0 + [0] } : end)
+    }
+
+    /// Returns false if the sink ends the page.
+    private func takeBlocks(behind cursor: MergeCursor, _ scan: CellScan) throws(StorageError) -> Bool {
+        let before: Int = cursor.cost.rows
+        guard let cellSink, try scan.pass(cursor, to: { cellSink.take($0) }) else { return true }
+        page.examinedCount += cursor.cost.rows - before
+        return cellSink.note(lastKey: cursor.key)
     }
 
     private func resume(at key: [UInt8]?) {

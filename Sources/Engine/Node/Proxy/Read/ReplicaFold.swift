@@ -7,7 +7,7 @@ internal import Model
 internal import Storage
 
 /// Reads one range of a `FoldListRequest` from this node's store.
-final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard that reads the current page.
+final class ReplicaFold: CellSink, @unchecked Sendable {  // Owner: the shard that reads the current page.
     typealias Completion = @Sendable (Result<FoldAnswer, RequestFailure>) -> Void
 
     /// A range with fewer rows is not worth a visit of its own to an interleaved shard.
@@ -34,6 +34,8 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
     private var leaderRowCount: Int = 0
     /// Set while a turn reads only the rest of a partition, up to this key.
     private var partitionEnd: [UInt8]?
+    /// Nil with `digestsRows`. Without that, nobody compares the digest of a table's rows.
+    private lazy var narrow: (any NarrowProgram)? = request.digestsRows ? nil : program as? any NarrowProgram
 
     /// - Parameters:
     ///   - outputMax: the page ends when the program's output has so many bytes.
@@ -78,6 +80,16 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
         return program.take(key: key, fragment: fragment) && hasRoom(program)
     }
 
+    var cellScan: CellScan? { narrow?.cellScan }
+
+    func take(_ cells: BlockCells) -> CellScan.Verdict {
+        guard let narrow, case let verdict = narrow.take(cells), verdict != .declined else { return .declined }
+        answer.rowCount += cells.rowCount
+        return hasRoom(narrow) ? verdict : .last
+    }
+
+    func note(lastKey: ByteView) -> Bool { narrow.map { $0.note(lastKey: lastKey) && hasRoom($0) } ?? true }
+
     @inline(__always)
     private func hasRoom(_ program: any ScanProgram) -> Bool {
         guard weight > 1 else { return program.outputSize - excess < outputMax }
@@ -101,8 +113,7 @@ final class ReplicaFold: RowSink, @unchecked Sendable {  // Owner: the shard tha
             scan.view = view
             scan.examinedMax = min(Self.turnRowCount, max(Self.spanRowCount / weight, Self.sparseRowCount))
             let page: RangeScan = RangeScan(scan, proxy: node.proxy, now: request.now) { [self] in finishPage($0, of: visit, done) }
-            // Without `digestsRows`, nobody compares the digest of a table's rows.
-            if !request.digestsRows, table.schema.collection == nil { page.columns = (program as? any NarrowProgram)?.columns }
+            if table.schema.collection == nil, let narrow { (page.columns, page.cellSink) = (narrow.columns, self) }
             page.start(on: shard)
         }
         shard.executor.yield(to: turn)

@@ -54,6 +54,9 @@ package struct ReplicaSource: Sendable {
     /// Whether requests may set `view`.
     package var keepsViews: Bool { isOwnStore || coordinator.node.isEnabled(.keptViews) }
 
+    /// Whether requests may set `isProjected`.
+    package var projectsScans: Bool { coordinator.node.isEnabled(.replicaProjections) }
+
     /// The same for another attempt, which asks the replicas that have failed last; nil if one has failed for good a second time.
     package func avoiding(_ failures: [ReplicaFailure]) -> ReplicaSource? {
         guard !failures.isEmpty else { return self }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Bytes
+package import Bytes
 package import Model
 
 /// Between what the values of a column lie, in a file or a part of it.
@@ -82,6 +82,8 @@ package struct ColumnBounds: Sendable {
     /// `ColumnOrder.bytes`; nil without an end.
     let low: [UInt8]?
     let high: [UInt8]?
+    /// The same as numbers, for integers of 4 or 8 bytes.
+    private let integers: (width: Int, low: Int64, high: Int64)?
 
     /// Bounds of a regular column by serialized values; nil when its type has no order that is kept, or
     /// an end is no ordinary value of it.
@@ -98,6 +100,29 @@ package struct ColumnBounds: Sendable {
         self.column = column.id
         self.low = least
         self.high = greatest
+        let width: Int = column.type == .int ? 4 : column.type == .bigint || column.type == .timestamp ? 8 : 0
+        func number(_ value: [UInt8]?) -> Int64? { value?.withView { Self.integer($0, width: width) } }
+        integers = width == 0 ? nil : (width, number(low) ?? .min, number(high) ?? .max)
+    }
+
+    /// Whether `firstCandidate` looks at the values.
+    var testsValues: Bool { integers != nil }
+
+    /// The first place, from `start` on, whose value may lie within the bounds; the count if there is none.
+    package func firstCandidate(among values: UnsafeBufferPointer<ByteView?>, from start: Int = 0) -> Int {
+        guard let (width, low, high) = integers else { return start }
+        for place in start..<values.count {
+            guard let value = values[place] else { continue }
+            guard let number = Self.integer(value, width: width) else { return place }
+            if number >= low, number <= high { return place }
+        }
+        return values.count
+    }
+
+    @inline(__always)
+    private static func integer(_ value: ByteView, width: Int) -> Int64? {
+        guard value.count == width else { return nil }
+        return width == 4 ? Int64(value.loadBigEndian(0, as: Int32.self)) : value.loadBigEndian(0, as: Int64.self)
     }
 }
 

@@ -36,6 +36,10 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
     private var cells = ByteWriter(capacity: 256)
     /// The last answer. Most are sent by the time of the next one, which then has the same memory.
     @ShardOwned private var answer = RowsResult.none
+    /// Nil unless it selects elements of collections.
+    private let elementSlices: ElementSlices?
+    /// Whether a row was so long that `elementSlices` are worth a cursor.
+    private var slicesRows: Bool = false
     /// Answers of more bytes than this have memory of their own.
     private static let answerSizeMax = 1024
     /// The most memory that is kept for the next row: there is a reader for each statement and shard.
@@ -55,6 +59,7 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
         )
         omittedColumns = ColumnSet(of: plan.table, except: plan.slots)
         isShareable = plan.isShareable
+        elementSlices = ElementSlices(plan, selectors: plan.selectors, [], filtered: [])
         let regular = plan.slots.filter { $0.kind == .regular }
         wanted = regular.contains { $0.type.isMultiCell } ? nil : regular.map(\.id).sorted()
     }
@@ -100,6 +105,7 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
     private func trim() {
         cells.removeAll(keepingAtMost: Self.keptSizeMax)
         if lastRowSize > Self.keptSizeMax { decoder.trim() }
+        if slicesRows { elementSlices?.trim() }
     }
 
     /// The rows in `cells`.
@@ -143,13 +149,22 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
         let blocksBefore: Int = shard.store.blocks.seen.blocks
         var deletion: Deletion?
         let row: ByteView?
+        var cursor: MergeCursor?
+        defer { withExtendedLifetime(cursor) {} }
         do throws(StorageError) {
-            row = try table.get(
-                key,
-                partitionLength: partitionLength,
-                wanted: wanted.map { WantedColumns($0, now: request.now) },
-                shadow: &deletion
-            )
+            if slicesRows {
+                cursor = try table.cursor(lower: key.array, upper: key.array + [0], now: request.now)
+                cursor?.elementSlices = elementSlices
+                row = try cursor?.next() == true ? cursor?.value : nil
+            } else {
+                row = try table.get(
+                    key,
+                    partitionLength: partitionLength,
+                    wanted: wanted.map { WantedColumns($0, now: request.now) },
+                    shadow: &deletion
+                )
+                if elementSlices != nil, let row { slicesRows = ElementSlices.pays(forRowSize: row.count) }
+            }
         } catch {
             if error == .wouldBlock {
                 shard.store.repeatRead(of: table)
@@ -159,7 +174,7 @@ final class PointReader: @unchecked Sendable {  // Owner: the shard's executor.
         }
         shard.store.endRead(measured)
         if let row { figures.rowsRead = try append(row, key, partitionLength, request) }
-        if figures.rowsRead == 0, row != nil || deletion != nil { figures.tombstones = 1 }
+        if figures.rowsRead == 0, row != nil || deletion != nil || cursor?.cost.tombstones ?? 0 > 0 { figures.tombstones = 1 }
         figures.sstables = table.fileCount
         figures.blocks = shard.store.blocks.seen.blocks - blocksBefore
         return figures.rowsRead

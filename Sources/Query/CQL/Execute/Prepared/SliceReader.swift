@@ -22,6 +22,7 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
     private let storageID: UUID
     let table: TableSchema
     private let omittedColumns: ColumnSet
+    private let elementSlices: ElementSlices?
     private let seed: UInt64
     private let isReversed: Bool
     private let hasStatics: Bool
@@ -51,6 +52,7 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
         storageID = plan.table.storageID
         table = plan.table
         omittedColumns = ColumnSet(of: plan.table, except: plan.slots)
+        elementSlices = ElementSlices(plan, selectors: plan.selectors, [], filtered: [])
         seed = plan.pagingSeed
         isReversed = plan.isReversed
         hasStatics = !plan.table.statics.isEmpty
@@ -127,6 +129,7 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
         defer {
             cells.removeAll(keepingAtMost: Self.keptSizeMax)
             decoder.trim()
+            elementSlices?.trim()
         }
         var evaluator: SelectorEvaluator = SelectorEvaluator(
             decoder: decoder,
@@ -170,6 +173,7 @@ final class SliceReader: @unchecked Sendable {  // Owner: the shard's executor.
         upper.refill(request.upper.view)
         let cursor: MergeCursor = try table.cursor(lower: lower, upper: upper, isReversed: isReversed, now: request.now)
         cursor.workMax = workMax
+        cursor.elementSlices = elementSlices
         let (decoder, projection): (RowDecoder, Projection) = (decoder, projection)
         while rowCount < request.remaining, try cursor.next() {
             guard cursor.cost.fragments + cursor.cost.tombstones < workMax else { return false }

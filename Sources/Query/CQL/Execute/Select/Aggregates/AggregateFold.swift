@@ -4,6 +4,7 @@ internal import Bytes
 internal import CQLProtocol
 internal import Model
 internal import Node
+internal import Storage
 
 /// The part of an aggregation that a replica runs over a page of its rows.
 ///
@@ -45,6 +46,7 @@ final class AggregateFold: NarrowProgram, @unchecked Sendable {  // Owner: the s
     private var lastKey: ByteWriter = ByteWriter(capacity: 64)
     private var rowCount: Int = 0
     private var hasFailed: Bool = false
+    let cellScan: CellScan?
 
     /// Nil unless the statement aggregates and groups plain columns of all rows in its key ranges.
     static func program(for request: SelectRequest, finishesPartitions: Bool) -> [UInt8]? {
@@ -117,6 +119,7 @@ final class AggregateFold: NarrowProgram, @unchecked Sendable {  // Owner: the s
         self.slots = slots
         self.partials = partials
         decoder = RowDecoder(table: table, slots: columns)
+        cellScan = isGrouped ? nil : CellScan(columns, of: table)
     }
 
     var finishesPartition: Bool { starts.count <= groupsWanted ?? -1 }
@@ -150,8 +153,21 @@ final class AggregateFold: NarrowProgram, @unchecked Sendable {  // Owner: the s
         return note(lastKey: key)
     }
 
+    func take(_ cells: BlockCells) -> CellScan.Verdict {
+        guard !mayBeFirst else { return .declined }
+        rowCount += cells.rowCount
+        do {
+            for (slot, partial) in zip(slots, partials) where slot >= 0 {
+                for value in cells[slot] { try partial.add(value) }
+            }
+        } catch {
+            hasFailed = true
+        }
+        return hasFailed ? .last : .taken
+    }
+
     /// Returns whether it takes more rows.
-    private func note(lastKey key: ByteView) -> Bool {
+    func note(lastKey key: ByteView) -> Bool {
         lastKey.removeAll()
         lastKey.append(key)
         return !hasFailed

@@ -61,6 +61,11 @@ struct AggregateState {
         if let value, !integers.absorbs(value) { try addOther(value) }
     }
 
+    /// Adds the values at some places.
+    mutating func add(_ values: UnsafeBufferPointer<ByteView?>, at places: [Int]) throws(CQLError) {
+        for place in places { try add(values[place]) }
+    }
+
     @inline(never)
     private mutating func addOther(_ value: ByteView) throws(CQLError) {
         switch aggregate.kind {

@@ -33,6 +33,15 @@ extension SelectExecution {
             && !restrictsClustering
     }
 
+    /// The key behind which a piece begins, if many deleted rows follow its static row. That row is then looked up.
+    func staticKeyBeforeDeadRange(_ piece: Piece, _ shard: Shard) -> [UInt8]? {
+        guard let partition = piece.partition, !piece.isRow, !plan.isReversed, indexScan == nil, piece.suffixes.lower == [Key.staticRow],
+            piece.suffixes.upper.first ?? 0 >= Key.clustered,
+            shard.store.table(storageID: plan.table.storageID)?.beginsWithDeadRange(partition) == true
+        else { return nil }
+        return partition + [Key.staticRow]
+    }
+
     /// The partition of the last key; nil where a shard's tokens end, which is no key.
     static func partition(of lastKey: [UInt8]) -> [UInt8]? {
         guard lastKey.count > 8 else { return nil }
@@ -177,7 +186,7 @@ extension SelectExecution {
         return count > 0 && endings[count - 1].upper.withView { ending.compare($0) < 0 }
     }
 
-    private func passesFilters() throws(CQLError) -> Bool {
+    func passesFilters() throws(CQLError) -> Bool {
         if filters.isEmpty { return true }
         guard filters.count <= CollectionIndex.scansMax else { return try passesManyFilters() }
         for index in filters.indices where try !filters[index].filter.passes(decoder.values[filters[index].slot]) {

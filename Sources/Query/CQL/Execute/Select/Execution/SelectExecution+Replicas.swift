@@ -207,6 +207,8 @@ extension SelectExecution {
         request.conditions = conditions
         request.omittedColumns = ranked?.omittedColumns ?? plan.omittedColumns
         request.omitsTombstones = piece.partition != nil && !piece.isRow && conditions.isEmpty && !source.level.isSerial
+        // An aggregate reads rows where replicas differ, and then repairs them whole.
+        request.isProjected = piece.partition == nil && conditions.isEmpty && ranked == nil && folds == nil && source.projectsScans
         request.wantsUsage = true
         if isBegun { stretchCount += 1 }
         return request

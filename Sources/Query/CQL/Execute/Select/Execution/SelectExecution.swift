@@ -140,10 +140,10 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     /// Whether a row of the partition has come.
     var partitionHasRow = false
     /// The entries that the running step has taken, and the work that it has done in other pieces.
-    private var stepEntries = 0
+    var stepEntries = 0
     private var stepWork = 0
     /// The step ends when `cells` has so many bytes.
-    private var stepCellsEnd = 0
+    private(set) var stepCellsEnd = 0
     /// The bytes of the rows that `Work` has not been charged for.
     var unchargedSize = 0
     var postponed: Postponed?
@@ -195,6 +195,10 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     var partitionIsFull = false
     /// The places of the sums that have wrapped around.
     var wrappedSums: [Int] = []
+    /// Made when the first block ends, which most reads never see.
+    lazy var blockRead: BlockRead? = makeBlockRead()
+    private lazy var elementSlices: ElementSlices? =
+        ranked == nil ? ElementSlices(plan, selectors: selectors + grouping, aggregatePlans, filtered: filters.lazy.map(\.slot)) : nil
 
     init(
         _ request: SelectRequest,
@@ -476,6 +480,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
     func read(_ piece: Piece, _ shard: Shard?) throws(CQLError) -> Outcome {
         let seen = shard?.store.blocks.seen ?? ReadCost()
         var windowEnd: [UInt8]?
+        if resumeKey == nil, let shard { resumeKey = staticKeyBeforeDeadRange(piece, shard) }
         let made = try storage { () throws(StorageError) in try makeCursor(piece, shard, &windowEnd) }
         guard let cursor = made else { return .yield }
         let workMax = max(min(Self.workPerStep, limits.pageWorkMax) - stepWork, 1)
@@ -489,6 +494,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         let preempting: Shard? = piece.partition == nil && indexScan == nil && !readsAtomically ? shard : nil
         var preemption: Preemption = Preemption()
         var lastToken: Model.Token?
+        let merge: MergeCursor? = if case .all(let merge) = cursor, shard != nil, !piece.isRow { merge } else { nil }
         while true {
             let entry: RowCursor.Entry?
             do throws(StorageError) {
@@ -521,8 +527,18 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
             } catch {
                 return try postpone(entry, after: error)
             }
-            if stepEntries >= Self.entriesPerStep || entry.work >= workMax || cells.count >= stepCellsEnd {
-                let key = entry.key.array
+            var (last, work): (ByteView, Int) = (entry.key, entry.work)
+            if let merge, merge.isAtEndOfColumnBlock, lastToken == nil {
+                var isDue: Bool = false
+                try takeBlocks(behind: merge) { rowCount in
+                    if let preempting { isDue = preemption.isDue(after: rowCount, on: preempting.executor) }
+                    return isDue
+                }
+                (last, work) = (merge.key, merge.cost.work)
+                if isDue { lastToken = Key.token(of: last) }
+            }
+            if stepEntries >= Self.entriesPerStep || work >= workMax || cells.count >= stepCellsEnd {
+                let key = last.array
                 resumeKey = key
                 return pause(behind: key, cursor.cost.work)
             }
@@ -620,6 +636,7 @@ final class SelectExecution: @unchecked Sendable {  // Handed from one executor 
         if isLong, !piece.isRow, ranked == nil, !plan.omittedColumns.isEmpty, let shard {
             cursor.narrow(to: plan.slots.map(\.id), in: shard.store.blocks)
         }
+        cursor.elementSlices = elementSlices
         return .all(cursor)
     }
 }

@@ -2,6 +2,7 @@
 
 internal import Bytes
 internal import CQLProtocol
+internal import Storage
 
 /// Writes the selected values of a decoded row as the cells of a result.
 struct Projection {
@@ -27,6 +28,21 @@ struct Projection {
         for index in slots.indices {
             evaluator.decoder.appendValue(ofSlot: slots[index], to: &cells)
             try evaluator.checkSize(cells.count)
+        }
+    }
+
+    /// Whether each selector is just a column.
+    var isPlain: Bool { !slots.isEmpty }
+
+    /// Appends some rows of a block, whose columns are the slots. Only if it `isPlain`.
+    func append(_ rows: [Int], of block: BlockCells, to cells: inout ByteWriter) {
+        let columns: [UnsafeBufferPointer<ByteView?>] = slots.map { block[$0] }
+        for row in rows {
+            for column in columns {
+                let value: ByteView? = column[row]
+                cells.appendBigEndian(Int32(truncatingIfNeeded: value?.count ?? -1))
+                if let value { cells.append(value) }
+            }
         }
     }
 
