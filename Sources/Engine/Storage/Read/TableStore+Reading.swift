@@ -434,7 +434,8 @@ extension TableStore {
         self.fileCount = fileCount - (later.map { sources.count - $0.start } ?? 0)
         readDebt.note(seeks: hash == nil ? 0 : self.fileCount, glances: hash == nil ? min(fileCount, openedEnd) : files.count)
         var bounds = (lower: lower, upper: upper)
-        if !conditions.isEmpty, lower != upper {
+        // A dead range may have left nothing. Two empty bounds mean the whole table.
+        if !conditions.isEmpty, upper.isEmpty || lower != upper {
             guard let left = candidates(conditions, lower: lower, upper: upper, isReversed: isReversed, readers) else {
                 return MergeCursor(sources: [], lower: lower, upper: upper)
             }
