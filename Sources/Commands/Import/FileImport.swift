@@ -132,12 +132,14 @@ final class FileImport {
         return position.rejected > options.maxRejects ? .tooManyRejects : .more
     }
 
-    private func keyHash(_ batch: RowBatch, _ row: Int) -> UInt64 {
-        var hash: UInt64 = 0
-        for column in keyCells {
-            if case .value(let value) = batch.cell(row: row, column: column) { hash = Checksum.xxh3(value, seed: hash) }
+    /// The record's writes are the rows from `first` on. Those of static columns lack the clustering key.
+    private func keyHash(_ batch: RowBatch, _ first: Int) -> UInt64 {
+        keyCells.reduce(0) { hash, column in
+            for row in first..<batch.rowCount {
+                if case .value(let value) = batch.cell(row: row, column: column) { return Checksum.xxh3(value, seed: hash) }
+            }
+            return hash
         }
-        return hash
     }
 
     /// Converts the records up to `offset` without writing them, so that a resumed import knows their static values.

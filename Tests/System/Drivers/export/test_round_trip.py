@@ -264,6 +264,15 @@ def test_the_times_of_a_row_are_its_last_fields(run, session):
     assert session.execute("SELECT ttl() FROM u WHERE k = 1").one()[0] == pytest.approx(8500, abs=500)
 
 
+def test_rows_that_share_a_static_value_repeat_no_key(node, session, tmp_path):
+    session.execute("CREATE TABLE t (p int, c int, s int STATIC, v int, PRIMARY KEY (p, c))")
+    command = [BINARY, "import", "--host", f"127.0.0.1:{node.port}", f"{session.keyspace}.t", "t.csv"]
+    for last, is_repeated in [(2, False), (1, True)]:
+        (tmp_path / "t.csv").write_text(f"p,c,s,v,writetime(s),writetime(v)\n1,1,4,5,40,10\n1,{last},4,6,40,20\n")
+        done = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, timeout=120, check=True)
+        assert ("1 record overwrote" in done.stdout + done.stderr) == is_repeated
+
+
 def test_the_header_does_not_depend_on_the_rows(run, session):
     session.execute("CREATE TABLE t (k int PRIMARY KEY, v int)")
     assert run("export", "--ttl", f"{session.keyspace}.t") == "k,v,ttl(v),ttl()\n"
