@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Bytes
 import Environment
 import Foundation
 import Model
@@ -56,6 +57,21 @@ import Testing
         #expect(schema.table("demo", "c_view")?.view == view)
         #expect(schema.table("demo", "d_types")?.column("u")?.type.fieldTypes == [.text, .int])
         #expect(schema.tables.filter(\.isCompact).map(\.name) == ["e_compact"])
+    }
+
+    @Test func aViewWithNegationsAndConditionsOnElementsHasSchemaFormat10() throws {
+        let fixture = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("fixtures/schema-10")
+        let table = try [UInt8](try Data(contentsOf: fixture)).withView { (view) throws(MalformedBytes) in
+            var reader = ByteReader(view)
+            return try TableSchema.decode(from: &reader)
+        }
+        let conditions = try #require(table.view?.conditions)
+        #expect(conditions.map(\.test) == [.isNotIn, .contains, .notContains, .containsKey, .notContainsKey])
+        #expect(conditions.map(\.column) == [0, 1, 1, 1, 1])
+        #expect(conditions.map(\.values) == (1...5).map { [ValueCoding.int32($0)] })
+        var writer = ByteWriter()
+        table.encode(to: &writer)
+        #expect(writer.array.prefix(2) == [10, 3])
     }
 
     @Test func itReadsAndIsWrittenAnewAsItWas() throws {

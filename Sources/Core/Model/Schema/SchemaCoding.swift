@@ -13,6 +13,7 @@ internal import Synchronization
 // 7 is the column masks, and then the table in one of the other forms.
 // 8 says that a drop time hides cells of a column that the table has, and then the table comes in one of the other forms.
 // 9 says that the rows of a view have ranks, and then the view comes in one of the other forms.
+// 10 says that a view has a negated condition or one on elements, and then the view comes in one of the other forms.
 
 private let formatVersion: UInt8 = 1
 private let indexedVersion: UInt8 = 2
@@ -23,6 +24,7 @@ private let collectionVersion: UInt8 = 6
 private let masksVersion: UInt8 = 7
 private let dropTimesVersion: UInt8 = 8
 private let ranksVersion: UInt8 = 9
+private let conditionsVersion: UInt8 = 10
 
 /// The ids of dropped columns by name. They are stored as an option, which earlier releases skip.
 private let droppedIDsOption: String = "dropped_column_ids"
@@ -93,10 +95,10 @@ extension ByteReader {
 
     fileprivate mutating func readVersion() throws(MalformedBytes) -> UInt8 {
         let version = try readByte()
-        guard (formatVersion...ranksVersion).contains(version) else {
+        guard (formatVersion...conditionsVersion).contains(version) else {
             throw MalformedBytes(
                 offset: offset - 1,
-                expected: "schema format \(ranksVersion), not \(version) of a newer Tholos"
+                expected: "schema format \(conditionsVersion), not \(version) of a newer Tholos"
             )
         }
         return version
@@ -112,6 +114,7 @@ extension ByteReader {
 
     fileprivate mutating func readTableHead() throws(MalformedBytes) -> TableHead {
         var head = TableHead(version: try readVersion())
+        if head.version == conditionsVersion { head.version = try readVersion() }
         if head.version == ranksVersion {
             head.ranksTies = true
             head.version = try readVersion()
@@ -192,6 +195,7 @@ extension TableSchema {
     package func encode(to writer: inout ByteWriter) { writer.append(encoded) }
 
     private func encodeParts(to writer: inout ByteWriter) {
+        if view?.conditions.contains(where: { $0.test.isNegated || $0.test.isOfElements }) == true { writer.append(conditionsVersion) }
         if options.lineage.ranksTies { writer.append(ranksVersion) }
         if dropTimes.affectsReads { writer.append(dropTimesVersion) }
         if !masks.isEmpty {
