@@ -64,7 +64,9 @@ final class WordSelect: @unchecked Sendable {  // Owner: its current step.
         let remote: ReplicaSource? = ReplicaSource(of: plan.table.keyspace, at: level, processor.node)
         isReplicated = remote != nil
         source = hasOwnRows ? remote ?? (restrictions.namesPartitions ? nil : ReplicaSource(interleavedOn: processor.node)) : nil
-        let request = try SelectRequest(plan, bindings, parameters, shards, source?.map, processor.memory, parts: shards.uncutParts)
+        // Without a source, each shard reads the rows of the conditions by itself, and needs pieces of its own.
+        let parts: [TokenRange]? = hasOwnRows && source == nil ? nil : shards.uncutParts
+        let request = try SelectRequest(plan, bindings, parameters, shards, source?.map, processor.memory, parts: parts)
         guard request.limit <= WordOrdering.limitMax else {
             throw WordOrdering.badLimit(request.limit == .max ? "an unset one" : "LIMIT \(request.limit)")
         }

@@ -38,4 +38,13 @@ import Testing
         let seed = try #require((1...40).first { violations(seed: $0, [bug]).contains { $0.workload == workload.rawValue } })
         #expect(violations(seed: seed, []) == [])
     }
+
+    /// These seeds give a lone node interleaved shards, which no coordinator merges.
+    @Test(arguments: [642_000_043, 642_000_045] as [UInt64]) func aFilteredSearchReadsAllInterleavedShards(seed: UInt64) {
+        var options = SimulationOptions(seed: seed, nodeCount: 1)
+        options.duration = SimulatedTime.second
+        options.workloads = [.nearest]
+        options.faults = []
+        #expect(Simulation.run(options).violations == [])
+    }
 }
