@@ -38,6 +38,7 @@ final class ColumnBuild {
                 return try values.add(place: place, tail: column.tail(of: term), to: &postings)
             }
             guard isDone else { return false }
+            if stage == 0 { values.trim() }
             walks[stage] = nil
         }
         return true

@@ -82,6 +82,12 @@ struct ValueColumn {
         }
     }
 
+    /// Gives back the room that its arrays have gained by doubling.
+    mutating func trim() {
+        func exact<Element>(_ elements: [Element]) -> [Element] { elements.withUnsafeBufferPointer(Array.init) }
+        (links, names, nameEnds) = (exact(links), exact(names), exact(nameEnds))
+    }
+
     /// Notes that the index does not know the values of some rows. Returns how many postings it has read.
     mutating func forget(_ postings: inout ByteReader, ifMissing: Bool) throws(MalformedBytes) -> Int {
         try postings.forEachOrdinal(below: heads.count) { if !ifMissing || heads[$0] == 0 { heads[$0] = Self.unknown } }
