@@ -12,18 +12,6 @@ extension Value {
         default: self
         }
     }
-
-    /// Whether it stands for an equal number as a group's extreme: the narrower type does, and 0.0 rather than -0.0.
-    func winsTie(with other: Value) -> Bool { width < other.width }
-
-    private var width: Int {
-        switch self {
-        case .int32: 0
-        case .int64: 1
-        case .double(let number): number.sign == .plus ? 2 : 3
-        default: 4
-        }
-    }
 }
 
 /// `$min` and `$max`, which ignore null.
@@ -32,8 +20,6 @@ final class ExtremeAccumulator: SelectingAccumulator {
     private let collator: (any Collator)?
     private var best: Value?
     private(set) var size = 0
-    /// Set if the values may come in any order, so that the first of equal numbers cannot decide.
-    var breaksTies: Bool = false
 
     private init(sign: Int, _ context: QueryContext) {
         self.sign = sign
@@ -44,9 +30,8 @@ final class ExtremeAccumulator: SelectingAccumulator {
     static func maximum(_ context: QueryContext) -> any Accumulator { ExtremeAccumulator(sign: 1, context) }
 
     func add(_ value: Value?) throws {
-        guard let value = value.nonNull else { return }
-        if let best, case let order = value.compare(best, collator: collator).signum(), order != sign {
-            guard order == 0, breaksTies, value.winsTie(with: best) else { return }
+        guard let value = value.nonNull, best.map({ value.compare($0, collator: collator).signum() == sign }) ?? true else {
+            return
         }
         best = value.detached
         size = try ValueLimits.size(of: value)

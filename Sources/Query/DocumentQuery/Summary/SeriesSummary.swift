@@ -130,12 +130,8 @@ struct NumberSummary {
     }
 
     private mutating func widen(to number: Value) {
-        func replaces(_ known: Value?, sign: Int) -> Bool {
-            guard let known, case let order = number.compare(known).signum() else { return true }
-            return order == sign || order == 0 && number.winsTie(with: known)
-        }
-        if replaces(least, sign: -1) { least = number }
-        if replaces(greatest, sign: 1) { greatest = number }
+        if least.map({ number.compare($0) < 0 }) ?? true { least = number }
+        if greatest.map({ number.compare($0) > 0 }) ?? true { greatest = number }
     }
 
     func append(to writer: inout ByteWriter) {

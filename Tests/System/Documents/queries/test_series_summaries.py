@@ -18,6 +18,7 @@ HOUR = {"$dateTrunc": {"date": "$at", "unit": "hour"}}
 # It changes no document, but keeps the stages behind it from the shards.
 BARRIER = [{"$sort": {"_id": 1}}, {"$replaceWith": "$$ROOT"}]
 SOURCES = [{"id": 1, "site": "a"}, {"id": 1.0, "site": "A"}, {"id": [2, 3], "site": "b"}, None]
+# No two of different types are equal, since the order of the rows would decide which of them is the extreme.
 WATTS = [-4, 0, 7, 2**31 - 1, Int64(9), Int64(2**62), 0.25, -1.5, None]
 OUTPUTS = {name: {f"${name}": "$watts"} for name in ["sum", "avg", "min", "max"]}
 OUTPUTS |= {"count": {"$sum": 1}, "from": {"$min": "$at"}, "to": {"$max": "$at"}, "site": {"$first": "$source.site"}}
@@ -135,21 +136,6 @@ def test_reports_follow_updates_deletions_and_expiry(request, new_node, where):
         assert_random_reports(readings, chance, 3)
         assert readings.distinct("source.site") == ["A", "a", "b"]
         client.drop_database(db)
-
-
-def test_the_narrowest_of_equal_numbers_is_the_extreme(db, node):
-    chance, readings = random.Random(6), create(db)
-    ties = [[5.0, Int64(5), 5], [5.0, Int64(5)], [-0.0, 0.0]]
-    rows = [{"at": START, "source": n % 3, "watts": ties[n % 3][n // 3 % len(ties[n % 3])]} for n in range(240)]
-    chance.shuffle(rows)
-    readings.insert_many(rows)
-    pipeline = [{"$group": {"_id": "$source", "least": {"$min": "$watts"}, "most": {"$max": "$watts"}}}, {"$sort": {"_id": 1}}]
-    expected = encoded({"_id": n, "least": each[-1], "most": each[-1]} for n, each in enumerate(ties))
-    for stages in BARRIER, [{"$match": {"watts": {"$gte": 0}}}]:
-        assert encoded(readings.aggregate(stages + pipeline)) == expected
-    flush([node], db)
-    wait_for_summaries(readings, pipeline)
-    assert encoded(readings.aggregate(pipeline)) == expected
 
 
 def test_a_replica_that_has_missed_a_deletion_does_not_decide(cluster):

@@ -14,7 +14,6 @@ final class GroupTable {
         let definition: AccumulatorDefinition
         let argument: ExpressionNode
         let isSum: Bool
-        let isExtreme: Bool
         let retention: Retention?
 
         init(_ definition: AccumulatorDefinition, isPositioned: Bool) {
@@ -22,7 +21,6 @@ final class GroupTable {
             argument = definition.argument
             let sample: (any Accumulator)? = try? definition.make(.null)
             isSum = sample is SumAccumulator
-            isExtreme = sample is ExtremeAccumulator
             retention = isPositioned ? sample?.retention : nil
         }
     }
@@ -390,7 +388,6 @@ final class GroupTable {
         }
         for (column, accumulator) in zip(columns, accumulators(of: count)) {
             sums.append(column.isSum ? .passUnretained(unsafeDowncast(accumulator, to: SumAccumulator.self)) : nil)
-            if column.isExtreme { unsafeDowncast(accumulator, to: ExtremeAccumulator.self).breaksTies = true }
         }
         records.append(key: key.view, value: .empty)
         keys.append(value)
