@@ -174,6 +174,52 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case summarizeDeletedRow = "summarize-deleted-row"
     /// A file's range of ids leaves out its highest.
     case narrowIDRange = "narrow-id-range"
+    /// A replica votes for a record although another has the latch.
+    case voteThroughLatch = "vote-through-latch"
+    /// A replica votes for a record although it has a later version of a row.
+    case voteOnLaterVersion = "vote-on-later-version"
+    /// A replica votes although Paxos has left a promise or a lock.
+    case voteDespitePaxos = "vote-despite-paxos"
+    /// A vote is answered before it is durable.
+    case voteBeforeSync = "vote-before-sync"
+    /// A coordinator's own vote is never logged.
+    case decideBeforeOwnVote = "decide-before-own-vote"
+    /// A voter applies a record as soon as it accepts it.
+    case applyBeforeDecided = "apply-before-decided"
+    /// A coordinator takes a failed proposal for an abort.
+    case abortAfterProposal = "abort-after-proposal"
+    /// A voter gives up an overdue vote without asking the deciders.
+    case dropOverdueVote = "drop-overdue-vote"
+    /// A decider accepts a proposal although it has promised a later ballot.
+    case acceptAfterPromise = "accept-after-promise"
+    /// A resolver aborts a record whatever the deciders have accepted.
+    case resolverIgnoresAcceptance = "resolver-ignores-acceptance"
+    /// A record is answered as soon as it is decided.
+    case answerBeforeApplied = "answer-before-applied"
+    /// A voter forgets its vote as soon as it has applied it.
+    case releaseAtApply = "release-at-apply"
+    /// Deciders forget a commit that a majority has applied, though a voter has not.
+    case endAtAnyMajority = "end-at-any-majority"
+    /// Deciders forget an abort as soon as no voter needs it.
+    case forgetAbort = "forget-abort"
+    /// A node does not read its votes and decisions at a start.
+    case forgetVote = "forget-vote"
+    /// A record keeps its planned timestamps, whatever its voters' clocks say.
+    case timeBelowVoter = "time-below-voter"
+    /// No clock rises to the timestamps of a record.
+    case applyWithoutClock = "apply-without-clock"
+    /// A replica's write times leave out its votes.
+    case timesBeforeApply = "times-before-apply"
+    /// A node fetches ranges without waiting for the votes from before the movement.
+    case streamBeforeDrain = "stream-before-drain"
+    /// A node reads a snapshot from its own rows, though it lacks a numbered record.
+    case ignoreGap = "ignore-gap"
+    /// A node reads a snapshot from its own rows on the word of a partner that has restarted.
+    case trustRestartedPartner = "trust-restarted-partner"
+    /// A node reads a snapshot from its own rows without a repair.
+    case skipBaseRepair = "skip-base-repair"
+    /// A row that a replica gets out of order counts as a write of only its last changed fields.
+    case repairWithoutTimes = "repair-without-times"
 }
 
 /// A set of planted bugs in two words, so that asking for one costs next to nothing.

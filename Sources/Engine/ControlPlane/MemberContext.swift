@@ -84,6 +84,7 @@ protocol ProofContext: MemberContext {
 /// For `RangeTransfer`.
 protocol TransferContext: MemberContext {
     func adoptClocks(of keyspaces: [String], lost: [NodeID]) async -> String?
+    func drainVotes(in keyspaces: [String], lost: [NodeID]) async -> String?
 }
 
 /// For `RepairRun`, which transfers rows and reports each repaired range.

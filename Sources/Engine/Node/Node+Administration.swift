@@ -231,7 +231,10 @@ extension Node {
     /// Refuses all writes from now on and flushes everything: nothing is to be replayed at the next start.
     package func drain(done: @escaping @Sendable (StorageError?) -> Void) {
         commits.stop { [self] in
-            onEachShard({ shard, finish in shard.store.drain(done: finish) }) { [self] error in
+            onEachShard { shard, finish in
+                shard.records.stop(shard)
+                shard.store.drain(done: finish)
+            } done: { [self] error in
                 drained.change { $0 = true }
                 done(error)
             }

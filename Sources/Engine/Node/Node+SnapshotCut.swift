@@ -126,16 +126,18 @@ extension Node {
         }
     }
 
-    /// Waits for the locks that this replica has now, since it may apply a transaction after its coordinator has answered.
+    /// Waits for the locks and votes that this replica has now, since it may apply a transaction after its coordinator has answered.
     private func makeCut(of tables: [Snapshots.Table], isRequested: Bool, done: @escaping @Sendable (SnapshotCut) -> Void) {
         let clocks: [UUID: Int64] = lockClocks(of: transactionTables(among: tables), isRequested: isRequested)
         guard !clocks.isEmpty else { return rotate(tables, isRequested: isRequested, done: done) }
         let deadline: UInt64 = environment.clock.monotonicNanoseconds() + Self.lockWaitMax
+        let (ids, lastVote): (Set<UUID>, UInt64) = (Set(clocks.keys), commits.lastNumber)
         @Sendable func look(pause: UInt64) {
             mapShards { shard in
                 shard.openWrites.tables(openUpTo: clocks, orBeforeStart: isRequested).isEmpty
             } done: { [self] areFree in
-                guard areFree.contains(false), environment.clock.monotonicNanoseconds() < deadline else {
+                guard areFree.contains(false) || !ids.isDisjoint(with: commits.transactionTables(upTo: lastVote)),
+                    environment.clock.monotonicNanoseconds() < deadline else {
                     return rotate(tables, isRequested: isRequested, done: done)
                 }
                 shards[0].executor.schedule(after: pause) { look(pause: pause + Self.pollInterval) }
@@ -153,7 +155,7 @@ extension Node {
             activities: Dictionary(uniqueKeysWithValues: guarded.map { ($0, commitGate.activity(of: $0)) }),
             flushes: Countdown(shards.count * ids.count + 1) { waiter.value?($0) },
             flushWaiter: waiter,
-            torn: commitGate.committing(among: guarded)
+            torn: commitGate.committing(among: guarded).union(guarded.intersection(commits.transactionTables()))
         )
         let clocks: [UUID: Int64] = lockClocks(of: guarded, isRequested: isRequested)
         mapShards { [self] shard -> [SnapshotCut.Start] in

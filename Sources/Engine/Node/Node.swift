@@ -22,7 +22,6 @@ package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCo
     package let viewBuilder: ViewBuilder
     /// The groups that are applied, and whose homes still have their locks.
     let unfinishedGroups: DeferredBatch<GroupDriver> = DeferredBatch(delay: TransactionRegistry.finishDelay)
-    package let commits: LocalCommits
     /// The cuts for snapshots of the whole cluster whose files are not linked yet, by the ids of their holds.
     let pendingCuts: Collected<[UInt64: SnapshotCut]> = Collected([:])
     let removals: RemovalTimes
@@ -82,7 +81,6 @@ package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCo
         recovery = parts.recovery
         absenceFile = parts.absenceFile
         commitLogWarnings = parts.commitLogWarnings
-        commits = LocalCommits(clock: parts.environment.clock, timers: parts.shards[0].executor)
         removals = RemovalTimes(start: parts.environment.clock.monotonicNanoseconds())
         memory = MemoryBudget(size: (parts.options.memory ?? 8 << 30) / 4)
         definitions = DefinitionMemory(memory)
@@ -155,6 +153,7 @@ package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCo
     package func join(_ control: any ClusterControl, _ coordinator: Coordinator) {
         invariant(!isInCluster, "a node becomes part of a cluster once")
         clusterCoordinator = coordinator
+        records.load(self)
         publish(coordinator.peers.latest, control)
         for shard in shards { shard.run { $0.store.joinCluster() } }
         files.keptTombstones.setUnknown(false)
@@ -221,6 +220,10 @@ package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCo
             shard.run { continuation.resume(returning: $0.openWrites.overdue(openedBy: time, $0, self)) }
         }
         await settlement.run(candidates)
+    }
+
+    override func resolve(_ record: HeldRecord, on shard: Shard) async {
+        if let coordinator { await RecordResolver(record: record, shard: shard, coordinator: coordinator).run() }
     }
 
     // MARK: Schema changes
@@ -474,7 +477,10 @@ package final class Node: NodeContext, @unchecked Sendable {  // Only `clusterCo
     }
 
     private func closeFiles(done: @escaping @Sendable (StorageError?) -> Void) {
-        onEachShard({ shard, finish in shard.store.close(done: finish) }) { [self] error in
+        onEachShard { shard, finish in
+            shard.records.stop(shard)
+            shard.store.close(done: finish)
+        } done: { [self] error in
             state.withLock { state in
                 _ = state.metadata.settle(state.schema)
                 state.metadata.close()

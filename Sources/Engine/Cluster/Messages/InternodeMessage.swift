@@ -67,10 +67,13 @@ package enum MessageKind: UInt8, Sendable, CaseIterable {
     /// A question for an `ArbiterService`, and what answers it. Both bodies are BSON.
     case reservation = 80
     case reservationAnswer = 81
+    /// `RecordMessage`, and what answers it.
+    case record = 82
+    case recordAnswer = 83
 
     /// Whether it is an answer with rows. Nobody needs its epoch, so its stamp is the replica's hybrid clock.
     package var carriesClock: Bool {
-        self == .readAnswer || self == .paxosAnswer || self == .orderedReadAnswer || self == .nearestAnswer
+        self == .readAnswer || self == .paxosAnswer || self == .orderedReadAnswer || self == .nearestAnswer || self == .recordAnswer
     }
 
     /// Written out, since other modules reach what the compiler would derive through a table of functions alone, and each message

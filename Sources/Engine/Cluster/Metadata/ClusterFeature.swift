@@ -10,7 +10,7 @@ package enum ClusterFeature: String, Sendable {
     case nodeKeys = "keys by which nodes prove themselves to each other"
     case automaticReplication = "auto_replication"
     case sharedReservations = "reserving the documents of a work queue on another node"
-    case locksWithoutHistory = "locks for ordered batches in a database without a history"
+    case records = "one vote and one decision for each write of documents"
     case lockWaits = "reads that wait for the locks of a commit"
     case collatedIDs = "an _id that follows the collation of its collection"
     case backupRecording = "recording the writes of tables with transactional_mode for backups"
@@ -33,7 +33,7 @@ package enum ClusterFeature: String, Sendable {
 
     package var level: FeatureLevel {
         switch self {
-        case .nodeKeys, .automaticReplication, .sharedReservations, .locksWithoutHistory, .lockWaits: .safeDefaults
+        case .nodeKeys, .automaticReplication, .sharedReservations, .records, .lockWaits: .safeDefaults
         case .collatedIDs, .backupRecording, .folderMarks, .foldedLetters, .commitHolds, .copyMarks, .keptViews: .safeDefaults
         case .foldingAnalyzers, .exactIntegers, .libraryMarks, .analyzedIndexes, .searchFilters: .safeDefaults
         case .viewConditions: .safeDefaults

@@ -100,7 +100,7 @@ extension ClusterMember {
             }, done: { [self] _ in
                 let adopt = { @Sendable [self] in control.execute { [self] in end(adopting: metadata, after: old, result) } }
                 // Other nodes know nothing of latches, and would copy the rows without a commit that still has some.
-                if view.isAlone { adopt() } else { node.commits.wait(in: nil) { _ in adopt() } }
+                if view.isAlone { adopt() } else { node.commits.awaitLocalCommits(done: adopt) }
             })
         }
     }

@@ -212,7 +212,7 @@ final class RepairProofs: @unchecked Sendable {  // Owner: the member's control 
     /// Says by gossip before which moment all that this node was to pass on has come to its replicas.
     private func saySettled(_ member: any ProofContext) {
         let now = member.node.environment.clock.microsecondsSinceEpoch()
-        member.gossip.say(settled: max(0, min(now, batchesSettled, member.hints.oldestWrite)))
+        member.gossip.say(settled: max(0, min(now, batchesSettled, member.hints.oldestWrite, member.node.commits.oldestVoteTime)))
     }
 
     /// Whether this node has no rows of ranges that others own now. If it got such a range again, they would come back,

@@ -23,6 +23,24 @@ extension OpenWriteStore {
 }
 
 extension ClusterMember {
+    /// Waits for the records that were voted for before this node's epoch, which it would otherwise miss. Returns why it failed, or nil.
+    ///
+    /// `lost` are the nodes that are down for good.
+    func drainVotes(in keyspaces: [String], lost: [NodeID]) async -> String? {
+        guard node.isEnabled(.records), !node.environment.planted.contains(.streamBeforeDrain) else { return nil }
+        for keyspace in keyspaces {
+            do throws(ProxyError) {
+                try await node.proxy.drainVotes(in: keyspace)
+            } catch {
+                // A removal must go on where no majority is left.
+                guard !lost.isEmpty, await latestClock(after: .close(time: 0, keyspace: keyspace), without: lost) != nil else {
+                    return "the writes that are under way in \(keyspace) do not end: \(error)"
+                }
+            }
+        }
+        return nil
+    }
+
     /// Raises this node's clock durably to every time that is closed in some keyspaces, before it becomes one of their replicas.
     ///
     /// `lost` are the nodes that are down for good. Returns why it failed, or nil.
@@ -43,13 +61,13 @@ extension ClusterMember {
     }
 
     /// The latest clock of all owners of tokens but some; nil if one does not answer.
-    func latestClock(without lost: [NodeID]) async -> Int64? {
+    func latestClock(after question: ClockMessage = .read, without lost: [NodeID]) async -> Int64? {
         let view = coordinator.view
         let others: [NodeID] = view.nodes.filter { $0.state.ownsTokens && $0.id != id && !lost.contains($0.id) }.map(\.id)
         guard !others.isEmpty else { return node.clock.now() }
         let timeout = StorageProxy.closeTimeout
         let answers = await completion {
-            coordinator.messenger.ask(others, ClockMessage.read, in: view, owner: node.shards[0], timeout: timeout, done: $0)
+            coordinator.messenger.ask(others, question, in: view, owner: node.shards[0], timeout: timeout, done: $0)
         }
         return answers.count == others.count ? answers.values.map(\.clock).max() : nil
     }

@@ -156,11 +156,12 @@ final class RangeTransfer: Sendable {
     /// Begins; `done` is called with nil when all is where it should be and on the disk, or with what stands against it.
     func start(done: @escaping @Sendable (String?) -> Void) {
         state.withLock { $0.done = done }
-        guard !plan.tracked.isEmpty else { return begin() }
+        guard !plan.tracked.isEmpty || !plan.drained.isEmpty else { return begin() }
         Task(executorPreference: member.node.shards[0].executor) { [self] in
-            guard let failure = await member.adoptClocks(of: plan.tracked, lost: purpose.lost(coordinator.view.nodes)) else {
-                return begin()
-            }
+            let lost: [NodeID] = purpose.lost(coordinator.view.nodes)
+            var failure: String? = await member.drainVotes(in: plan.drained, lost: lost)
+            if failure == nil { failure = await member.adoptClocks(of: plan.tracked, lost: lost) }
+            guard let failure else { return begin() }
             finishCopy(failure: failure)
         }
     }

@@ -120,6 +120,8 @@ struct TransferPlan: Sendable {
     private(set) var lost: Set<String> = []
     /// The tracked keyspaces of which this node gets ranges, sorted.
     private(set) var tracked: [String] = []
+    /// The keyspaces with collections whose earlier records must end first, sorted.
+    private(set) var drained: [String] = []
     /// If so, most Paxos states in a range may be those of tables with other replicas.
     private(set) var hasColocatedTables: Bool = false
 
@@ -145,6 +147,7 @@ struct TransferPlan: Sendable {
         }
         let open = parts.filter { $0.table.id == OpenWriteStore.table.id }
         tracked = Set(open.flatMap(\.paxosTables).map(\.keyspace)).sorted()
+        drained = Set(parts.flatMap(\.paxosTables).filter { $0.collection != nil }.map(\.keyspace)).sorted()
     }
 
     /// The tables whose rows are on their way.

@@ -24,6 +24,8 @@ package class NodeContext: @unchecked Sendable {  // Only `cluster` is mutable.
     let transactions: TransactionRegistry = TransactionRegistry()
     let writeTimes: WriteTimes = WriteTimes()
     let commitGate: CommitGate = CommitGate()
+    package let commits: OpenCommits
+    let records: NodeRecords = NodeRecords()
     /// In microseconds since 1970.
     let startTime: Int64
     package let audit: AuditLog
@@ -60,6 +62,7 @@ package class NodeContext: @unchecked Sendable {  // Only `cluster` is mutable.
         self.files = files
         self.folderVersion = folderVersion
         writeClock = WriteClock(environment)
+        commits = OpenCommits(clock: environment.clock, timers: shards.all[0].executor)
         audit = AuditLog(environment, options.security.audit)
         loginMemory = LoginMemory(hashing: options.security.hashing ?? environment.background)
         published = Mutex(schema)
@@ -70,6 +73,9 @@ package class NodeContext: @unchecked Sendable {  // Only `cluster` is mutable.
     func settle(_ extremes: [OpenWrites.Write], openedBy time: UInt64, on shard: Shard) async {
         invariantFailure("only a whole node settles writes")
     }
+
+    /// The same for a record. Call it in a task on the record's shard.
+    func resolve(_ record: HeldRecord, on shard: Shard) async { invariantFailure("only a whole node resolves records") }
 }
 
 extension NodeContext {

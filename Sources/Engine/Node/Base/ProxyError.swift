@@ -142,6 +142,9 @@ package indirect enum ProxyError: Error, Sendable, CustomStringConvertible {
         }
     }
 
+    /// The deadline has passed before a write has begun.
+    static var notStarted: ProxyError { .paxos(.timeout(received: 0, required: 1, contended: 0)) }
+
     static var closeTimeout: ProxyError { .replicaRead(.outcome(.timeout(received: 0, required: 1, hasData: false))) }
 
     static func clock(_ failure: String) -> ProxyError { .overloaded("the node's clock cannot be stored: \(failure)") }
@@ -197,5 +200,12 @@ extension StorageError {
             found: error.found,
             advice: error.advice
         ).description
+    }
+}
+
+extension StorageError {
+    init(_ error: MalformedBytes, inRowOf table: TableSchema) {
+        let path: String = "\(table.keyspace).\(table.name)"
+        self = .corruption(CorruptionError(path: path, offset: error.offset, expected: error.expected, found: "a malformed row"))
     }
 }

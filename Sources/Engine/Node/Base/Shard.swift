@@ -29,6 +29,7 @@ package final class Shard: @unchecked Sendable {  // Owner: its executor.
     let hotRows: HotRows = HotRows()
     let openWrites: OpenWriteTracker = OpenWriteTracker()
     @ShardOwned var latches: Latches = Latches()
+    let records: ShardRecords = ShardRecords()
     package let openPromises: OpenPromises
     /// As of the schema that the store is ready for.
     @ShardOwned private(set) var trackedKeyspaces: [String: TrackedKeyspace] = [:]

@@ -37,6 +37,9 @@ package final class Coordinator: Sendable {
     let bootClock: (any BootClock)?
     /// What the races of all shards have shown. A batch has partitions of any shard.
     let batchStatistics: Mutex<ThriftyRounds.Statistics> = Mutex(ThriftyRounds.Statistics())
+    let voterScores: Mutex<VoterScores> = Mutex(VoterScores())
+    /// By shard.
+    let recordNotices: [RecordNotices]
     package let reachedClocks: ReachedClocks = ReachedClocks()
 
     package init(_ messenger: Messenger, hints: any HintSink) {
@@ -53,6 +56,7 @@ package final class Coordinator: Sendable {
         statistics = node.shards.map { _ in
             ReadStatistics(clock: environment.clock, options: options, seed: environment.random.next())
         }
+        recordNotices = node.shards.map { _ in RecordNotices() }
         confirmations = node.shards.map { _ in Confirmations() }
         routesByShard = node.shards.map { _ in Routes(view, changeCount: 0) }
     }

@@ -168,7 +168,7 @@ package final class Messenger: Sendable {
     private func receive(_ message: InternodeMessage, from address: NodeAddress) {
         switch message.kind {
         case .writeAnswer, .readAnswer, .failure, .paxosAnswer, .counterAnswer, .repairAnswer, .streamAnswer, .reportAnswer,
-            .orderedReadAnswer, .nearestAnswer, .wordsAnswer, .clockAnswer, .surveyAnswer, .intentAnswer, .reservationAnswer:
+            .orderedReadAnswer, .nearestAnswer, .wordsAnswer, .clockAnswer, .surveyAnswer, .intentAnswer, .reservationAnswer, .recordAnswer:
             let index = PendingRequests.shard(of: message.request)
             guard index < node.shards.count else { return }
             let requests = pending[index]
@@ -177,7 +177,7 @@ package final class Messenger: Sendable {
             if executor.isCurrent { return requests.answer(message, from: address) }
             executor.execute { requests.answer(message, from: address) }
         case .write, .read, .paxos, .paxosBatch, .counter, .repair, .stream, .orderedRead, .nearest, .words, .clock, .survey,
-            .reservation, .intent:
+            .reservation, .intent, .record:
             // The sender may know tables and nodes that this one has yet to hear of.
             if serves(message.epoch) { return serve(message, from: address) }
             // A node with a bad disk is unlikely to catch up.
@@ -208,9 +208,17 @@ package final class Messenger: Sendable {
     ///
     /// - Returns: false for any other message, and where it takes more.
     private func answersAtOnce(_ header: InternodeMessage.Header, _ body: ByteView, from address: NodeAddress) -> Bool {
-        guard header.kind == .read || header.kind == .write || header.kind == .paxos, serves(header.epoch), !isMistaken(by: address)
+        guard header.kind == .read || header.kind == .write || header.kind == .paxos || header.kind == .record, serves(header.epoch),
+            !isMistaken(by: address)
         else {
             return false
+        }
+        if header.kind == .record {
+            guard let step = try? RecordMessage(decoding: body) else { return false }
+            replica.serve(step, RequestTerms(epoch: header.epoch)) { [self] result in
+                result.tell(as: .recordAnswer) { self.answer(InternodeMessage(header, body: .empty), from: address, under: view.epoch, $0, $1) }
+            }
+            return true
         }
         if header.kind == .paxos {
             guard let step = try? PaxosMessage(decoding: body), step.reads.allSatisfy(\.hasStart) else { return false }

@@ -4,7 +4,7 @@ internal import Cluster
 internal import Model
 internal import Storage
 
-/// Updates of one partition, which are decided one after the other and share one round of Paxos.
+/// Updates of one partition, which are decided one after the other and share one round of Paxos or one part of a record.
 ///
 /// Each sees what the earlier ones write. A row that several of them write is proposed once, as the last leaves it.
 struct CombinedUpdate<MemberValue: Sendable>: PartitionUpdate {
@@ -124,6 +124,7 @@ extension StorageProxy {
             case .success(let shared):
                 for (index, var result) in zip(members, shared.value) {
                     result.unconfirmed = shared.unconfirmed
+                    result.shift = shared.shift
                     outcomes[index] = .success(result)
                 }
             }

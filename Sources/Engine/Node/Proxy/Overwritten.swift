@@ -134,7 +134,7 @@ package struct Overwritten {
             addRemainder(of: bounds, after: answer.horizon)
             add(answer.latestTimestamp)
         case .overlay: unreadRanges.append(bounds)
-        case .fragments: break
+        case .fragments, .rows: break
         }
     }
 
@@ -167,7 +167,9 @@ package struct Overwritten {
             case .overlay(let base, let earlier):
                 try addRow(key, written: written, in: base)
                 try earlier.fragment(at: key, of: table, stored: nil)?.withView { add($0, under: written) }
-            case .fragments(let fragments): fragments[key]?.withView { add($0, under: written) }
+            case .fragments, .rows:
+                let length: Int = key.withView { Key.partitionLength(of: $0) }
+                try lookup.withRow(key, partitionLength: length, of: table) { if let row = $0 { add(row, under: written) } }
             }
         }
     }

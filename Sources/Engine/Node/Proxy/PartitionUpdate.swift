@@ -34,6 +34,8 @@ package struct UpdateResult<Value: Sendable>: Sendable {
     package let value: Value
     /// Set if the write is applied, but fewer replicas than `UpdateOptions.commit` confirmed it in time.
     package internal(set) var unconfirmed: ProxyError?
+    /// What a record has added to the timestamp that `decide` was given.
+    package internal(set) var shift: Int64 = 0
     /// The ballot under which Paxos has committed the write.
     var ballot: Ballot?
 }
@@ -72,8 +74,6 @@ package struct UpdateOptions: Equatable, Sendable {
     package var isOrdered: Bool = false
     /// Set for the first attempt of a group's locks, and for its decision.
     var preparedHome: PreparedHome?
-    /// Whether `StorageProxy.areAbsent` has just compared the replicas, and the caller repeats the updates that fail.
-    var areProbed: Bool = false
     /// Whether closes need not wait for the locks, since the home will make them (`GroupRules.largePartCount`).
     var areLocksOfLargeGroup: Bool = false
 
@@ -210,8 +210,7 @@ package struct CompareAndSet<Value: Sendable>: PartitionUpdate {
             while let cell = try row.nextCell() { latest = max(latest, cell.timestamp) }
             return latest
         } catch {
-            let path = "\(table.keyspace).\(table.name)"
-            throw .corruption(CorruptionError(path: path, offset: error.offset, expected: error.expected, found: "a malformed row"))
+            throw StorageError(error, inRowOf: table)
         }
     }
 }

@@ -13,6 +13,8 @@ package enum RowLookup: Sendable {
     case answers([MergedAnswers], to: [ReadRequest])
     /// In rows of one table that were read before, by their keys.
     case fragments([[UInt8]: [UInt8]])
+    /// In a few rows that were read before.
+    case rows([RowKey], [[UInt8]?])
     /// In another lookup, as earlier updates of the same round leave its rows.
     indirect case overlay(RowLookup, WrittenRows)
 
@@ -40,6 +42,10 @@ package enum RowLookup: Sendable {
         case .fragments(let fragments):
             guard let fragment = fragments[key] else { return try body(nil) }
             return try fragment.withView { (view) throws(StorageError) in try body(view) }
+        case .rows(let rows, let fragments):
+            guard let place = rows.firstIndex(where: { $0.table.storageID == table.storageID && $0.key == key }), let fragment = fragments[place]
+            else { return try body(nil) }
+            return try fragment.withView { (view) throws(StorageError) in try body(view) }
         case .answers(let answers, let reads):
             guard let place = Self.place(of: key, in: table, among: reads), place < answers.count else { return try body(nil) }
             return try answers[place].withRow(key, body)
@@ -49,7 +55,7 @@ package enum RowLookup: Sendable {
     /// What is unknown of a row because of its `RowKey.omittedColumns`.
     package func omission(at key: [UInt8], of table: TableSchema) -> MergedAnswers.Omission {
         switch self {
-        case .shard, .fragments: return .nothing
+        case .shard, .fragments, .rows: return .nothing
         case .overlay(let base, let written):
             let stored = base.omission(at: key, of: table)
             // An earlier update may have deleted the cell that stands for the omitted ones.

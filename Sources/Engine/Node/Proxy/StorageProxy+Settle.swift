@@ -29,7 +29,11 @@ extension StorageProxy {
             }
         }
         // A lock or a latch is such a write too, and its part is applied later.
-        guard TrackedKeyspace(keyspace, in: node.schema) != nil else { return try await awaitLatches(in: keyspace) }
+        guard TrackedKeyspace(keyspace, in: node.schema) != nil else {
+            try await awaitLatches(in: keyspace)
+            if tables.contains(where: writesRecords) { try await drainVotes(in: keyspace) }
+            return
+        }
         // After a forced removal, a majority may not know of the times that were closed with the lost node.
         if let coordinator = node.coordinator {
             let owners: [NodeID] = coordinator.view.nodes.filter(\.state.ownsTokens).map(\.id)

@@ -56,6 +56,7 @@ package struct StorageProxy: Sendable {
         bytesMax: Int = .max,
         completion: @escaping @Sendable (Result<[[UInt8]?], ProxyError>) -> Void
     ) {
+        if level.isSerial, writesRecords(to: table) { return check(keys, of: table, completion: completion) }
         let isDurable: Bool = durable || level.isSerial
         let read = KeyRead(proxy: self, keys: keys, table: table, level: level, isDurable: isDurable, bytesMax: bytesMax)
         let batch = ShardedBatch<Result<[UInt8]?, ProxyError>>(count: keys.count) { rows in
@@ -66,6 +67,15 @@ package struct StorageProxy: Sendable {
             completion(Result { () throws(ProxyError) in try rows.map { (row) throws(ProxyError) in try row.get() } })
         }
         read.start(batch)
+    }
+
+    /// A serial read of a collection: an update that keeps its rows.
+    private func check(_ keys: [[UInt8]], of table: TableSchema, completion: @escaping @Sendable (Result<[[UInt8]?], ProxyError>) -> Void) {
+        let updates: [CompareAndSet<[UInt8]?>] = keys.map { key in CompareAndSet([RowKey(table, key)], isDeletion: true) { rows, _ in .keep(rows[0]) } }
+        Task(executorPreference: node.homeShard.executor) {
+            let outcomes = await waitingForLocks(updates, compareAndSet(updates), options: UpdateOptions())
+            completion(Result { () throws(ProxyError) in try outcomes.map { (outcome) throws(ProxyError) in try outcome.get().value } })
+        }
     }
 
     /// Reads the next page of a scan, in key order: by token, and within a partition by clustering key.
@@ -93,13 +103,17 @@ package struct StorageProxy: Sendable {
     /// Runs each update as an atomic read-modify-write of its partition, and returns a result for each, in order.
     ///
     /// The updates are independent: some may fail while others are applied. Those of one partition run in order. All must be
-    /// of one keyspace. A lone node decides them in one turn of each shard, with one sync; a cluster runs Paxos for each.
+    /// of one keyspace. A lone node decides them in one turn of each shard, with one sync; a cluster writes them
+    /// as one record, or runs Paxos for each.
     package func compareAndSet<Update: PartitionUpdate>(
         _ updates: [Update],
         options: UpdateOptions = UpdateOptions(),
         completion: @escaping @Sendable ([Update.Outcome]) -> Void
     ) {
         let batch = ShardedBatch<Update.Outcome>(count: updates.count, completion: completion)
+        if updates.count > 1, updates.allSatisfy(writesRecords), let coordinator = node.coordinator {
+            return RecordedUpdates(updates: updates, options: options, results: batch, proxy: self, coordinator: coordinator).start()
+        }
         let order: TimestampOrder? = options.isOrdered && updates.count > 1 ? TimestampOrder(count: updates.count, on: node) : nil
         if BatchedUpdates.start(updates, options, batch, order, self) { return }
         let isSingle: Bool = updates.count == 1 && !updates[0].managesLocks && updates[0].table.collection != nil
@@ -114,9 +128,9 @@ package struct StorageProxy: Sendable {
 
     /// The most bytes before the last update, and the most updates, of a call that `UpdateOptions.isOrdered`.
     ///
-    /// In a cluster, all their first rounds must run at once.
+    /// With Paxos, all their first rounds must run at once.
     package static let orderedSizeMax: Int = 1 << 20
-    package var orderedCountMax: Int { isAlone ? 1024 : 512 }
+    package var orderedCountMax: Int { writesTogether ? 1024 : 512 }
 }
 
 extension StorageProxy {

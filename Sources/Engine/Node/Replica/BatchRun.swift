@@ -242,6 +242,8 @@ final class BatchRun: @unchecked Sendable {  // Owner: the shard's executor.
         in table: PaxosTable,
         _ buffers: PaxosBuffers
     ) throws(StorageError) -> UInt64? {
+        // A record may be committed and not applied here yet (`VoteStep`).
+        guard !item.entry.partition.key.withView({ shard.latches.covers($0, of: table.schema) }) else { return nil }
         if let commit = register.stored.committed {
             // The promise vouches for the last commit, so a later inquiry about it must not be denied.
             shard.recentProposals.note(commit)

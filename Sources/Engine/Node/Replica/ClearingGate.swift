@@ -73,6 +73,10 @@ package final class ClearingGate: Sendable {
             state.waitingBytes += size + Self.requestOverhead
             return true
         }
-        if !isAccepted { refused(RequestFailure(.overloaded, "this node is still clearing the ranges that it gains; try again")) }
+        if !isAccepted { refused(.clearing) }
     }
+}
+
+extension RequestFailure {
+    static let clearing: RequestFailure = RequestFailure(.overloaded, "this node is still clearing the ranges that it gains; try again")
 }

@@ -25,9 +25,7 @@ struct PaxosTable {
         guard let rows = shard.store.table(storageID: storageID) else { throw .unknownTable(storageID) }
         // A replica does not wait for room, since the others may be a majority, and the proposer tries again.
         guard shard.store.hasRoom else { throw RequestFailure(.overloaded, "the memtables are full and being flushed; try again") }
-        if let fence, rows.schema.nextIndexID > fence {
-            throw RequestFailure(.staleSchema, "the table has an index that the write was planned without")
-        }
+        if let fence, rows.schema.nextIndexID > fence { throw .newIndex }
         self.rows = rows
         self.shard = shard
         self.now = now

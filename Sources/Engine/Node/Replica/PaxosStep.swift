@@ -139,7 +139,12 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
         let table = try PaxosTable(message.storageID, fence: message.indexFence, on: shard, now: now, isBatched: false)
         switch message.request {
         case .prepare(_, isRead: false) where table.tracked != nil && message.coordinator == nil: throw .untracked
-        case .prepare, .inquire, .peek: break
+        case .prepare, .peek:
+            // A record may be committed and not applied here yet (`VoteStep`).
+            if message.partition.withView({ shard.latches.covers($0, of: table.schema) }) {
+                throw RequestFailure(.overloaded, "another write has latched the document; try again")
+            }
+        case .inquire: break
         case .propose(let vote), .commit(let vote):
             if let failure = ReplicaService.refusal(of: vote.value.bytes, on: shard) { throw failure }
             if table.tracked != nil {
@@ -274,6 +279,7 @@ final class PaxosStep: @unchecked Sendable {  // Owner: the shard's executor.
 }
 
 extension RequestFailure {
+    static let newIndex: RequestFailure = RequestFailure(.staleSchema, "the table has an index that the write was planned without")
     static let untracked: RequestFailure = RequestFailure(
         .staleSchema,
         "the database has begun to keep a history, which the write was planned without"

@@ -31,7 +31,7 @@ extension ReplicaService {
     /// where rows have moved since an epoch.
     func readRow(_ request: ReadRequest, _ token: Token, under epoch: UInt64, on shard: Shard) -> ReadAnswer? {
         guard node.shardMap.shard(of: token) == shard.index, staleness(of: RequestTerms(epoch: epoch)) == nil,
-            !request.awaitsWrites || shard.openWrites.isSurelyEmpty(node)
+            !request.awaitsWrites || shard.openWrites.isSurelyEmpty(node) && !node.commits.holdsReads
         else { return nil }
         return ReplicaService.readRow(request, on: shard)
     }
@@ -46,9 +46,11 @@ extension ReplicaService {
     ) {
         var plain: ReadRequest = request
         plain.awaitsWrites = false
-        guard !shard.openWrites.isSurelyEmpty(node) else { return read(plain, token, terms, on: shard, looksUp: true, done: done) }
+        guard !shard.openWrites.isSurelyEmpty(node) || node.commits.holdsReads else {
+            return read(plain, token, terms, on: shard, looksUp: true, done: done)
+        }
         let partition: [UInt8] = request.bounds.lower.withView { Key.partition(of: $0).array }
-        shard.openWrites.awaitWrites(to: request.storageID, partition: partition, deadline: terms.deadline, shard, node) { [self, plain] in
+        node.awaitWrites(to: request.storageID, partition: partition, deadline: terms.deadline, on: shard) { [self, plain] in
             // After the deadline, nobody waits for an answer.
             if $0 { read(plain, token, terms, on: shard, looksUp: true, done: done) }
         }

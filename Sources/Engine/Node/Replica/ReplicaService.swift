@@ -156,6 +156,7 @@ package final class ReplicaService: Sendable {
                     case .failure(let failure): answer(.failure, failure.bytes)
                     }
                 }
+            case .record: serve(try RecordMessage(decoding: message.body), terms(.max)) { $0.tell(as: .recordAnswer, answer) }
             case .survey:
                 let survey = try PaxosSurvey(decoding: message.body)
                 serve(survey, terms(survey.timeout)) { $0.tell(as: .surveyAnswer, answer) }

@@ -74,7 +74,10 @@ extension StorageProxy {
         let tables: Set<UUID> = parts.reduce(into: []) { $0.insert($1.rows[0].table.storageID) }
         guard let number = await passCommitGate(to: tables) else { return .aborted(nil) }
         defer { node.commitGate.leave(number, on: node) }
-        if isAlone, let outcome = await commitLocally(parts, id: id, homeKeyspace: homeKeyspace, age: age, isDeletion: isDeletion) {
+        let kind: CommitKind = .transaction(age: age, isDeletion: isDeletion)
+        if isAlone || writesRecords(to: parts[0].rows[0].table),
+            let outcome = await commitRecord(parts, id: id, homeKeyspace: homeKeyspace, as: kind, options: options)
+        {
             return outcome
         }
         if parts.contains(where: { $0.rows[0].table.keyspace != homeKeyspace }), isAboutToBeDropped(homeKeyspace) {
@@ -101,6 +104,9 @@ extension StorageProxy {
 
     /// The outcome of a group, through any node. It completes a committed group, and aborts one that is not decided.
     package func outcome(of id: [UInt8], homeKeyspace: String) async -> GroupOutcome {
+        if let tracked = TrackedKeyspace(homeKeyspace, in: node.schema), writesRecords(to: tracked.locks) {
+            return await outcome(ofRecord: id, in: tracked)
+        }
         // If the group's own commit outlasts the wait, its latch of the home leaves the outcome unknown.
         try? await awaitLatches(in: homeKeyspace, failsInDoubt: false)
         var driver: GroupDriver = GroupDriver(header(id: id, homeKeyspace: homeKeyspace, age: 0), self)

@@ -7,7 +7,7 @@ internal import Model
 internal import Storage
 import Synchronization
 
-/// The parts of a group as the writes of a `LocalCommit`. If the group has a home, a last write leaves its receipt there.
+/// The parts of a group as those of one record. If the group has a home, a last part leaves its receipt there.
 final class GroupSource: CommitSource {
     private static let partsPerTurn: Int = 64
     private static let bytesPerTurn: Int = 256 << 10
@@ -54,6 +54,17 @@ final class GroupSource: CommitSource {
     func latch(at position: Int) -> Latches.Name {
         let row = row(at: position)
         return Latches.Name(table: row.table.storageID, token: row.key.withView { Key.token(of: $0) })
+    }
+
+    var needsAbsence: Bool { false }
+
+    func forEachRow(at position: Int, scratch: inout ByteWriter, _ body: (TableSchema, ByteView) -> Void) {
+        for row in position < parts.count ? parts[position].rows : [row(at: position)] { row.key.withView { body(row.table, $0) } }
+    }
+
+    func holds(at position: Int, _ fragments: [[UInt8]?]) -> Bool {
+        guard position < parts.count else { return fragments[0]?.withView(TrackedKeyspace.holdsLock) != true }
+        return parts[position].holds(fragments) || node.environment.planted.contains(.commitWithoutVersion)
     }
 
     func prerequisites(of position: Int) -> Range<Int>? {
@@ -125,9 +136,7 @@ final class GroupSource: CommitSource {
         } catch {
             throw .storage(error)
         }
-        guard part.holds(fragments) || node.environment.planted.contains(.commitWithoutVersion) else {
-            return CommitFindings(firstFailure: position)
-        }
+        guard holds(at: position, fragments) else { return CommitFindings(firstFailure: position) }
         let table = part.rows[0].table
         findings.needsSync = fragments.contains { $0 != nil } && !isDurable(findings.latest, in: table, on: shard)
         if table.options.recordsChanges, let home, let keyspace = tracking(of: table) {
@@ -179,18 +188,15 @@ extension StorageProxy {
     /// How often a transaction waits for the latches of younger commits.
     private static let latchWaitsMax: Int = 100
 
-    /// Whether `writeTogether` is worth a try.
-    package var writesTogether: Bool { isAlone }
-
     /// Writes partitions of one keyspace with one sync, if all their conditions hold. Unlike a group, it leaves no receipt.
     ///
     /// If it is aborted, compare-and-sets must find out why. With `UpdateOptions.isOrdered`, the timestamps ascend.
     package func writeTogether(_ parts: [GroupPart], options: UpdateOptions) async -> GroupOutcome {
         guard let source = GroupSource(parts, home: nil, on: node) else { return .aborted(nil) }
-        switch await LocalCommit.run(source, as: .whole, options: options, on: node) {
-        case .committed(_, let time, _): return .committed(at: time)
+        switch await commit(source, as: .whole, options: options) {
+        case .committed(let written): return GroupOutcome(written)
         case .unknown(let error): return .unknown(error)
-        case .conflict, .busy, .blocked, .declined: return .aborted(nil)
+        case .conflict, .busy, .failed, .declined: return .aborted(nil)
         }
     }
 
@@ -198,28 +204,32 @@ extension StorageProxy {
     ///
     /// A partition may have several of them, which are tested in their order.
     ///
-    /// - Returns: how many it has written. After an error, any of them may be applied.
-    package func writeLeading(_ parts: [GroupPart], isDeletion: Bool, options: UpdateOptions) async throws(ProxyError) -> Int {
-        guard let source = GroupSource(parts, home: nil, on: node) else { return 0 }
-        switch await LocalCommit.run(source, as: .leading(isDeletion: isDeletion), options: options, on: node) {
-        case .committed(let count, _, _): return count
+    /// - Returns: how many it has written, and the rest as in `UpdateResult`. After an error, all of some leading parts may be applied.
+    package func writeLeading(
+        _ parts: [GroupPart],
+        isDeletion: Bool,
+        options: UpdateOptions
+    ) async throws(ProxyError) -> (count: Int, shift: Int64, unconfirmed: ProxyError?) {
+        guard let source = GroupSource(parts, home: nil, on: node) else { return (0, 0, nil) }
+        switch await commit(source, as: .leading(isDeletion: isDeletion), options: options) {
+        case .committed(let written): return (written.count, written.shift, written.unconfirmed)
         case .unknown(let error): throw error
-        case .conflict, .busy, .blocked, .declined: return 0
+        case .conflict, .busy, .failed, .declined: return (0, 0, nil)
         }
     }
 
-    /// `commit` on a lone node; nil if nothing was written, and the group needs locks.
-    func commitLocally(_ parts: [GroupPart], id: [UInt8], homeKeyspace: String, age: Int64, isDeletion: Bool) async -> GroupOutcome?
-    {
+    /// `commit` as one record; nil if nothing was written, and the group needs locks.
+    func commitRecord(_ parts: [GroupPart], id: [UInt8], homeKeyspace: String, as kind: CommitKind, options wanted: UpdateOptions) async -> GroupOutcome? {
         guard let source = GroupSource(parts, home: (id, homeKeyspace), on: node) else { return nil }
         var options = UpdateOptions()
         options.durable = true
+        (options.commit, options.commitTimeout) = (wanted.commit, wanted.commitTimeout)
         for attempt in 1...Self.latchWaitsMax {
-            switch await LocalCommit.run(source, as: .transaction(age: age, isDeletion: isDeletion), options: options, on: node) {
-            case .committed(_, let time, _): return .committed(at: time)
+            switch await commit(source, as: kind, options: options) {
+            case .committed(let written): return GroupOutcome(written)
             case .unknown(let error): return .unknown(error)
             case .declined: return nil
-            case .blocked(let cause): return .aborted(cause)
+            case .failed(let cause): return .aborted(cause)
             case .busy where node.environment.clock.monotonicNanoseconds() < deadline: await backOff(attempt: attempt)
             case .busy, .conflict: return .aborted(nil)
             }
@@ -235,4 +245,8 @@ extension StorageProxy {
         }
         if let error { throw error }
     }
+}
+
+extension GroupOutcome {
+    fileprivate init(_ written: CommitEnding.Written) { self = written.unconfirmed.map { .unknown($0) } ?? .committed(at: written.time) }
 }

@@ -6,8 +6,7 @@ internal import Storage
 
 /// Writes rows of different partitions, each only if it is new: it has no row, tombstone, lock or receipt.
 ///
-/// A lone node writes them with one `LocalCommit`, and no allocation for each. In a cluster each partition has its own Paxos state, and
-/// so its own compare-and-set.
+/// They are one record, without an allocation for each. In a cluster that is held at the previous feature level, each is a compare-and-set.
 package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: whoever adds the keys; read-only once it runs.
     /// Makes the rows, on any shard. A position counts the keys in the order in which they were added.
     package protocol Source: AnyObject, Sendable {
@@ -25,13 +24,15 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
         package fileprivate(set) var failures: [ProxyError] = []
         /// As in `UpdateResult`.
         package fileprivate(set) var unconfirmed: ProxyError?
+        /// The last timestamp of a record.
+        package fileprivate(set) var time: Int64?
 
         fileprivate init(count: Int) { isInserted = Array(repeating: false, count: count) }
 
         package var mayHaveWritten: Bool { isInserted.contains(true) || failures.contains(where: \.mayHaveWritten) }
     }
 
-    /// Leading rows of the batch, which a lone node writes as one record.
+    /// Leading rows of the batch, which are written as one record.
     private final class Rows: CommitSource {
         private static let rowsPerTurn: Int = 64
 
@@ -58,6 +59,18 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
         func latch(at position: Int) -> Latches.Name {
             Latches.Name(table: batch.table.storageID, token: Key.token(of: batch.key(at: position)))
         }
+
+        var needsAbsence: Bool { true }
+
+        func forEachRow(at position: Int, scratch: inout ByteWriter, _ body: (TableSchema, ByteView) -> Void) {
+            body(batch.table, batch.key(at: position))
+            guard let receipts = source.receipts else { return }
+            scratch.removeAll()
+            source.appendReceiptKey(at: position, to: &scratch)
+            body(receipts, scratch.view)
+        }
+
+        func holds(at position: Int, _ fragments: [[UInt8]?]) -> Bool { fragments.allSatisfy { $0 == nil } }
 
         func test(_ positions: ArraySlice<Int>, on shard: Shard) throws(ProxyError) -> CommitFindings {
             let new = try findNew(positions, on: shard)
@@ -136,27 +149,21 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
     fileprivate func commit(
         count: Int,
         _ source: any Source,
-        as kind: LocalCommit.Kind,
+        as kind: CommitKind,
         _ options: UpdateOptions,
-        on node: Node
+        _ proxy: StorageProxy
     ) async -> Outcome {
         var outcome = Outcome(count: 0)
         guard count > 0 else { return outcome }
-        switch await LocalCommit.run(Rows(count, of: self, from: source, in: node.schema), as: kind, options: options, on: node) {
-        case .committed(let written, _, let skipped):
-            outcome.isInserted = Array(repeating: true, count: written)
-            for position in skipped { outcome.isInserted[position] = false }
+        switch await proxy.commit(Rows(count, of: self, from: source, in: proxy.node.schema), as: kind, options: options) {
+        case .committed(let written):
+            outcome.isInserted = Array(repeating: true, count: written.count)
+            for position in written.skipped { outcome.isInserted[position] = false }
+            (outcome.time, outcome.unconfirmed) = (written.time, written.unconfirmed)
         case .unknown(let error): outcome.failures = [error]
-        case .conflict, .busy, .blocked, .declined: break
+        case .conflict, .busy, .failed, .declined: break
         }
         return outcome
-    }
-
-    /// How many leading rows the replicas lack; 0 if those are too few to pay for the probe.
-    fileprivate func countAbsent(among count: Int, _ proxy: StorageProxy) async -> Int {
-        let partitions: [[UInt8]] = (0..<count).map { Key.partition(of: key(at: $0)).array }
-        let absentCount = await proxy.areAbsent(partitions, from: table).firstIndex(of: false) ?? count
-        return absentCount >= max(count / 8, Self.countMin) ? absentCount : 0
     }
 
     fileprivate func compareAndSet(
@@ -195,7 +202,7 @@ package final class InsertBatch: LargeRowGate, @unchecked Sendable {  // Owner: 
 extension StorageProxy {
     /// Inserts the first `count` rows of a batch, as far as they are new.
     ///
-    /// - Parameter stopsAtExisting: whether it ends before the first row that exists. A cluster may miss one that is being written.
+    /// - Parameter stopsAtExisting: whether it ends before the first row that exists. That needs `writesTogether`.
     package func insert(
         _ batch: InsertBatch,
         count: Int,
@@ -203,13 +210,10 @@ extension StorageProxy {
         stopsAtExisting: Bool,
         options: UpdateOptions
     ) async -> InsertBatch.Outcome {
-        if isAlone {
-            let kind: LocalCommit.Kind = stopsAtExisting ? .leading(isDeletion: false) : .each
-            return await batch.commit(count: count, source, as: kind, options, on: node)
+        if writesTogether || stopsAtExisting {
+            let kind: CommitKind = stopsAtExisting ? .leading(isDeletion: false) : .each(isDeletion: false)
+            return await batch.commit(count: count, source, as: kind, options, self)
         }
-        var options = options
-        options.areProbed = stopsAtExisting
-        let count = stopsAtExisting ? await batch.countAbsent(among: count, self) : count
         return await batch.compareAndSet(count: count, source, options, self)
     }
 }

@@ -149,7 +149,7 @@ extension StorageProxy {
             }
             for index in times.indices { times[index] = max(times[index], answer.times[index]) }
         }
-        node.clock.raise(to: times.max() ?? 0)
+        node.clock.raise(to: times.filter { $0 < .max }.max() ?? 0)
         return times
     }
 }

@@ -145,7 +145,7 @@ extension StorageProxy {
             attempt += 1
             await backOff(attempt: attempt)
             // After a forced removal, a lock may have no open write that would have it resolved.
-            if clock.monotonicNanoseconds() >= resolveAt {
+            if clock.monotonicNanoseconds() >= resolveAt, !writesRecords(of: updates[open[0]]) {
                 await Settlement(self).run(open.map { .init(table: updates[$0].table, partition: updates[$0].partition) })
                 resolveAt = clock.monotonicNanoseconds() + Self.lockPatience
             }

@@ -159,6 +159,11 @@ extension StorageProxy {
         try await close(0, of: tracked)
     }
 
+    /// `drain` for the records of any keyspace of a cluster.
+    package func drainVotes(in keyspace: String) async throws(ProxyError) {
+        _ = try await askMajorities(.close(time: 0, keyspace: keyspace), in: keyspace)
+    }
+
     /// Returns when this node knows every schema change that a majority of all nodes knows.
     package func catchUpWithMajority() async throws(ProxyError) {
         guard node.coordinator != nil else { return }
@@ -392,11 +397,7 @@ extension ReplicaService {
             let shards: [Shard] = partition.map { [node.shard(ofKey: $0)] } ?? node.shards
             let gate: Countdown<ProxyError> = Countdown(shards.count, done: reply)
             for shard in shards {
-                shard.run { shard in
-                    shard.openWrites.awaitWrites(to: storageID, partition: partition, deadline: deadline, shard, node) {
-                        gate.finish($0 ? nil : .closeTimeout)
-                    }
-                }
+                node.awaitWrites(to: storageID, partition: partition, deadline: deadline, on: shard) { gate.finish($0 ? nil : .closeTimeout) }
             }
         case .turn(let partition, let turn, let isEnd):
             node.shard(ofKey: partition.key).run { shard in

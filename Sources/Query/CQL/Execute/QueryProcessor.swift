@@ -50,6 +50,7 @@ package final class QueryProcessor: Sendable {
         schema.apply(.putTable(BatchTable.schema), version: schema.version)
         schema.apply(.putTable(PaxosStore.table), version: schema.version)
         schema.apply(.putTable(OpenWriteStore.table), version: schema.version)
+        schema.apply(.putTable(RecordStore.table), version: schema.version)
         for table in SystemSchema.traceTables { schema.apply(.putTable(table), version: schema.version) }
         return schema
     }()

@@ -64,7 +64,7 @@ final class ReadMeter: Sendable {
         case .answers(let answers, _):
             for answer in answers { add(answer.usages, countsRows: true) }
             return try evaluate()
-        case .fragments: return try evaluate()
+        case .fragments, .rows: return try evaluate()
         case .overlay(let stored, _): return try measure(stored, evaluate)
         case .shard(let shard):
             var usage: ReadUsage = ReadUsage()

@@ -10,7 +10,7 @@ internal import Storage
 extension Catalog {
     /// The edits of `dropDatabase`. `CatalogEvents` keeps the history and the receipts of a tracked database.
     func dropping(database keyspace: KeyspaceSchema, in schema: Schema) -> [SchemaEdit] {
-        TrackedKeyspace(withHistory: keyspace.name, in: schema) == nil
+        TrackedKeyspace(keyspace.name, in: schema) == nil
             ? dropping(keyspace: keyspace, in: schema)
             : [.dropKeyspace(name: keyspace.name)]
     }

@@ -79,30 +79,6 @@ extension Catalog {
         }
     }
 
-    /// A collection once its database has the locks that groups need. They come without a history.
-    ///
-    /// After a failure it is as before, since its changes can also be written one by one.
-    func addingLocks(to collection: Collection) async -> Collection {
-        let (database, id): (String, UUID) = (collection.table.keyspace, collection.table.id)
-        guard collection.isWritable, !collection.isPlaceholder, TrackedKeyspace(database, in: node.schema) == nil,
-            node.proxy.isEnabled(.locksWithoutHistory)
-        else { return collection }
-        let schema: Schema? = try? await commit { [self] schema in
-            guard schema.liveTable(id: id) != nil, TrackedKeyspace(database, in: schema) == nil else { return [] }
-            let history: TableSchema = CollectionTables.keepingDeltas(CollectionTables.history(of: database, id: newID()))
-            let locks: TableSchema = CollectionTables.locks(of: database, id: newID()).marking(noCatalogEvents: true)
-            return [.putTable(history.stoppingHistory(keepsLocks: true)), .putTable(locks)]
-                + Self.fencingWrites(to: database, in: schema)
-        }
-        guard let schema, let table = Self.table(collection.namespace, in: schema), table.id == id else { return collection }
-        return (try? Collection(table, in: schema)) ?? collection
-    }
-
-    /// Whether the groups of a collection without a history can take locks. Replicas refuse them if that has changed since.
-    func hasOnlyLocks(_ collection: Collection) -> Bool {
-        !collection.isPlaceholder && TrackedKeyspace(collection.table.keyspace, in: node.schema)?.hasOnlyLocks == true
-    }
-
     /// A capped collection once its database is tracked, which its groups need. Unlike a history, that takes only a majority.
     func tracked(_ collection: Collection) async throws(DocumentError) -> Collection {
         guard collection.history == nil else { return collection }

@@ -22,7 +22,7 @@ extension History {
         if let history = History(database, in: node.schema) { return history }
         let isFirst = Collected(false)
         let tracked: Schema = try await catalog.change { (schema) throws(DocumentError) in
-            isFirst.change { $0 = TrackedKeyspace(withHistory: database, in: schema) == nil }
+            isFirst.change { $0 = TrackedKeyspace(database, in: schema) == nil }
             return try catalog.tracking(database, in: schema)
         }
         // Writes that were planned without history rows are refused by now. Those that were accepted before get to a majority.
@@ -62,12 +62,12 @@ extension History {
 
     /// False for a keyspace that has its history only for CQL transactions, or because it was watched.
     private static func mayHaveEvents(_ database: String, in schema: Schema) -> Bool {
-        TrackedKeyspace(withHistory: database, in: schema)?.locks.hasNoCatalogEvents != true
+        TrackedKeyspace(database, in: schema)?.locks.hasNoCatalogEvents != true
             || schema.keyspaces[database]?.tables.values.contains { $0.isVisibleCollection || $0.options.cdc } == true
     }
 
     static func isFollowed(_ database: String, in schema: Schema) -> Bool {
         !Namespace.internalDatabases.contains(database)
-            && (TrackedKeyspace(withHistory: database, in: schema) != nil || Catalog.hasCollections(database, in: schema))
+            && (TrackedKeyspace(database, in: schema) != nil || Catalog.hasCollections(database, in: schema))
     }
 }

@@ -51,9 +51,6 @@ struct DocumentRow: Sendable {
     /// A row of which only the document is known, as a query gives it.
     init(unversioned document: Document?) { self.document = document }
 
-    /// A row of which only the origin is known, which is all that its deletion needs.
-    init(origin: (attempt: Attempt, timestamp: Int64)?) { self.origin = origin }
-
     var withoutDocument: DocumentRow {
         var row: DocumentRow = self
         row.document = nil

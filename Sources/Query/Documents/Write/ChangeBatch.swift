@@ -140,6 +140,7 @@ struct ChangeBatch {
                 if error.isOfOldSchema { stale = error }
             case .success(let update):
                 if let error = update.unconfirmed { operation.note(unconfirmed: error) }
+                if let time = ChangeUpdate.eventTime(of: update) { operation.noteTime(time) }
                 take(ChangeUpdate.verdict(of: update), at: index, lost: &lost)
             }
         }

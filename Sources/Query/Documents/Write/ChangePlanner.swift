@@ -92,9 +92,6 @@ struct ChangePlanner {
                     predicted?[updates[index].key] = plan.document(after: try DocumentRow(fragment).document)
                 }
                 if case .put(let document) = plan.effect { size += document.size }
-                if case .delete = plan.effect {
-                    updates[index].origin = try DocumentRow(fragment, knownVersion: plan.version).origin
-                }
             case nil where isOrdered: return updates.removeSubrange((index + 1)...)
             default: break
             }

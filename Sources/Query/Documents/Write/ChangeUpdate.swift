@@ -49,8 +49,13 @@ struct ChangeUpdate: Sendable {
     /// The value of the compare-and-set.
     private final class Box: Sendable {
         let verdict: Verdict
+        /// The timestamp that its event was planned with; nil if it has none.
+        let eventTime: Int64?
 
-        init(_ verdict: Verdict) { self.verdict = verdict }
+        init(_ verdict: Verdict, eventTime: Int64? = nil) {
+            self.verdict = verdict
+            self.eventTime = eventTime
+        }
     }
 
     /// What stays the same from round to round, in an object so that copying an update counts few references.
@@ -94,8 +99,6 @@ struct ChangeUpdate: Sendable {
     var wasSent: Bool = false
     /// The bytes of the row on which it was planned.
     var storedSize: Int = 0
-    /// For a planned deletion: that row's `DocumentRow.origin`.
-    var origin: (attempt: Attempt, timestamp: Int64)?
     /// How many of its compare-and-sets have failed, as by a timeout.
     var failures: Int = 0
 
@@ -141,16 +144,6 @@ struct ChangeUpdate: Sendable {
         }
         update.gate = plan == nil && failure == nil ? target : target.operation
         update.knownTimestamp = knownVersion
-        return update
-    }
-
-    /// A compare-and-set that writes nothing. Its verdict is `repeated` if an earlier attempt has ended the statement.
-    var receiptLookup: CompareAndSet<StorageProxy.Boxed> {
-        var update = CompareAndSet<StorageProxy.Boxed>(target.rows, isDeletion: true) { fragments, _ in
-            let receipt: Document? = try? DocumentRow(fragments.count == 1 ? nil : fragments[1]).document
-            return .keep(Box((try? earlierVerdict(on: DocumentRow(fragments[0]), receipt: receipt)) ?? .needsPlan))
-        }
-        update.gate = target
         return update
     }
 
@@ -253,7 +246,7 @@ struct ChangeUpdate: Sendable {
                 }
                 return decision
             }
-            return .write(mutation, Box(verdict))
+            return .write(mutation, Box(verdict, eventTime: plan.revision == nil ? nil : timestamp))
         } catch {
             guard let mutation = receiptAlone(.failure(error), timestamp) else { return .keep(Box(.failed(error))) }
             return .write(mutation, Box(.failed(error)))
@@ -262,6 +255,11 @@ struct ChangeUpdate: Sendable {
 
     static func verdict(of result: UpdateResult<StorageProxy.Boxed>) -> Verdict {
         unsafeDowncast(result.value as AnyObject, to: Box.self).verdict
+    }
+
+    /// The time of the event that an update has added to the history; nil if it has added none.
+    static func eventTime(of result: UpdateResult<StorageProxy.Boxed>) -> Int64? {
+        unsafeDowncast(result.value as AnyObject, to: Box.self).eventTime.map { $0 + result.shift }
     }
 
     /// What another attempt has made of the statement; nil if it is still to be applied.
@@ -312,14 +310,12 @@ struct ChangeUpdate: Sendable {
         return plan.gained.isEmpty ? .decided(plan) : .needsClaims(plan)
     }
 
-    /// - Parameter isSuperseded: whether a later change with the same timestamp writes the document.
     func mutation(
         _ plan: PlannedChange,
         _ row: DocumentRow,
         _ timestamp: Int64,
         group: (id: [UInt8], index: Int)? = nil,
-        _ placement: Placement? = nil,
-        isSuperseded: Bool = false
+        _ placement: Placement? = nil
     ) -> [UInt8]? {
         let (attempt, isInsert, collection) = (target.change.attempt, target.change.isInsert, target.collection)
         var size: Int = plan.result.image?.size ?? 0
@@ -337,9 +333,7 @@ struct ChangeUpdate: Sendable {
             // Only the older form of a record has the inserted document.
             if revision != nil, collection.history?.keepsDeltas != true { revision = Revision(inserting: numbered, in: collection) }
         }
-        if isSuperseded {
-            invariant(group != nil, "only the changes of a group share a timestamp")
-        } else if let document = new, evictionIndex == nil {
+        if let document = new, evictionIndex == nil {
             mutation.put(document, origin: isInsert ? attempt : nil, position: placement?.position, at: key, in: collection.table)
         } else {
             mutation.delete(row, at: key, in: collection)

@@ -12,7 +12,7 @@ internal import Node
 ///
 /// A batch is read and decided (`ChangePlanner`), then claimed and written (`ChangeBatch`), each step for all its changes at once.
 /// A single write is a batch of one. The statements of an ordered command are *strict*: they are written in atomic runs, by
-/// `OrderedCommit` on a lone node and by `OrderedGroups` in a cluster, or else one at a time.
+/// `OrderedCommit`, or else one at a time.
 ///
 /// Invariants:
 /// 1. Outcomes have the order of their changes, and each batch ends one change at least.
@@ -51,10 +51,9 @@ final class DocumentWriter {
     private var takenIDs: Set<[UInt8]> = []
     /// Whether the present changes are written by `writeLeading`.
     private var isStrict: Bool = false
-    /// How many of them a lone node tries at once. It follows their success, since those behind a conflict are tested in vain.
+    /// How many of them are tried at once. It follows their success, since those behind a conflict are tested in vain.
     private var leadingCount: Int = DocumentWriter.batchMax
-    /// Made for the first strict changes in a cluster.
-    private var groups: OrderedGroups?
+
     static let batchMax = 1024
     /// The bytes of old and new documents at which a batch ends.
     private static let batchSizeMax = 32 << 20
@@ -80,10 +79,6 @@ final class DocumentWriter {
     /// - Parameter areStatements: whether the client has given their order. None is then applied behind one that has not ended.
     func apply(_ changes: [DocumentChange], isOrdered: Bool, areStatements: Bool = false) async throws(DocumentError) -> [Outcome] {
         isStrict = isOrdered && areStatements && !operation.runtime.planted.contains(.overtakeFailedStatement)
-        if isStrict, !operation.proxy.writesTogether {
-            groups = groups ?? OrderedGroups(operation)
-            if changes.count >= OrderedGroups.startCountMin { collection = await operation.catalog.addingLocks(to: collection) }
-        }
         try await operation.awaitIntents(on: changes.lazy.map(\.id), in: collection.table)
         var changes = identified(changes)
         if let validator = collection.validator, !operation.bypassesValidation {
@@ -134,7 +129,7 @@ final class DocumentWriter {
         _ = try await apply(failing, isOrdered: false)
     }
 
-    /// Paxos may leave an outcome open.
+    /// A cluster may leave an outcome open.
     ///
     /// A receipt settles it, so in a cluster every change gets an attempt.
     private func identified(_ changes: [DocumentChange]) -> [DocumentChange] {
@@ -271,20 +266,13 @@ final class DocumentWriter {
             "invariant 2: the earlier changes have succeeded"
         )
         try operation.checkDeadline()
-        let verdicts: [ChangeUpdate.Verdict]
-        if let groups {
-            guard !groups.wantsNewPlans || first == 0 || batch.updates[first].wasSent else { return batch.cut(at: first) }
-            verdicts = try await groups.run(batch.updates[first...], in: collection)
-        } else {
-            verdicts = try await OrderedCommit(collection: collection, operation: operation)
-                .run(batch.updates[first...].prefix(leadingCount))
-            leadingCount = max(2 * verdicts.count + 8, leadingCount / 2)
-        }
+        let verdicts: [ChangeUpdate.Verdict] =
+            try await OrderedCommit(collection: collection, operation: operation).run(batch.updates[first...].prefix(leadingCount))
+        leadingCount = max(2 * verdicts.count + 8, leadingCount / 2)
         guard verdicts.isEmpty else { return batch.take(verdicts, from: first) }
         // A compare-and-set finds out what is the matter with the first.
         try await batch.write(options, only: first)
         guard let outcome = batch.outcomes[first] else { return }
-        if case .repeated = outcome { groups?.noteRepetition() }
         if outcome.error != nil || outcome.leavesOpen(batch.updates[first].change) { batch.cut(at: first + 1) }
     }
 

@@ -7,7 +7,7 @@ internal import Environment
 internal import Model
 internal import Node
 
-/// Writes documents together with their claims or their pin, as one log record of a lone node: all of them or none.
+/// Writes documents together with their claims or their pin, as one record: all of them or none.
 struct JointWrite {
     /// A batch with more bytes of documents and claims takes its claims first, since a second sync costs it little.
     private static let sizeMax: Int = 2 << 20
@@ -65,7 +65,7 @@ struct JointWrite {
         _ options: UpdateOptions
     ) async throws(DocumentError) -> [DocumentWriter.Outcome]? {
         let proxy = operation.proxy
-        guard proxy.writesTogether, updates.contains(where: \.needsClaims), !operation.runtime.planted.contains(.skipUniqueClaim)
+        guard proxy.writesTogether(with: options), updates.contains(where: \.needsClaims), !operation.runtime.planted.contains(.skipUniqueClaim)
         else { return nil }
         let now = operation.node.wallTime
         var parts: [GroupPart] = []
@@ -100,7 +100,7 @@ struct JointWrite {
         case .aborted: return false
         case .unknown(let error):
             operation.noteWrite(to: collection)
-            try error.checkRepeatable(failures: .max, hasAttempt: hasAttempt)
+            try operation.checkRepeatable(record: error, hasAttempt: hasAttempt)
             return false
         case .committed(let time):
             if collection.history != nil, let last = plans.lastIndex(where: { !$0.keepsDocument }) {

@@ -6,9 +6,9 @@ internal import DocumentQuery
 internal import Model
 internal import Node
 
-/// Applies the leading changes of an ordered batch on a lone node, up to the first that does not simply succeed.
+/// Applies the leading changes of an ordered batch as one record, up to the first that does not simply succeed.
 ///
-/// Each is judged on its shard and under its latch, before any is written. So no rival can fail one after a later one is applied.
+/// Each is judged on the rows that its latch protects, before any is written. So no rival can fail one after a later one is applied.
 struct OrderedCommit {
     /// One change, with what its shard has found.
     private final class Step: @unchecked Sendable {  // Owner: the step of the commit that runs.
@@ -22,6 +22,8 @@ struct OrderedCommit {
         /// For the next step: the row as this one leaves it.
         private var after: DocumentRow?
         private let seed: Int64
+        /// The timestamp that its event was planned with; nil if it has none.
+        private(set) var eventTime: Int64?
 
         init(_ update: ChangeUpdate, after previous: Step?, seed: Int64) {
             self.update = update
@@ -31,7 +33,7 @@ struct OrderedCommit {
         }
 
         func holds(_ fragments: [[UInt8]?]) -> Bool {
-            (verdict, after) = (nil, nil)
+            (verdict, after, eventTime) = (nil, nil, nil)
             guard let stored = try? DocumentRow(fragments[0], knownVersion: hasNext ? nil : update.plan?.version),
                 let receipt = try? DocumentRow(fragments.count == 1 ? nil : fragments[1]),
                 let row = previous == nil ? stored : previous?.after,
@@ -54,6 +56,7 @@ struct OrderedCommit {
 
         func mutation(at timestamp: Int64) -> [UInt8] {
             guard case .decided(let plan) = verdict else { return [] }
+            if plan.revision != nil { eventTime = timestamp }
             return update.mutation(plan, stored, timestamp) ?? []
         }
     }
@@ -66,6 +69,8 @@ struct OrderedCommit {
 
     /// Returns a verdict for each change that has ended. It is `decided` or `repeated`.
     func run(_ updates: ArraySlice<ChangeUpdate>) async throws(DocumentError) -> [ChangeUpdate.Verdict] {
+        // A compare-and-set may have an unknown outcome, which only its repetition settles.
+        guard operation.proxy.writesTogether, operation.proxy.isAlone || updates.first?.failures == 0 else { return [] }
         let steps: [Step] = steps(of: updates)
         guard steps.count > 1 else { return [] }
         let parts: [GroupPart] = steps.map { step in
@@ -78,19 +83,20 @@ struct OrderedCommit {
         }
         var options: UpdateOptions = operation.updateOptions
         options.isOrdered = collection.history != nil || steps.contains(where: \.hasNext)
-        let count: Int
+        let (count, shift, unconfirmed): (Int, Int64, ProxyError?)
         do throws(ProxyError) {
             let isDeletion: Bool = steps.allSatisfy(\.update.change.isDeletion)
-            count = try await operation.proxy.writeLeading(parts, isDeletion: isDeletion, options: options)
+            (count, shift, unconfirmed) = try await operation.proxy.writeLeading(parts, isDeletion: isDeletion, options: options)
         } catch {
             operation.noteWrite(to: collection)
-            // A commit that is in doubt keeps its latches, so a repetition could only wait for them.
-            try error.checkRepeatable(failures: .max, hasAttempt: steps[0].update.change.attempt != nil)
-            throw DocumentError(error)
+            try operation.checkRepeatable(record: error, hasAttempt: steps[0].update.change.attempt != nil)
+            return []
         }
         let verdicts: [ChangeUpdate.Verdict] = steps.prefix(count).compactMap(\.verdict)
         invariant(verdicts.count == count, "each change that is written was judged")
         if count > 0 { operation.noteWrite(to: collection) }
+        if let time = steps.prefix(count).compactMap(\.eventTime).last { operation.noteTime(time + shift) }
+        if let unconfirmed { operation.note(unconfirmed: unconfirmed) }
         return verdicts
     }
 

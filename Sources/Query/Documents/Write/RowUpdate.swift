@@ -9,7 +9,7 @@ internal import Node
 /// A compare-and-set of one row that is safe to repeat: the steps of the protocols for claims and pins.
 struct RowUpdate<Value: Sendable>: Sendable {
     let row: RowKey
-    /// A row in the same partition whose Paxos state orders the update, if that is not `row`.
+    /// A row in the same partition whose latch orders the update, if that is not `row`.
     var orderedBy: RowKey?
     /// Of what is written, in seconds; 0 keeps it.
     var lifetime: UInt32 = 0
@@ -73,6 +73,13 @@ extension Operation {
     func newInternalRetry() -> RetryID? {
         guard runtime.needsReceipts else { return nil }
         return RetryID(session: UUID(random: runtime.random.next(), runtime.random.next()), number: Attempt.internalNumber)
+    }
+
+    /// Throws unless the changes of a record whose outcome is unknown may be tried again, which their receipts make safe.
+    ///
+    /// On a lone node such a record keeps its latches, so a repetition could only wait for them.
+    func checkRepeatable(record error: ProxyError, hasAttempt: Bool) throws(DocumentError) {
+        try error.checkRepeatable(failures: runtime.needsReceipts ? 1 : .max, hasAttempt: hasAttempt)
     }
 
     /// For writes of documents.

@@ -95,6 +95,8 @@ final class HotRows: @unchecked Sendable {  // Owner: the shard's executor.
         if timing.isDistant { Self.note(partition, in: &refused, timing, node) }
     }
 
+    var hasRefusals: Bool { !refused.isEmpty }
+
     func hasRefused(in partition: TablePartition, _ node: NodeContext) -> Bool { Self.lasts(partition, in: &refused, node) }
 
     // MARK: Arbiter

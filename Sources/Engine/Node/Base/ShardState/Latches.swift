@@ -3,7 +3,7 @@
 internal import Bytes
 internal import Model
 
-/// The partitions of one shard that a `LocalCommit` has tested and not written yet. Nobody else may write them.
+/// The partitions of one shard that a `LocalCommit` or a vote has tested and not written yet. Nobody else may write them.
 struct Latches {
     /// Of two commits that want one latch, the lesser is the older.
     typealias Holder = (age: Int64, number: UInt64)
@@ -35,8 +35,9 @@ struct Latches {
 
     func covers(_ key: ByteView, of table: TableSchema) -> Bool { count > 0 && holder(of: key, in: table) != nil }
 
-    func holder(of key: ByteView, in table: TableSchema) -> Holder? {
-        let name = Name(table: table.storageID, token: Key.token(of: key))
+    func holder(of key: ByteView, in table: TableSchema) -> Holder? { holder(of: Name(table: table.storageID, token: Key.token(of: key))) }
+
+    func holder(of name: Name) -> Holder? {
         let segment: Int = segment(of: name)
         return segments[segment].slots[slot(of: name, in: segment)]?.holder
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Bytes
 internal import Cluster
 internal import Environment
 internal import Model
@@ -15,7 +16,7 @@ extension OpenWriteTracker {
     /// Calls back with true once the writes that are open now are released, or with false after the deadline. On the shard's executor.
     ///
     /// - Parameter partition: nil for the whole table.
-    func awaitWrites(
+    fileprivate func awaitWrites(
         to storageID: UUID,
         partition: [UInt8]?,
         deadline: UInt64,
@@ -44,5 +45,20 @@ extension OpenWriteTracker {
         let partitions: [TablePartition] =
             partition.map { [TablePartition(storageID, $0)] } ?? open.partitions.keys.filter { $0.storageID == storageID }
         return partitions.flatMap { partition in open.partitions[partition]?.map { (partition, $0.ballot) } ?? [] }
+    }
+}
+
+extension NodeContext {
+    /// Calls back on the shard with true once the transactions that may be decided in a table are applied at a majority, whether they
+    /// are records or groups. After the deadline it gets false.
+    ///
+    /// - Parameter partition: nil for the whole table.
+    func awaitWrites(to storageID: UUID, partition: [UInt8]?, deadline: UInt64, on shard: Shard, done: @escaping @Sendable (Bool) -> Void) {
+        commits.awaitTransactions(in: storageID, at: partition?.withView { Key.token(of: $0) }, deadline: deadline) { [self] error in
+            shard.run { [self] shard in
+                guard error == nil else { return done(false) }
+                shard.openWrites.awaitWrites(to: storageID, partition: partition, deadline: deadline, shard, self, done: done)
+            }
+        }
     }
 }

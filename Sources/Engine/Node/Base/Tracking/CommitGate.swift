@@ -31,7 +31,13 @@ final class CommitGate: Sendable {
 
     /// Returns a number for `leave`; nil while one of the tables is held.
     func enter(_ tables: Set<UUID>, on node: NodeContext) -> UInt64? {
-        let now: UInt64 = node.environment.clock.monotonicNanoseconds()
+        enter(tables, at: node.environment.clock.monotonicNanoseconds(), on: node)
+    }
+
+    /// The same for the rows of a transaction that is committed already, which no hold delays.
+    func enterDecided(_ tables: Set<UUID>, on node: NodeContext) -> UInt64? { enter(tables, at: .max, on: node) }
+
+    private func enter(_ tables: Set<UUID>, at now: UInt64, on node: NodeContext) -> UInt64? {
         let number: UInt64? = state.withLock { state in
             guard !state.holds.values.contains(where: { now < $0.end && !$0.tables.isDisjoint(with: tables) }) else { return nil }
             state.lastNumber += 1

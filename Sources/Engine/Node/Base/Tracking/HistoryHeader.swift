@@ -71,4 +71,17 @@ package struct HistoryHeader {
         }
         key.append(Key.endRow)
     }
+
+    /// Returns a stored record with another timestamp, in `record`. If its row's key has the timestamp too, the new one is appended to `key`.
+    static func stamp(_ stored: ByteView, at old: ByteView, time: Int64, key: inout ByteWriter, record: inout ByteWriter) -> ByteView {
+        guard stored.count >= TrackedKeyspace.historyTimeOffset + 8 else { return stored }
+        if let header = HistoryHeader(stored), !header.isVersion1 {
+            key.reserve(old.count + 32)
+            appendKey(partition: Key.partition(of: old), table: header.tableID, time: time, index: header.index, to: &key)
+        }
+        record.removeAll()
+        record.append(stored)
+        record.putBigEndian(time, at: TrackedKeyspace.historyTimeOffset)
+        return record.view
+    }
 }

@@ -54,23 +54,7 @@ struct Restamper: ~Copyable {
         while var cell = try fragment.nextCell() {
             // A collection that is replaced is deleted just before its new elements.
             cell.timestamp = cell.flags.contains(.collectionDeletion) && cell.timestamp < fragment.base ? time - 1 : time
-            if isHistory, cell.value.count >= TrackedKeyspace.historyTimeOffset + 8 {
-                if let header = HistoryHeader(cell.value), !header.isVersion1 {
-                    historyKey.reserve(key.count + 32)
-                    let partition = Key.partition(of: key)
-                    HistoryHeader.appendKey(
-                        partition: partition,
-                        table: header.tableID,
-                        time: time,
-                        index: header.index,
-                        to: &historyKey
-                    )
-                }
-                historyCell.removeAll()
-                historyCell.append(cell.value)
-                historyCell.putBigEndian(time, at: TrackedKeyspace.historyTimeOffset)
-                cell.value = historyCell.view
-            }
+            if isHistory { cell.value = HistoryHeader.stamp(cell.value, at: key, time: time, key: &historyKey, record: &historyCell) }
             RowEncoder.append(cell, base: time, to: &row)
         }
     }

@@ -19,11 +19,6 @@ package struct TrackedKeyspace: Sendable {
     /// How long a group's receipt is kept, in seconds: far longer than a commit may take or be retried.
     private static let receiptLifetime: UInt32 = 3 * 3600
 
-    /// The definition of a history to which writes add no rows: the BSON document `{v: 1, stopping: true}`.
-    package static let stoppedDefinition: [UInt8] =
-        [23, 0, 0, 0, 0x10] + "v\0".utf8 + [1, 0, 0, 0, 8] + "stopping\0".utf8 + [1, 0]
-    /// In the `extensions` of such a history, it says that the locks are to stay.
-    package static let onlyLocksMark: String = "onlyLocks"
 
     package let locks: TableSchema
     package let history: TableSchema
@@ -33,17 +28,6 @@ package struct TrackedKeyspace: Sendable {
             let history = schema.table(keyspace, Self.historyName)
         else { return nil }
         (self.locks, self.history) = (locks, history)
-    }
-
-    /// Nil also if the keyspace `hasOnlyLocks`.
-    package init?(withHistory keyspace: String, in schema: Schema) {
-        self.init(keyspace, in: schema)
-        if hasOnlyLocks { return nil }
-    }
-
-    /// Whether it is tracked only for the groups of ordered batches, and keeps no history.
-    package var hasOnlyLocks: Bool {
-        history.options.extensions[Self.onlyLocksMark] != nil && history.collection == Self.stoppedDefinition
     }
 
     package static func all(in schema: Schema) -> [String: TrackedKeyspace] {
@@ -215,7 +199,7 @@ extension Schema {
     package func restartingHistories(of keyspaces: some Sequence<String>) -> [SchemaEdit] {
         // The BSON document `{v: 1}`.
         let starting: [UInt8] = [12, 0, 0, 0, 0x10, UInt8(ascii: "v"), 0, 1, 0, 0, 0, 0]
-        return keyspaces.compactMap { TrackedKeyspace(withHistory: $0, in: self)?.history }.filter { $0.collection != starting }.map
+        return keyspaces.compactMap { TrackedKeyspace($0, in: self)?.history }.filter { $0.collection != starting }.map
         {
             .putTable($0.changing(collection: starting))
         }

@@ -53,15 +53,19 @@ final class WriteTimes: @unchecked Sendable {  // The slots are atomic.
     private static let documentCount: Int = 1 << 15
 
     private let slots: UnsafeMutablePointer<Atomic<Int64>>
+    /// For each slot, how many votes have a write of it that is not applied here. It may be visible elsewhere, with any timestamp.
+    private let voteCounts: UnsafeMutablePointer<Atomic<Int64>>
+    private let knowsVotes: Atomic<Bool> = Atomic(true)
     /// Writes up to this time may be unknown, because they came before a start or went to other replicas.
     private let floor: Mutex<(epoch: UInt64?, time: Int64)> = Mutex((nil, 0))
 
     init() {
         // An atomic zero has the bytes of a plain one. Slot by slot, this would be a third of a debug build's time to open a node.
         let count = Self.sharedCount + Self.documentCount
-        let zeros = UnsafeMutablePointer<SIMD64<Int64>>.allocate(capacity: count / 64)
-        zeros.initialize(repeating: .zero, count: count / 64)
-        slots = UnsafeMutableRawPointer(zeros).bindMemory(to: Atomic<Int64>.self, capacity: count)
+        let zeros = UnsafeMutablePointer<SIMD64<Int64>>.allocate(capacity: 2 * count / 64)
+        zeros.initialize(repeating: .zero, count: 2 * count / 64)
+        slots = UnsafeMutableRawPointer(zeros).bindMemory(to: Atomic<Int64>.self, capacity: 2 * count)
+        voteCounts = slots + count
     }
 
     deinit { slots.deallocate() }
@@ -71,23 +75,36 @@ final class WriteTimes: @unchecked Sendable {  // The slots are atomic.
         return key.rawValue < WriteKey.documentBit ? hash % Self.sharedCount : Self.sharedCount + hash % Self.documentCount
     }
 
-    private func raise(_ key: WriteKey, to time: Int64) {
-        slots[slot(of: key)].max(time, ordering: .sequentiallyConsistent)
-    }
-
     /// Notes the history rows of a mutation, also those in its locks. Call it before the mutation is accepted or visible.
     func note(_ mutation: [UInt8], in tracked: TrackedKeyspace) { mutation.withView { note($0, in: tracked) } }
 
+    func note(_ mutation: ByteView, in tracked: TrackedKeyspace) {
+        Self.forEachKey(of: mutation, in: tracked) { slots[slot(of: $0)].max($1, ordering: .sequentiallyConsistent) }
+    }
+
+    /// Makes the keys of a vote's mutation count as written at any time, until the result is released. `note` it before that.
+    func hold(_ mutation: [UInt8], in keyspaces: [TrackedKeyspace]) -> [Int32] {
+        var held: [Int32] = []
+        for tracked in keyspaces { mutation.withView { Self.forEachKey(of: $0, in: tracked) { key, _ in held.append(Int32(slot(of: key))) } } }
+        for slot in held { voteCounts[Int(slot)].add(1, ordering: .sequentiallyConsistent) }
+        return held
+    }
+
+    func release(_ held: [Int32]) { for slot in held { voteCounts[Int(slot)].subtract(1, ordering: .sequentiallyConsistent) } }
+
+    /// While a start reads the stored votes, they may hold any key.
+    func note(knowsVotes: Bool) { self.knowsVotes.store(knowsVotes, ordering: .sequentiallyConsistent) }
+
     /// - Parameter lockTime: the timestamp of the lock that holds the mutation.
-    func note(_ mutation: ByteView, in tracked: TrackedKeyspace, lockTime: Int64? = nil) {
+    private static func forEachKey(of mutation: ByteView, in tracked: TrackedKeyspace, lockTime: Int64? = nil, _ raise: (WriteKey, Int64) -> Void) {
         let history = tracked.history.storageID
         let locks = lockTime == nil ? tracked.locks.storageID : nil
         // All shards write the slots of a table, so its records share one write of them.
         var run: (table: UUID, time: Int64)?
         func endRun() {
             guard let (table, time) = run.take() else { return }
-            raise(.anyRecord(in: tracked.history.id), to: time)
-            raise(.anyWrite(to: table), to: time)
+            raise(.anyRecord(in: tracked.history.id), time)
+            raise(.anyWrite(to: table), time)
         }
         defer { endRun() }
         // Storage refuses a malformed mutation.
@@ -97,36 +114,42 @@ final class WriteTimes: @unchecked Sendable {  // The slots are atomic.
                 let time: Int64 = lockTime ?? header.time
                 if run?.table != header.tableID { endRun() }
                 run = (header.tableID, max(run?.time ?? time, time))
-                note(header, token: Key.token(of: key), at: time)
+                forEachKey(of: header, token: Key.token(of: key), at: time, raise)
             } else if storageID == locks, let part = try? LockRecord.mutation(in: value) {
-                note(part, in: tracked, lockTime: try RowFragment(fragment).base)
+                forEachKey(of: part, in: tracked, lockTime: try RowFragment(fragment).base, raise)
             }
         }
     }
 
-    private func note(_ header: HistoryHeader, token: Token, at time: Int64) {
+    private static func forEachKey(of header: HistoryHeader, token: Token, at time: Int64, _ raise: (WriteKey, Int64) -> Void) {
         let table = header.tableID
-        raise(.document(token, of: table), to: time)
-        if header.isVersion1 { raise(.version1Record(of: table), to: time) }
+        raise(.document(token, of: table), time)
+        if header.isVersion1 { raise(.version1Record(of: table), time) }
         guard header.kind != .insert else { return }
-        raise(.anyChange(in: table), to: time)
-        guard let fields = header.changedFields else { return raise(.anyField(of: table), to: time) }
+        raise(.anyChange(in: table), time)
+        guard let fields = header.changedFields else { return raise(.anyField(of: table), time) }
         for offset in stride(from: 0, to: fields.count, by: 2) {
-            raise(.field(fields.loadBigEndian(offset, as: UInt16.self), of: table), to: time)
+            raise(.field(fields.loadBigEndian(offset, as: UInt16.self), of: table), time)
         }
     }
 
     /// Counts as a write of all keys.
     func noteAll(at time: Int64) { floor.withLock { $0.time = max($0.time, time) } }
 
-    /// The time of each key. A change of the schema or of the replicas counts as a write of all keys.
+    /// The time of each key. A change of the schema or of the replicas counts as a write of all keys, and a vote as `.max`.
     func times(of keys: [UInt32], on node: NodeContext) -> [Int64] {
         let least = leastTime(on: node)
-        return keys.map { max(least, slots[slot(of: WriteKey(rawValue: $0))].load(ordering: .sequentiallyConsistent)) }
+        return keys.map { max(least, timeOrVote(at: slot(of: WriteKey(rawValue: $0)))) }
     }
 
     func time(of key: WriteKey, on node: NodeContext) -> Int64 {
         max(leastTime(on: node), slots[slot(of: key)].load(ordering: .sequentiallyConsistent))
+    }
+
+    private func timeOrVote(at slot: Int) -> Int64 {
+        // A vote is noted before it is released, so the time must be read last.
+        guard knowsVotes.load(ordering: .sequentiallyConsistent), voteCounts[slot].load(ordering: .sequentiallyConsistent) == 0 else { return .max }
+        return slots[slot].load(ordering: .sequentiallyConsistent)
     }
 
     private func leastTime(on node: NodeContext) -> Int64 {

@@ -326,7 +326,7 @@ private struct StoredRows {
         let (lower, upper): ([UInt8], [UInt8]) = (span.bounds.lower, span.bounds.upper)
         let end: [UInt8]
         switch lookup {
-        case .fragments, .overlay: return nil
+        case .fragments, .rows, .overlay: return nil
         case .shard(let shard):
             guard let store = shard.store.table(storageID: table.storageID) else { return upper }
             let run: ReplicaRead.Run = ReplicaRead.Run(bounds: span.bounds, rowsMax: span.rowsMax, bytesMax: 4 << 20, now: now)

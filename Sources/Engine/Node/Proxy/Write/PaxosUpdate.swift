@@ -7,10 +7,7 @@ internal import Model
 internal import Storage
 
 /// Runs one update through Paxos.
-final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Sendable {  // Owner: the shard's executor.
-    /// How long an update may wait behind others of its partition, in nanoseconds.
-    private static var queueTimeout: UInt64 { 10_000_000_000 }
-
+final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owner: the shard's executor.
     /// How often it begins again to read more for `ChangeCapture`.
     private static var rereadsMax: Int { 16 }
 
@@ -44,16 +41,11 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     /// What earlier attempts had not read for `capture`, and whether the last decision has failed for that reason.
     @ShardOwned private var unread: [[ChangeCapture.Span]] = []
     @ShardOwned private var lacksRows: Bool = false
-    /// Whether it waits behind other updates, and its caller has no answer yet.
-    @ShardOwned private var isQueued: Bool = false
-    @ShardOwned private var queueDeadline: UInt64 = .max
-    /// Whether it must pass the partition on to the next update when it ends. A shared round leaves that to its first member.
-    @ShardOwned private var isFirstInQueue: Bool = true
-    /// Set while it has a turn of `HotRows`.
-    @ShardOwned private var endTurn: (@Sendable () -> Void)?
     /// The time of the latest proposal that the current attempt's promises show.
     @ShardOwned private var previous: Int64 = 0
-    /// Set before `start` if the update is one of an ordered call: the order, and its place in it.
+    /// Set these before `perform`. The first is that of `PaxosOperation`, if the update takes turns.
+    @ShardOwned var lossesBeforeTurn: Int?
+    /// If the update is one of an ordered call: the order, and its place in it.
     @ShardOwned var ordered: (order: TimestampOrder, index: Int)?
 
     init(
@@ -75,60 +67,14 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
     private var clock: any Clock { coordinator.node.environment.clock }
     private var partition: TablePartition { .init(update.table.storageID, update.partition) }
 
-    /// A group has locks that others wait for, and an ordered call has other updates that do.
-    private var takesTurns: Bool { !update.managesLocks && ordered == nil }
-
     private var isPostponed: Bool { ordered.map { $0.order.isPostponed($0.index) } ?? false }
 
-    func start() {
-        guard !isPostponed else { return complete(.failure(update.failure(.locked))) }
-        guard !shard.paxos.enter(partition, self) else { return begin() }
-        if let (order, index) = ordered { order.skip(index) }
-        isQueued = true
-        let timeout: UInt64 = options.queues ? Self.queueTimeout : coordinator.options.casTimeout
-        queueDeadline = clock.monotonicNanoseconds() + timeout
-        guard proxy.deadline < queueDeadline || !options.queues else { return }
-        shard.executor.schedule(after: proxy.limit(timeout)) { [self] in
-            guard isQueued else { return }
-            isQueued = false
-            complete(notStarted)
-        }
-    }
-
-    func takeTurn() {
-        guard isQueued else { return shard.leaveQueue(of: partition) }
-        isQueued = false
-        guard clock.monotonicNanoseconds() < queueDeadline || !options.queues else {
-            return finish(
-                .failure(update.failure(.overloaded("too many writes to one key are waiting; nothing was written, try again")))
-            )
-        }
-        begin()
-    }
-
-    /// Runs the update, which is the first of its partition on this node.
-    private func begin() {
-        guard takesTurns, shard.hotRows.isContended(partition, proxy.node) else {
-            if !performWithOthers() { perform() }
-            return
-        }
-        let keyspace = update.table.keyspace
-        shard.hotRows.withTurn(at: partition, of: keyspace, serial: options.serial, timeout: proxy.limit(.max), coordinator, shard)
-        { [self] in
-            endTurn = $0
-            if !performWithOthers() { perform() }
-        }
-    }
-
-    /// The outcome if the deadline passes before the first round.
-    private var notStarted: Update.Outcome { .failure(update.failure(.paxos(.timeout(received: 0, required: 1, contended: 0)))) }
-
-    private func perform() {
-        guard proxy.deadline == .max || clock.monotonicNanoseconds() < proxy.deadline else { return finish(notStarted) }
+    func perform() {
+        guard proxy.deadline == .max || clock.monotonicNanoseconds() < proxy.deadline else { return completion(.failure(update.failure(.notStarted))) }
         if coordinator.lacksLease, update.table.takesLateWrites,
             let refusal = coordinator.journalRefusal(isOmittable: options.commit != .any)
         {
-            return finish(.failure(update.failure(.replicaWrite(refusal))))
+            return completion(.failure(update.failure(.replicaWrite(refusal))))
         }
         let rows: [RowKey]
         tracked = shard.tracking(of: update.table)
@@ -137,14 +83,14 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
             if let tracked, !update.managesLocks { keys.append(tracked.lockRow(of: partition)) }
             rows = keys.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         } catch {
-            return finish(.failure(error))
+            return completion(.failure(error))
         }
         guard proxy.expectsLargeRows(in: update.table, on: shard),
             let row = rows.first(where: { $0.table.storageID == update.table.storageID })
         else { return perform(rows) }
         proxy.localSize(of: row, on: shard) { [self] size in
             if let refusal = proxy.refusal(ofRows: size) {
-                finish(.failure(update.failure(refusal)))
+                completion(.failure(update.failure(refusal)))
             } else {
                 perform(rows, size: size)
             }
@@ -175,7 +121,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
         capture = tracked.flatMap { ChangeCapture(update, in: $0, of: proxy.node) }
         var all: [ReadRequest] = capture.map { reads + captureReads($0, besides: reads, timeout: timeout) } ?? reads
         if let capture, all.count > PaxosMessage.readsMax || unread.count > Self.rereadsMax {
-            guard let blind = capture.withoutRows else { return finish(.failure(update.failure(.caller(capture.tooLarge)))) }
+            guard let blind = capture.withoutRows else { return completion(.failure(update.failure(.caller(capture.tooLarge)))) }
             self.capture = blind
             all = reads
         }
@@ -198,7 +144,7 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
         operation.isDeletion = update.isDeletion
         // A write of a document that keeps its rows mostly prepares one that changes them.
         operation.mayPeek = tracked == nil && update.table.collection == nil
-        if takesTurns { operation.lossesBeforeTurn = endTurn == nil ? 1 : 2 }
+        if let lossesBeforeTurn { operation.lossesBeforeTurn = lossesBeforeTurn }
         operation.onSend = { [self] request in
             partner = nil
             if case .commit(let vote) = request { committed = (Int64(vote.value.origin.micros), vote.ballot) }
@@ -238,10 +184,10 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
                 return perform()
             }
             guard case .finished(.applied, _) = result, let time = committed?.time, let entry = journalEntries[time] else {
-                return finish(outcome(of: result))
+                return completion(outcome(of: result))
             }
             coordinator.journal(entry, owner: shard) { [self] isDurable in
-                finish(outcome(of: isDurable ? result : .finished(.unknown(received: 0, required: 1), [])))
+                completion(outcome(of: isDurable ? result : .finished(.unknown(received: 0, required: 1), [])))
             }
         }
     }
@@ -368,89 +314,5 @@ final class PaxosUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked Senda
             invariantFailure("a conditional write was applied without a proposal")
         }
         return UpdateResult(isApplied: true, value: proposal.value, ballot: committed?.ballot)
-    }
-
-    private func finish(_ outcome: Update.Outcome) {
-        endTurn.take()?()
-        if isFirstInQueue { shard.leaveQueue(of: partition) }
-        complete(outcome)
-    }
-
-    private func complete(_ outcome: Update.Outcome) {
-        if let (order, index) = ordered { order.skip(index) }
-        completion(outcome)
-    }
-}
-
-/// Shares a round with the updates that wait behind it.
-extension PaxosUpdate {
-    /// Gives a member its outcome, once the round is known to have taken effect. It gets `UpdateResult.unconfirmed`.
-    private typealias Delivery = @Sendable (ProxyError?) -> Void
-
-    private static var membersMax: Int { 64 }
-    /// A shared round must not end early for one member's sake: it has at least this many nanoseconds.
-    private static var sharedTimeMin: UInt64 { 1_000_000_000 }
-
-    /// Nil if the update needs a round of its own.
-    private var rowsToShare: [RowKey]? {
-        // The versions and the history of a tracked CQL table are made for one write at a time.
-        guard ordered == nil, !update.managesLocks, update.table.collection != nil || !update.table.options.isTracked,
-            proxy.deadline > clock.monotonicNanoseconds() + Self.sharedTimeMin,
-            update.ranges.isEmpty, !proxy.expectsLargeRows(in: update.table, on: shard),
-            let rows = try? update.rowKeys(), rows.count <= Self.membersMax
-        else { return nil }
-        return rows
-    }
-
-    /// Returns false if no other update can join.
-    private func performWithOthers() -> Bool {
-        guard shard.paxos.hasWaiting(in: partition), let rows = rowsToShare else { return false }
-        func joining(_ next: any QueuedUpdate) -> (PaxosUpdate, [RowKey])? {
-            guard let other = next as? PaxosUpdate, other.isQueued, other.options == options, other.update.table === update.table,
-                other.update.isDeletion == update.isDeletion, other.update.expiryTime == update.expiryTime
-            else { return nil }
-            return other.rowsToShare.map { (other, $0) }
-        }
-        var combined: CombinedUpdate<Delivery> = CombinedUpdate(like: update, isSequence: false, on: proxy.node)
-        var (members, next, shared): ([PaxosUpdate], (PaxosUpdate, [RowKey])?, StorageProxy) = ([], (self, rows), proxy)
-        while let (member, rows) = next {
-            member.isQueued = false
-            shared.deadline = min(shared.deadline, member.proxy.deadline)
-            combined.add(rows: rows, isDeletion: update.isDeletion) { member.decideAsMember($0, timestamp: $1) }
-            members.append(member)
-            next = members.count < Self.membersMax ? shard.paxos.takeNext(of: partition, joining) : nil
-        }
-        guard members.count > 1 else { return false }
-        let round: PaxosUpdate<CombinedUpdate<Delivery>> =
-            PaxosUpdate<CombinedUpdate<Delivery>>(combined, options: options, proxy: shared, coordinator: coordinator, shard: shard)
-        {
-            [self, members] in distribute($0, to: members)
-        }
-        round.isFirstInQueue = false
-        round.endTurn = endTurn.take()
-        round.perform()
-        return true
-    }
-
-    private func decideAsMember(_ lookup: RowLookup, timestamp: Int64) -> UpdateDecision<Delivery> {
-        do throws(Update.Failure) {
-            let decision: UpdateDecision<Update.Value> = try update.decide(lookup, timestamp: timestamp)
-            return .write(decision.mutation) { [self, isApplied = !decision.mutation.isEmpty, value = decision.value] in
-                complete(.success(UpdateResult(isApplied: isApplied, value: value, unconfirmed: $0)))
-            }
-        } catch {
-            return .keep { [self] _ in complete(.failure(error)) }
-        }
-    }
-
-    private func distribute(_ outcome: CombinedUpdate<Delivery>.Outcome, to members: [PaxosUpdate]) {
-        let rest: [PaxosUpdate] = Array(members.dropFirst((try? outcome.get())?.value.count ?? members.count))
-        for member in rest { member.isQueued = true }
-        shard.paxos.putBack(rest, of: partition)
-        shard.leaveQueue(of: partition)
-        switch outcome {
-        case .success(let shared): for result in shared.value { result.value(shared.unconfirmed) }
-        case .failure(let error): for member in members { member.complete(.failure(member.update.failure(error))) }
-        }
     }
 }

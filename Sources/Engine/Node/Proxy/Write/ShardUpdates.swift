@@ -12,7 +12,7 @@ import Synchronization
 /// Used on that shard's executor.
 ///
 /// A lone node decides a chunk of updates and writes their mutations as one log record in the same turn, so no other write
-/// can come between. In a cluster each update goes through Paxos.
+/// can come between. In a cluster each is a `ReplicatedUpdate`.
 final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Owner: the shard's executor.
     private static var updatesPerTurn: Int { 1024 }
     private static var bytesPerTurn: Int { 1 << 20 }
@@ -88,7 +88,7 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
             var current: UpdateOptions = options
             // The batch must not wait for the same replica again and again.
             if hasMissedLevel, options.commit == .all { current.commit = .quorum }
-            let update = PaxosUpdate(updates[index], options: current, proxy: proxy, coordinator: coordinator, shard: shard) {
+            let update = ReplicatedUpdate(updates[index], options: current, proxy: proxy, coordinator: coordinator, shard: shard) {
                 [self] outcome in
                 if case .success(let result) = outcome, result.unconfirmed != nil { hasMissedLevel = true }
                 runningCount -= 1
@@ -103,8 +103,8 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
 
     func start(_ indices: ArraySlice<Int>) {
         if let coordinator {
-            // Paxos knows nothing of the commits that began while the node was alone.
-            guard shard.latches.count == 0 || !indices.contains(where: { shard.latches.covers(updates[$0]) }) else {
+            // Paxos must wait for a latch, such as that of a commit which began while the node was alone.
+            guard shard.latches.count == 0 || !indices.contains(where: { !proxy.writesRecords(of: updates[$0]) && shard.latches.covers(updates[$0]) }) else {
                 for index in indices { order?.skip(index) }
                 return fail(indices, .locked)
             }

@@ -51,12 +51,11 @@ package struct WrittenRows: Sendable {
         do throws(MalformedBytes) {
             return try Self.merge(stored, written)
         } catch {
-            let path: String = "\(table.keyspace).\(table.name)"
-            throw .corruption(CorruptionError(path: path, offset: error.offset, expected: error.expected, found: "a malformed row"))
+            throw StorageError(error, inRowOf: table)
         }
     }
 
-    private static func merge(_ fragment: ByteView, _ other: [UInt8]?) throws(MalformedBytes) -> [UInt8] {
+    static func merge(_ fragment: ByteView, _ other: [UInt8]?) throws(MalformedBytes) -> [UInt8] {
         guard let other else { return fragment.array }
         var writer: ByteWriter = ByteWriter(capacity: max(fragment.count, other.count) + 64)
         try other.withView { (other) throws(MalformedBytes) in try RowMerge.merge(fragment, other, into: &writer) }

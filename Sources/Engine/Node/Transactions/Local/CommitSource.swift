@@ -2,25 +2,16 @@
 
 internal import Model
 
-/// The writes of a `LocalCommit`, each of one partition. They are named by their positions, and used on any shard.
-protocol CommitSource: AnyObject, Sendable {
-    /// At least 1.
-    var count: Int { get }
+/// Parts that a lone node can write too. It tests them on its store, which saves the copies of their rows.
+protocol CommitSource: RecordSource {
     var keyspaces: Set<String> { get }
     /// The storage ids of the tables whose rows it is asked to write.
     var writtenTables: Set<UUID> { get }
     /// Either all of `keyspaces` or none.
     var tracked: [TrackedKeyspace] { get }
 
-    /// The table as the write was planned.
-    func table(at position: Int) -> TableSchema
-    func latch(at position: Int) -> Latches.Name
-    /// How many of the leading positions are worth one turn of a shard; at least 1.
-    func turnLength(of positions: ArraySlice<Int>) -> Int
-
     /// Reads the rows of some writes, within `ShardStore.read`. It throws if they cannot be part of a record.
     func test(_ positions: ArraySlice<Int>, on shard: Shard) throws(ProxyError) -> CommitFindings
-    func mutation(of positions: ArraySlice<Int>, timestamp: (_ position: Int) -> Int64) -> [UInt8]
 
     /// The writes without which a crash must not keep this one; nil if it is itself such a prerequisite.
     func prerequisites(of position: Int) -> Range<Int>?
@@ -30,7 +21,7 @@ protocol CommitSource: AnyObject, Sendable {
 struct CommitFindings: Sendable {
     /// The first position whose condition does not hold.
     var firstFailure: Int = .max
-    /// All such positions of one test, for `LocalCommit.Kind.each`. `add` leaves them out.
+    /// All such positions of one test, for `CommitKind.each`. `add` leaves them out.
     var failures: [Int] = []
     /// The latest timestamp in the rows that were read.
     var latest: Int64 = 0

@@ -20,40 +20,6 @@ import Synchronization
 /// 4. After a failed sync the record may be durable or not. The commit is then *in doubt*, and keeps its latches.
 /// 5. Steps do not overlap: the shard that ends a step last begins the next.
 final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; within a step, each shard has its share.
-    enum Kind {
-        /// All writes or none, which plain reads see together.
-        case transaction(age: Int64, isDeletion: Bool)
-        /// All writes or none. Without a sync, a crash or a failed write may keep only some (`writeUnsynced`).
-        case whole
-        /// The writes before the first whose condition fails, or whose partition another commit has latched.
-        case leading(isDeletion: Bool)
-        /// The writes whose conditions hold, and whose partitions nobody has latched.
-        case each
-
-        var isDeletion: Bool {
-            switch self {
-            case .transaction(_, let isDeletion), .leading(let isDeletion): isDeletion
-            case .whole, .each: false
-            }
-        }
-    }
-
-    enum Ending: Sendable {
-        /// So many leading writes are applied, except those that `Kind.each` has skipped. `time` is the last one's timestamp.
-        case committed(count: Int, time: Int64, skipped: [Int])
-        /// A condition does not hold, or an older commit has a latch.
-        case conflict
-        /// A younger commit has a latch.
-        case busy
-        /// A commit that is in doubt has a latch.
-        case blocked(ProxyError)
-        /// Nothing was written, except perhaps some prerequisites (`writeUnsynced`).
-        /// Compare-and-sets must do the writes, or tell why they cannot.
-        case declined
-        /// It may be applied later, or by the next start.
-        case unknown(ProxyError)
-    }
-
     private static let bytesPerTurn: Int = 256 << 10
     /// Up to so many writes cost less than waking their shards, so the current shard takes the turns of those that sleep.
     private static let smallCountMax: Int = 64
@@ -65,10 +31,10 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         let shard: Shard
         var positions: [Int] = []
         var latchedCount: Int = 0
-        /// Those that `Kind.each` has taken out of `positions`.
+        /// Those that `CommitKind.each` has taken out of `positions`.
         var skipped: [Int] = []
         var findings: CommitFindings = CommitFindings()
-        var failure: Ending?
+        var failure: CommitEnding?
         /// Its rows in the record.
         var chunks: [Range<Int>] = []
         /// Nil once it has run out.
@@ -78,13 +44,13 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
     }
 
     private let source: any CommitSource
-    private let kind: Kind
+    private let kind: CommitKind
     private let isOrdered: Bool
     /// If false, `commitlog_sync` is periodic and the client does not wait for a sync.
     private let isSynced: Bool
     private let node: Node
     private let holder: Latches.Holder
-    private var completion: UnsafeContinuation<Ending, Never>?
+    private var completion: UnsafeContinuation<CommitEnding, Never>?
     private var shares: [Share] = []
     /// How many shares have not ended the current step.
     private let pendingCount: Atomic<Int> = Atomic(0)
@@ -98,24 +64,24 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
     /// Its number in the `TransactionRegistry`, while plain reads wait for it.
     private var applyingNumber: UInt64?
 
-    static func run(_ source: any CommitSource, as kind: Kind, options: UpdateOptions, on node: Node) async -> Ending {
-        guard let number = node.commits.begin(in: source.keyspaces) else { return .declined }
+    static func run(_ source: any CommitSource, as kind: CommitKind, options: UpdateOptions, on node: Node) async -> CommitEnding {
+        guard let number = node.commits.begin(in: Array(source.keyspaces)) else { return .declined }
         let commit = LocalCommit(source, kind, options, number: number, node)
         // The caller of a large commit is off the shards, and so frees it.
         defer { extendLifetime(commit) }
         return await withUnsafeContinuation { commit.start($0) }
     }
 
-    private init(_ source: any CommitSource, _ kind: Kind, _ options: UpdateOptions, number: UInt64, _ node: Node) {
+    private init(_ source: any CommitSource, _ kind: CommitKind, _ options: UpdateOptions, number: UInt64, _ node: Node) {
         self.source = source
         self.kind = kind
         self.node = node
         isOrdered = options.isOrdered
         isSynced = options.durable || node.options.commitLog.sync == .group
-        holder = if case .transaction(let age, _) = kind { (age, number) } else { (.max, number) }
+        holder = (kind.age, number)
     }
 
-    private func start(_ completion: UnsafeContinuation<Ending, Never>) {
+    private func start(_ completion: UnsafeContinuation<CommitEnding, Never>) {
         self.completion = completion
         var byShard = [Share?](repeating: nil, count: node.shards.count)
         shares.reserveCapacity(min(byShard.count, source.count))
@@ -215,7 +181,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
                 }
                 share.findings.firstFailure = position
             } else if let cause = node.commits.doubt(of: other) {
-                share.failure = .blocked(cause)
+                share.failure = .failed(cause)
             } else {
                 share.failure = other == holder ? .declined : holder < other ? .busy : .conflict
             }
@@ -308,7 +274,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         }
         // What the tests have read may not be durable yet, and nobody may hear of it before it is.
         guard record.count > 0 else {
-            let ending: Ending = .committed(count: writtenCount, time: time, skipped: shares.flatMap(\.skipped))
+            let ending: CommitEnding = .committed(.init(count: writtenCount, time: time, skipped: shares.flatMap(\.skipped)))
             return logger.store.whenDurable { [self] in abort($0 == nil ? ending : .declined) }
         }
         let timed = source.table(at: (0..<writtenCount).first { source.prerequisites(of: $0) != nil } ?? 0)
@@ -398,7 +364,7 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         if share.latchedCount == 0 { next(self) } else { share.shard.executor.yield { self.unlatch(share, then: next) } }
     }
 
-    private func abort(_ ending: Ending) {
+    private func abort(_ ending: CommitEnding) {
         beginStep { commit, share in
             commit.unlatch(share) { if $0.endStep() { $0.end(ending) } }
         }
@@ -413,10 +379,10 @@ final class LocalCommit: @unchecked Sendable {  // Owner: the step that runs; wi
         if completion == nil || source.table(at: 0).collection == nil {
             for keyspace in source.tracked { node.changeRecorder?.noteWrite(in: keyspace.locks.keyspace) }
         }
-        end(.committed(count: writtenCount, time: timestamp(at: writtenCount - 1), skipped: shares.flatMap(\.skipped)))
+        end(.committed(.init(count: writtenCount, time: timestamp(at: writtenCount - 1), skipped: shares.flatMap(\.skipped))))
     }
 
-    private func end(_ ending: Ending) {
+    private func end(_ ending: CommitEnding) {
         node.commits.end(holder.number)
         completion.take()?.resume(returning: ending)
     }

@@ -39,7 +39,7 @@ extension CatalogEvents {
         }
         for database in databases.sorted() {
             let isDropped: Bool = edits.contains { if case .dropKeyspace(database) = $0 { true } else { false } }
-            guard let locks = TrackedKeyspace(withHistory: database, in: schema)?.locks else {
+            guard let locks = TrackedKeyspace(database, in: schema)?.locks else {
                 let dropsTable = edits.contains { if case .dropTable(database, _) = $0 { true } else { false } }
                 if isDropped || dropsTable { edits += History.losingEvents(of: database, in: schema) }
                 continue
@@ -67,7 +67,7 @@ extension CatalogEvents {
     static func addingTableEvents(to edits: [SchemaEdit], in schema: Schema, _ catalog: Catalog) -> [SchemaEdit] {
         var edits: [SchemaEdit] = edits
         guard let database = edits.compactMap(\.tableKeyspace).last,
-            let locks = TrackedKeyspace(withHistory: database, in: schema)?.locks
+            let locks = TrackedKeyspace(database, in: schema)?.locks
         else { return edits }
         let marks = edits.compactMap { HistoryAccessMark.key(for: $0, in: database, schema) }
         let events = FormerDefinitions.events(of: edits, in: database, schema) + TableEvents.of(&edits, in: database, schema)

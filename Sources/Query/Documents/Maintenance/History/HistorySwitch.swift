@@ -27,7 +27,7 @@ extension DocumentService {
         let stopping = try await catalog.commit { (schema) throws(DocumentError) in
             guard let history = TrackedKeyspace(database, in: schema)?.history else { return [] }
             try Self.requireNoUser(ofHistoryOf: database, in: schema)
-            return [.putTable(history.stoppingHistory(keepsLocks: false))]
+            return [.putTable(history.changing(collection: CollectionTables.stoppingHistoryDefinition))]
                 + Catalog.fencingWrites(to: database, in: schema) + History.losingEvents(of: database, in: schema)
         }
         guard TrackedKeyspace(database, in: stopping) != nil else { return }
@@ -67,14 +67,12 @@ extension DocumentService {
     }
 }
 
+extension CollectionTables {
+    /// Of a history that is being turned off. It has no horizon, and writes add no rows to it.
+    static let stoppingHistoryDefinition: [UInt8] = (["v": version, "stopping": true] as Document).array
+}
+
 extension TableSchema {
     /// Whether it is a history that has no horizon, and to which writes add no rows.
-    var isStoppingHistory: Bool { collection == TrackedKeyspace.stoppedDefinition }
-
-    /// - Parameter keepsLocks: whether the database stays tracked in this state, or else is about to lose its locks too.
-    func stoppingHistory(keepsLocks: Bool) -> TableSchema {
-        var options: TableOptions = options
-        options.extensions[TrackedKeyspace.onlyLocksMark] = keepsLocks ? "" : nil
-        return changing(options: options).changing(collection: TrackedKeyspace.stoppedDefinition)
-    }
+    var isStoppingHistory: Bool { collection == CollectionTables.stoppingHistoryDefinition }
 }

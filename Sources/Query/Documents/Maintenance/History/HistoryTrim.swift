@@ -111,7 +111,7 @@ final class HistoryTrim: Sendable {
         guard service.settings.keepsAllHistories else { return [] }
         let schema = service.node.schema
         return ChangeLog(database: nil).followedDatabases(in: schema).filter {
-            $0 != History.markDatabase && TrackedKeyspace(withHistory: $0, in: schema) == nil
+            $0 != History.markDatabase && TrackedKeyspace($0, in: schema) == nil
         }
     }
 

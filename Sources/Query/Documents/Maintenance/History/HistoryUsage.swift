@@ -17,7 +17,7 @@ extension DocumentService {
     /// By database name.
     var historyTables: [TableSchema] {
         let schema: Schema = node.schema
-        return schema.keyspaceNames.compactMap { TrackedKeyspace(withHistory: $0, in: schema)?.history }
+        return schema.keyspaceNames.compactMap { TrackedKeyspace($0, in: schema)?.history }
     }
 
     /// The most bytes of all histories on this node; nil if that is unknown.

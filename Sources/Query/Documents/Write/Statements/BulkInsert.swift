@@ -86,7 +86,7 @@ final class BulkInsert: InsertBatch.Source {
 
     /// Returns for some leading documents whether each was inserted; none if surely no document was.
     ///
-    /// If `isOrdered`, they end before the first that exists, unless another client inserts it at the same time.
+    /// If `isOrdered`, they end before the first that exists.
     func run() async throws(DocumentError) -> [Bool] {
         var options: UpdateOptions = operation.updateOptions
         options.isOrdered = isOrdered && collection.history != nil
@@ -100,9 +100,8 @@ final class BulkInsert: InsertBatch.Source {
         )
         if outcome.mayHaveWritten { operation.noteWrite(to: collection) }
         if let error = outcome.unconfirmed { operation.note(unconfirmed: error) }
-        // A batch that is in doubt as a whole keeps its latches, so a repetition could only wait for them.
-        let failures: Int = outcome.isInserted.isEmpty ? .max : 1
-        for failure in outcome.failures { try failure.checkRepeatable(failures: failures, hasAttempt: retry != nil) }
+        if let time = outcome.time, collection.history != nil { operation.noteTime(time) }
+        for failure in outcome.failures { try operation.checkRepeatable(record: failure, hasAttempt: retry != nil) }
         return outcome.mayHaveWritten ? outcome.isInserted : []
     }
 

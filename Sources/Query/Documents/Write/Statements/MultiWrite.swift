@@ -100,7 +100,9 @@ struct MultiWrite {
     /// Saves a few updates their second read, and a sync on each shard. Nil if nothing was written.
     private func applyTogether(_ changes: [DocumentChange], among matches: [Document]) async throws(DocumentError) -> [WriteResult]?
     {
-        guard changes.count > 1, changes.count <= matches.count, !statement.isDeletion, writer.joint.isPromising else { return nil }
+        // These have no receipts, which a cluster needs to settle an unknown outcome.
+        guard changes.count > 1, changes.count <= matches.count, !statement.isDeletion, writer.joint.isPromising, operation.proxy.isAlone
+        else { return nil }
         let byID = Dictionary(matches.map { (DocumentRow.id(of: $0), $0) }) { _, later in later }
         let found = changes.map { byID[$0.id] }
         return found.contains(nil) ? nil : try await writer.joint.apply(changes, found: found)

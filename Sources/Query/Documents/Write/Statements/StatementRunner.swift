@@ -73,10 +73,8 @@ struct StatementRunner {
         var outcomes: [Outcome] = []
         // Only the command that fills a temporary collection knows its name, and it drops it after an error.
         let isTemporary: Bool = CollectionTables.isTemporary(collection.table)
-        // Replicas cannot stop at a failure on other replicas, so a cluster writes no ordered inserts side by side.
-        let needsOrder: Bool =
-            isOrdered && !isTemporary && !operation.proxy.writesTogether
-            && !operation.runtime.planted.contains(.overtakeFailedStatement)
+        // Without records, replicas cannot stop at a failure on other replicas, so ordered inserts are not written side by side.
+        let needsOrder: Bool = isOrdered && !operation.proxy.writesTogether
         while !needsOrder, documents.count - outcomes.count >= InsertBatch.countMin {
             try operation.checkDeadline()
             let start: Int = outcomes.count

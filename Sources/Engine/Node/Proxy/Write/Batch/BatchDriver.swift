@@ -132,7 +132,7 @@ final class BatchDriver<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
                 // A look at the own replica finds trouble while the write can still be repeated.
                 // Locks need none: they have no order, and a transaction repeats those that the own replica fails to accept.
                 let options = source.options
-                let needsLook = options.preparedHome == nil && !options.areLocksOfLargeGroup && !options.areProbed
+                let needsLook = options.preparedHome == nil && !options.areLocksOfLargeGroup
                 begin(with: needsLook || lacksRoom == true ? .look : .prepare, homeChain: homeChain)
             }
         }
