@@ -137,7 +137,8 @@ extension Node {
                 shard.openWrites.tables(openUpTo: clocks, orBeforeStart: isRequested).isEmpty
             } done: { [self] areFree in
                 guard areFree.contains(false) || !ids.isDisjoint(with: commits.transactionTables(upTo: lastVote)),
-                    environment.clock.monotonicNanoseconds() < deadline else {
+                    environment.clock.monotonicNanoseconds() < deadline
+                else {
                     return rotate(tables, isRequested: isRequested, done: done)
                 }
                 shards[0].executor.schedule(after: pause) { look(pause: pause + Self.pollInterval) }

@@ -49,7 +49,8 @@ package struct VoterScores: Sendable {
     /// Passes a replica over for a while, and for twice as long if it is late again right afterwards.
     package mutating func demote(_ id: NodeID, at now: UInt64) {
         guard !isDemoted(id, at: now) else { return }
-        let pause: UInt64 = demotions[id].flatMap { now < $0.end + $0.pause ? min(2 * $0.pause, Self.memory) : nil } ?? Self.pauseMin
+        let pause: UInt64 =
+            demotions[id].flatMap { now < $0.end + $0.pause ? min(2 * $0.pause, Self.memory) : nil } ?? Self.pauseMin
         demotions[id] = (pause, now + pause)
     }
 
@@ -69,7 +70,8 @@ package struct VoterScores: Sendable {
         // The own replica needs no message, so it is no measure for the others.
         let best: Int64? = zip(candidates, means).compactMap { !$0.isSuspect && $0.id != local ? $1 : nil }.min()
         func cost(_ candidate: Candidate, mean: Int64?) -> (Int, NodeID) {
-            let isSlow: Bool = isDemoted(candidate.id, at: now) || best.map { mean ?? 0 > Self.speedRatio * $0 + Self.leadMin } == true
+            let isSlow: Bool =
+                isDemoted(candidate.id, at: now) || best.map { mean ?? 0 > Self.speedRatio * $0 + Self.leadMin } == true
             // Each node prefers those that follow it, which spreads the votes.
             let place: Int = candidate.id == local ? 0 : (candidate.isNear ? 1 : 3) + (candidate.id > local ? 0 : 1)
             return ((candidate.isSuspect ? 16 : 0) + (isSlow ? 8 : 0) + place, candidate.id)

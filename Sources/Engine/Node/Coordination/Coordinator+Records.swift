@@ -45,7 +45,9 @@ extension Coordinator {
     func voters(of groups: [[NodeID]], in view: ClusterView, failed: [ReplicaFailure], isDeletion: Bool) -> [NodeID]? {
         let (silent, unfit): ([NodeID], [NodeID]) = (peers.silentNodes, peers.unfitNodes)
         let candidates: [VoterScores.Candidate] = RecordMachine.Quorum(groups).members.compactMap { id in
-            guard id == local || peers.isReachable(id), !failed.contains(where: { $0.id == id && $0.failure.isLasting }) else { return nil }
+            guard id == local || peers.isReachable(id), !failed.contains(where: { $0.id == id && $0.failure.isLasting }) else {
+                return nil
+            }
             let isUnfit: Bool = unfit.contains(id) && !(isDeletion && peers.fitness(of: id) == .diskFull)
             let isSuspect: Bool = isUnfit || silent.contains(id) || failed.contains { $0.id == id }
             return VoterScores.Candidate(id, isNear: view.dataCenter(of: id) == view.localDataCenter, isSuspect: isSuspect)

@@ -168,7 +168,8 @@ package final class Messenger: Sendable {
     private func receive(_ message: InternodeMessage, from address: NodeAddress) {
         switch message.kind {
         case .writeAnswer, .readAnswer, .failure, .paxosAnswer, .counterAnswer, .repairAnswer, .streamAnswer, .reportAnswer,
-            .orderedReadAnswer, .nearestAnswer, .wordsAnswer, .clockAnswer, .surveyAnswer, .intentAnswer, .reservationAnswer, .recordAnswer:
+            .orderedReadAnswer, .nearestAnswer, .wordsAnswer, .clockAnswer, .surveyAnswer, .intentAnswer, .reservationAnswer,
+            .recordAnswer:
             let index = PendingRequests.shard(of: message.request)
             guard index < node.shards.count else { return }
             let requests = pending[index]
@@ -208,7 +209,8 @@ package final class Messenger: Sendable {
     ///
     /// - Returns: false for any other message, and where it takes more.
     private func answersAtOnce(_ header: InternodeMessage.Header, _ body: ByteView, from address: NodeAddress) -> Bool {
-        guard header.kind == .read || header.kind == .write || header.kind == .paxos || header.kind == .record, serves(header.epoch),
+        guard header.kind == .read || header.kind == .write || header.kind == .paxos || header.kind == .record,
+            serves(header.epoch),
             !isMistaken(by: address)
         else {
             return false
@@ -216,7 +218,9 @@ package final class Messenger: Sendable {
         if header.kind == .record {
             guard let step = try? RecordMessage(decoding: body) else { return false }
             replica.serve(step, RequestTerms(epoch: header.epoch)) { [self] result in
-                result.tell(as: .recordAnswer) { self.answer(InternodeMessage(header, body: .empty), from: address, under: view.epoch, $0, $1) }
+                result.tell(as: .recordAnswer) {
+                    self.answer(InternodeMessage(header, body: .empty), from: address, under: view.epoch, $0, $1)
+                }
             }
             return true
         }

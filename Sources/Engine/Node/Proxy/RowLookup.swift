@@ -43,7 +43,8 @@ package enum RowLookup: Sendable {
             guard let fragment = fragments[key] else { return try body(nil) }
             return try fragment.withView { (view) throws(StorageError) in try body(view) }
         case .rows(let rows, let fragments):
-            guard let place = rows.firstIndex(where: { $0.table.storageID == table.storageID && $0.key == key }), let fragment = fragments[place]
+            guard let place = rows.firstIndex(where: { $0.table.storageID == table.storageID && $0.key == key }),
+                let fragment = fragments[place]
             else { return try body(nil) }
             return try fragment.withView { (view) throws(StorageError) in try body(view) }
         case .answers(let answers, let reads):

@@ -70,11 +70,19 @@ package struct StorageProxy: Sendable {
     }
 
     /// A serial read of a collection: an update that keeps its rows.
-    private func check(_ keys: [[UInt8]], of table: TableSchema, completion: @escaping @Sendable (Result<[[UInt8]?], ProxyError>) -> Void) {
-        let updates: [CompareAndSet<[UInt8]?>] = keys.map { key in CompareAndSet([RowKey(table, key)], isDeletion: true) { rows, _ in .keep(rows[0]) } }
+    private func check(
+        _ keys: [[UInt8]],
+        of table: TableSchema,
+        completion: @escaping @Sendable (Result<[[UInt8]?], ProxyError>) -> Void
+    ) {
+        let updates: [CompareAndSet<[UInt8]?>] = keys.map { key in
+            CompareAndSet([RowKey(table, key)], isDeletion: true) { rows, _ in .keep(rows[0]) }
+        }
         Task(executorPreference: node.homeShard.executor) {
             let outcomes = await waitingForLocks(updates, compareAndSet(updates), options: UpdateOptions())
-            completion(Result { () throws(ProxyError) in try outcomes.map { (outcome) throws(ProxyError) in try outcome.get().value } })
+            completion(
+                Result { () throws(ProxyError) in try outcomes.map { (outcome) throws(ProxyError) in try outcome.get().value } }
+            )
         }
     }
 
@@ -112,7 +120,8 @@ package struct StorageProxy: Sendable {
     ) {
         let batch = ShardedBatch<Update.Outcome>(count: updates.count, completion: completion)
         if updates.count > 1, updates.allSatisfy(writesRecords), let coordinator = node.coordinator {
-            return RecordedUpdates(updates: updates, options: options, results: batch, proxy: self, coordinator: coordinator).start()
+            return RecordedUpdates(updates: updates, options: options, results: batch, proxy: self, coordinator: coordinator)
+                .start()
         }
         let order: TimestampOrder? = options.isOrdered && updates.count > 1 ? TimestampOrder(count: updates.count, on: node) : nil
         if BatchedUpdates.start(updates, options, batch, order, self) { return }

@@ -78,5 +78,8 @@ package final class ClearingGate: Sendable {
 }
 
 extension RequestFailure {
-    static let clearing: RequestFailure = RequestFailure(.overloaded, "this node is still clearing the ranges that it gains; try again")
+    static let clearing: RequestFailure = RequestFailure(
+        .overloaded,
+        "this node is still clearing the ranges that it gains; try again"
+    )
 }

@@ -21,7 +21,9 @@ extension ReplicaService {
         case .prepare(let header, let ballot):
             step(header, done) { [node] in DecisionStep($0, $1, node, done: done).prepare(ballot) }
         case .accept(let header, let ballot, let decision, let concludes):
-            step(header, done) { [node] in DecisionStep($0, $1, node, done: done).accept(decision, under: ballot, concludes: concludes) }
+            step(header, done) { [node] in
+                DecisionStep($0, $1, node, done: done).accept(decision, under: ballot, concludes: concludes)
+            }
         case .commit(let id, let decision):
             step(id, done) { [node] record, shard in
                 guard let record else { return done(.failure(.noVote)) }
@@ -72,7 +74,11 @@ extension ReplicaService {
     }
 
     /// Runs `body` as the next step of a record, which it must end.
-    private func step(_ header: RecordHeader, _ done: @escaping RecordCompletion, _ body: @escaping @Sendable (HeldRecord, Shard) -> Void) {
+    private func step(
+        _ header: RecordHeader,
+        _ done: @escaping RecordCompletion,
+        _ body: @escaping @Sendable (HeldRecord, Shard) -> Void
+    ) {
         onShard(of: header.id, done) { [node] shard in
             let record: HeldRecord = shard.records.record(header, shard, node)
             record.enqueue { if let failure = $0 { done(.failure(failure)) } else { body(record, shard) } }
@@ -80,7 +86,8 @@ extension ReplicaService {
     }
 
     /// The same for a record that the node need not hold.
-    private func step(_ id: RecordID, _ done: @escaping RecordCompletion, _ body: @escaping @Sendable (HeldRecord?, Shard) -> Void) {
+    private func step(_ id: RecordID, _ done: @escaping RecordCompletion, _ body: @escaping @Sendable (HeldRecord?, Shard) -> Void)
+    {
         onShard(of: id, done) { shard in
             guard let record = shard.records.held[id] else { return body(nil, shard) }
             record.enqueue { if let failure = $0 { done(.failure(failure)) } else { body(record, shard) } }

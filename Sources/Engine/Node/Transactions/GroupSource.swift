@@ -219,7 +219,13 @@ extension StorageProxy {
     }
 
     /// `commit` as one record; nil if nothing was written, and the group needs locks.
-    func commitRecord(_ parts: [GroupPart], id: [UInt8], homeKeyspace: String, as kind: CommitKind, options wanted: UpdateOptions) async -> GroupOutcome? {
+    func commitRecord(
+        _ parts: [GroupPart],
+        id: [UInt8],
+        homeKeyspace: String,
+        as kind: CommitKind,
+        options wanted: UpdateOptions
+    ) async -> GroupOutcome? {
         guard let source = GroupSource(parts, home: (id, homeKeyspace), on: node) else { return nil }
         var options = UpdateOptions()
         options.durable = true
@@ -248,5 +254,7 @@ extension StorageProxy {
 }
 
 extension GroupOutcome {
-    fileprivate init(_ written: CommitEnding.Written) { self = written.unconfirmed.map { .unknown($0) } ?? .committed(at: written.time) }
+    fileprivate init(_ written: CommitEnding.Written) {
+        self = written.unconfirmed.map { .unknown($0) } ?? .committed(at: written.time)
+    }
 }

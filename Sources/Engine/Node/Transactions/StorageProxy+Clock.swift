@@ -397,7 +397,9 @@ extension ReplicaService {
             let shards: [Shard] = partition.map { [node.shard(ofKey: $0)] } ?? node.shards
             let gate: Countdown<ProxyError> = Countdown(shards.count, done: reply)
             for shard in shards {
-                node.awaitWrites(to: storageID, partition: partition, deadline: deadline, on: shard) { gate.finish($0 ? nil : .closeTimeout) }
+                node.awaitWrites(to: storageID, partition: partition, deadline: deadline, on: shard) {
+                    gate.finish($0 ? nil : .closeTimeout)
+                }
             }
         case .turn(let partition, let turn, let isEnd):
             node.shard(ofKey: partition.key).run { shard in

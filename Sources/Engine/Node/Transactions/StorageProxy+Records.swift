@@ -55,7 +55,8 @@ extension StorageProxy {
     private func awaitParts(ofCommitAt time: Int64, home: String) async throws(ProxyError) {
         try await close(time, in: home)
         let groups: Set<[NodeID]> = Set(replicaGroups(of: home))
-        for keyspace in TrackedKeyspace.all(in: node.schema).keys.sorted() where !groups.isSuperset(of: replicaGroups(of: keyspace)) {
+        for keyspace in TrackedKeyspace.all(in: node.schema).keys.sorted() where !groups.isSuperset(of: replicaGroups(of: keyspace))
+        {
             do throws(ProxyError) {
                 try await close(time, in: keyspace)
             } catch {
@@ -69,7 +70,9 @@ extension StorageProxy {
     ///
     /// They are from before the feature level was raised, or from a lone node's large commit.
     func settlePaxos(at rows: [RowKey]) async throws(ProxyError) {
-        let candidates: [Settlement.Candidate] = rows.map { .init(table: $0.table, partition: $0.key.withView { Key.partition(of: $0).array }) }
+        let candidates: [Settlement.Candidate] = rows.map {
+            .init(table: $0.table, partition: $0.key.withView { Key.partition(of: $0).array })
+        }
         await Settlement(self).run(candidates)
         for (keyspace, candidates) in Dictionary(grouping: candidates, by: \.table.keyspace).sorted(by: { $0.key < $1.key }) {
             let tracked: TrackedKeyspace? = TrackedKeyspace(keyspace, in: node.schema)

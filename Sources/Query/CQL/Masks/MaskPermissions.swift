@@ -9,7 +9,8 @@ struct MaskPermissions {
 
     /// The system tables that hold other tables' values unmasked.
     static func holdsRawRows(_ table: TableSchema) -> Bool {
-        table.keyspace == "system_traces" || table.keyspace == "system" && ["paxos", "batches", "open_writes", "records"].contains(table.name)
+        table.keyspace == "system_traces"
+            || table.keyspace == "system" && ["paxos", "batches", "open_writes", "records"].contains(table.name)
     }
 
     func check(_ statement: PreparedStatement, in schema: @autoclosure () -> Schema) throws(AccessDenied) {

@@ -65,7 +65,8 @@ struct JointWrite {
         _ options: UpdateOptions
     ) async throws(DocumentError) -> [DocumentWriter.Outcome]? {
         let proxy = operation.proxy
-        guard proxy.writesTogether(with: options), updates.contains(where: \.needsClaims), !operation.runtime.planted.contains(.skipUniqueClaim)
+        guard proxy.writesTogether(with: options), updates.contains(where: \.needsClaims),
+            !operation.runtime.planted.contains(.skipUniqueClaim)
         else { return nil }
         let now = operation.node.wallTime
         var parts: [GroupPart] = []

@@ -47,7 +47,9 @@ final class NodeRecords: Sendable {
             for waiter in waiting.withLock({ exchange(&$0, with: nil) }) ?? [] { waiter.shard.executor.execute(waiter.body) }
             isLoaded.store(true, ordering: .releasing)
             for shard in node.shards {
-                shard.executor.execute { for record in shard.records.held.values where record.dueTime == .max { record.dueTime = 0 } }
+                shard.executor.execute {
+                    for record in shard.records.held.values where record.dueTime == .max { record.dueTime = 0 }
+                }
             }
         }
     }
@@ -55,7 +57,8 @@ final class NodeRecords: Sendable {
     private func read(from lower: [UInt8], _ shard: Shard, _ node: NodeContext, done: @escaping @Sendable () -> Void) {
         let now: Int64 = node.environment.clock.secondsSinceEpoch()
         shard.store.read { () throws(StorageError) -> (rows: [StoredRow], next: [UInt8]?) in
-            guard let table = shard.store.table(storageID: RecordStore.table.storageID), !node.environment.planted.contains(.forgetVote)
+            guard let table = shard.store.table(storageID: RecordStore.table.storageID),
+                !node.environment.planted.contains(.forgetVote)
             else { return ([], nil) }
             let cursor: MergeCursor = try table.cursor(lower: lower, upper: [], now: now)
             cursor.workMax = 4096
@@ -80,11 +83,14 @@ final class NodeRecords: Sendable {
         }
     }
 
-    private static func decode(_ fragment: ByteView) throws(StorageError) -> (header: RecordHeader, contents: RecordStore.Contents)? {
+    private static func decode(_ fragment: ByteView) throws(StorageError) -> (header: RecordHeader, contents: RecordStore.Contents)?
+    {
         do throws(MalformedBytes) {
             return try RecordStore.read(fragment)
         } catch {
-            throw .corruption(CorruptionError(path: "system.records", offset: error.offset, expected: error.expected, found: "something else"))
+            throw .corruption(
+                CorruptionError(path: "system.records", offset: error.offset, expected: error.expected, found: "something else")
+            )
         }
     }
 

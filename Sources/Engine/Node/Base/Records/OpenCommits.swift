@@ -172,7 +172,9 @@ package final class OpenCommits: Sendable {
         failsInDoubt: Bool = false,
         done: @escaping Completion
     ) {
-        wait(deadline: deadline, failsInDoubt: failsInDoubt, done: done) { $0.time <= time && $0.keyspaces?.contains(keyspace) != false }
+        wait(deadline: deadline, failsInDoubt: failsInDoubt, done: done) {
+            $0.time <= time && $0.keyspaces?.contains(keyspace) != false
+        }
     }
 
     /// Calls back when the commits of a lone node that are open now have ended.
@@ -186,7 +188,12 @@ package final class OpenCommits: Sendable {
         wait(deadline: .max, failsInDoubt: false, done: { _ in done() }, for: { $0.doubt == nil && $0.vote == nil })
     }
 
-    private func wait(deadline: UInt64, failsInDoubt: Bool, done: @escaping Completion, for test: @escaping @Sendable (Commit) -> Bool) {
+    private func wait(
+        deadline: UInt64,
+        failsInDoubt: Bool,
+        done: @escaping Completion,
+        for test: @escaping @Sendable (Commit) -> Bool
+    ) {
         var doubt: ProxyError?
         let waits: Bool = state.withLock { state in
             let numbers: [UInt64] = state.commits.compactMap { test($1) ? $0 : nil }.sorted()

@@ -70,7 +70,9 @@ struct RecordRows: ~Copyable {
 
     private mutating func stamp(_ entry: Entry) throws(MalformedBytes) {
         var fragment: RowFragment = try RowFragment(entry.value)
-        let liveness: Liveness? = fragment.liveness.map { Liveness(timestamp: shifted($0.timestamp), ttl: $0.ttl, expiry: $0.expiry) }
+        let liveness: Liveness? = fragment.liveness.map {
+            Liveness(timestamp: shifted($0.timestamp), ttl: $0.ttl, expiry: $0.expiry)
+        }
         let base: Int64 = liveness?.timestamp ?? shifted(fragment.base)
         RowEncoder.begin(
             liveness: liveness,

@@ -91,7 +91,9 @@ final class ShardRecords: @unchecked Sendable {  // Owner: the shard's executor.
     func delete(_ rows: [HeldRecord.Row], _ shard: Shard, _ node: NodeContext) {
         let now: Int64 = node.environment.clock.secondsSinceEpoch()
         for row in rows {
-            if row.place.map({ $0.entry.segment != nil }) != false { RecordStore.appendDeletion(of: row.key, now: now, to: &deletions) }
+            if row.place.map({ $0.entry.segment != nil }) != false {
+                RecordStore.appendDeletion(of: row.key, now: now, to: &deletions)
+            }
             row.place?.entry.endUse()
         }
         if isStopped || rows.contains(where: { $0.place == nil }) { writeDeletions(shard) } else { sweepLater(shard, node) }

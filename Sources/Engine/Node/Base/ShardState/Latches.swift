@@ -35,7 +35,9 @@ struct Latches {
 
     func covers(_ key: ByteView, of table: TableSchema) -> Bool { count > 0 && holder(of: key, in: table) != nil }
 
-    func holder(of key: ByteView, in table: TableSchema) -> Holder? { holder(of: Name(table: table.storageID, token: Key.token(of: key))) }
+    func holder(of key: ByteView, in table: TableSchema) -> Holder? {
+        holder(of: Name(table: table.storageID, token: Key.token(of: key)))
+    }
 
     func holder(of name: Name) -> Holder? {
         let segment: Int = segment(of: name)

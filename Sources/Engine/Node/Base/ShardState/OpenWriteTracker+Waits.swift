@@ -53,8 +53,15 @@ extension NodeContext {
     /// are records or groups. After the deadline it gets false.
     ///
     /// - Parameter partition: nil for the whole table.
-    func awaitWrites(to storageID: UUID, partition: [UInt8]?, deadline: UInt64, on shard: Shard, done: @escaping @Sendable (Bool) -> Void) {
-        commits.awaitTransactions(in: storageID, at: partition?.withView { Key.token(of: $0) }, deadline: deadline) { [self] error in
+    func awaitWrites(
+        to storageID: UUID,
+        partition: [UInt8]?,
+        deadline: UInt64,
+        on shard: Shard,
+        done: @escaping @Sendable (Bool) -> Void
+    ) {
+        commits.awaitTransactions(in: storageID, at: partition?.withView { Key.token(of: $0) }, deadline: deadline) {
+            [self] error in
             shard.run { [self] shard in
                 guard error == nil else { return done(false) }
                 shard.openWrites.awaitWrites(to: storageID, partition: partition, deadline: deadline, shard, self, done: done)

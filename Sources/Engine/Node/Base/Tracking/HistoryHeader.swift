@@ -73,7 +73,13 @@ package struct HistoryHeader {
     }
 
     /// Returns a stored record with another timestamp, in `record`. If its row's key has the timestamp too, the new one is appended to `key`.
-    static func stamp(_ stored: ByteView, at old: ByteView, time: Int64, key: inout ByteWriter, record: inout ByteWriter) -> ByteView {
+    static func stamp(
+        _ stored: ByteView,
+        at old: ByteView,
+        time: Int64,
+        key: inout ByteWriter,
+        record: inout ByteWriter
+    ) -> ByteView {
         guard stored.count >= TrackedKeyspace.historyTimeOffset + 8 else { return stored }
         if let header = HistoryHeader(stored), !header.isVersion1 {
             key.reserve(old.count + 32)

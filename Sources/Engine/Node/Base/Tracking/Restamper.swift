@@ -54,7 +54,9 @@ struct Restamper: ~Copyable {
         while var cell = try fragment.nextCell() {
             // A collection that is replaced is deleted just before its new elements.
             cell.timestamp = cell.flags.contains(.collectionDeletion) && cell.timestamp < fragment.base ? time - 1 : time
-            if isHistory { cell.value = HistoryHeader.stamp(cell.value, at: key, time: time, key: &historyKey, record: &historyCell) }
+            if isHistory {
+                cell.value = HistoryHeader.stamp(cell.value, at: key, time: time, key: &historyKey, record: &historyCell)
+            }
             RowEncoder.append(cell, base: time, to: &row)
         }
     }

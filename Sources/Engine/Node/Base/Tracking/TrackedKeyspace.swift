@@ -19,7 +19,6 @@ package struct TrackedKeyspace: Sendable {
     /// How long a group's receipt is kept, in seconds: far longer than a commit may take or be retried.
     private static let receiptLifetime: UInt32 = 3 * 3600
 
-
     package let locks: TableSchema
     package let history: TableSchema
 
@@ -199,8 +198,7 @@ extension Schema {
     package func restartingHistories(of keyspaces: some Sequence<String>) -> [SchemaEdit] {
         // The BSON document `{v: 1}`.
         let starting: [UInt8] = [12, 0, 0, 0, 0x10, UInt8(ascii: "v"), 0, 1, 0, 0, 0, 0]
-        return keyspaces.compactMap { TrackedKeyspace($0, in: self)?.history }.filter { $0.collection != starting }.map
-        {
+        return keyspaces.compactMap { TrackedKeyspace($0, in: self)?.history }.filter { $0.collection != starting }.map {
             .putTable($0.changing(collection: starting))
         }
     }

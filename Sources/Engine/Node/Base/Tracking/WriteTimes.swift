@@ -85,7 +85,9 @@ final class WriteTimes: @unchecked Sendable {  // The slots are atomic.
     /// Makes the keys of a vote's mutation count as written at any time, until the result is released. `note` it before that.
     func hold(_ mutation: [UInt8], in keyspaces: [TrackedKeyspace]) -> [Int32] {
         var held: [Int32] = []
-        for tracked in keyspaces { mutation.withView { Self.forEachKey(of: $0, in: tracked) { key, _ in held.append(Int32(slot(of: key))) } } }
+        for tracked in keyspaces {
+            mutation.withView { Self.forEachKey(of: $0, in: tracked) { key, _ in held.append(Int32(slot(of: key))) } }
+        }
         for slot in held { voteCounts[Int(slot)].add(1, ordering: .sequentiallyConsistent) }
         return held
     }
@@ -96,7 +98,12 @@ final class WriteTimes: @unchecked Sendable {  // The slots are atomic.
     func note(knowsVotes: Bool) { self.knowsVotes.store(knowsVotes, ordering: .sequentiallyConsistent) }
 
     /// - Parameter lockTime: the timestamp of the lock that holds the mutation.
-    private static func forEachKey(of mutation: ByteView, in tracked: TrackedKeyspace, lockTime: Int64? = nil, _ raise: (WriteKey, Int64) -> Void) {
+    private static func forEachKey(
+        of mutation: ByteView,
+        in tracked: TrackedKeyspace,
+        lockTime: Int64? = nil,
+        _ raise: (WriteKey, Int64) -> Void
+    ) {
         let history = tracked.history.storageID
         let locks = lockTime == nil ? tracked.locks.storageID : nil
         // All shards write the slots of a table, so its records share one write of them.
@@ -148,7 +155,8 @@ final class WriteTimes: @unchecked Sendable {  // The slots are atomic.
 
     private func timeOrVote(at slot: Int) -> Int64 {
         // A vote is noted before it is released, so the time must be read last.
-        guard knowsVotes.load(ordering: .sequentiallyConsistent), voteCounts[slot].load(ordering: .sequentiallyConsistent) == 0 else { return .max }
+        guard knowsVotes.load(ordering: .sequentiallyConsistent), voteCounts[slot].load(ordering: .sequentiallyConsistent) == 0
+        else { return .max }
         return slots[slot].load(ordering: .sequentiallyConsistent)
     }
 

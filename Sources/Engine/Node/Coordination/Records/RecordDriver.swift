@@ -64,7 +64,14 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
     /// Whether closes may wait for its votes.
     @ShardOwned private var holdsCloses: Bool = false
 
-    init(_ machine: RecordMachine, _ header: RecordHeader, _ shares: RecordShares, _ terms: Terms, _ view: ClusterView, _ coordinator: Coordinator) {
+    init(
+        _ machine: RecordMachine,
+        _ header: RecordHeader,
+        _ shares: RecordShares,
+        _ terms: Terms,
+        _ view: ClusterView,
+        _ coordinator: Coordinator
+    ) {
         self.header = header
         self.shares = shares
         self.terms = terms
@@ -276,7 +283,8 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
         case .accept where id == view.local: return Self.ownPatience + allowance
         case .vote where id != view.local, .accept:
             let isNear: Bool = view.dataCenter(of: id) == view.localDataCenter
-            return coordinator.voterScores.withLock { $0.patience(with: id, isNear: isNear) } + allowance + (isLarge ? Self.largePatience : 0)
+            return coordinator.voterScores.withLock { $0.patience(with: id, isNear: isNear) } + allowance
+                + (isLarge ? Self.largePatience : 0)
         default: return nil
         }
     }
@@ -286,7 +294,9 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
         let now: UInt64 = now
         coordinator.voterScores.withLock { $0.demote(id, at: now) }
         // Under load all replicas are slow, and a new attempt would only add to it.
-        guard step != .vote || coordinator.hasPromptVoters(of: terms.groups, in: view) else { return pending.remind(request.number) }
+        guard step != .vote || coordinator.hasPromptVoters(of: terms.groups, in: view) else {
+            return pending.remind(request.number)
+        }
         if id == view.local, !coordinator.hasPromptVoters(of: terms.groups, in: view) { return pending.remind(request.number) }
         perform(machine.noteSlow(step))
     }
@@ -306,7 +316,10 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
             var rows: RecordRows = RecordRows(mutation, of: header, decision, on: shard)
             var writer: MutationWriter = MutationWriter()
             let partitions: [HintKey: [Int]] = Dictionary(grouping: rows.indices) { index in
-                HintKey(keyspace: shard.store.table(storageID: rows.storageID(at: index))?.schema.keyspace, token: rows.token(at: index))
+                HintKey(
+                    keyspace: shard.store.table(storageID: rows.storageID(at: index))?.schema.keyspace,
+                    token: rows.token(at: index)
+                )
             }
             for indices in partitions.values.sorted(by: { $0[0] < $1[0] }) {
                 writer.removeAll()

@@ -31,17 +31,22 @@ struct RecordResolver {
         if record.vote != nil { await resolveVote() }
         if record.vote == nil, record.acceptor != nil, await forgetDecision() { return }
         record.resolutionCount += 1
-        let pause: UInt64 = min(ShardRecords.patience / 8 << UInt64(min(record.resolutionCount, 10)), record.vote == nil ? Self.pauseMax : Self.pauseMax / 5)
+        let pause: UInt64 = min(
+            ShardRecords.patience / 8 << UInt64(min(record.resolutionCount, 10)),
+            record.vote == nil ? Self.pauseMax : Self.pauseMax / 5
+        )
         record.dueTime = now + pause / 2 + node.environment.random.next() % pause
     }
 
     private func isRunning() async -> Bool {
-        guard !node.environment.planted.contains(.resolveWithoutAsking), record.vote?.isRecovered != true || record.header.coordinator != coordinator.local
+        guard !node.environment.planted.contains(.resolveWithoutAsking),
+            record.vote?.isRecovered != true || record.header.coordinator != coordinator.local
         else { return false }
         let id: NodeID = record.header.coordinator
         let isNear: Bool = coordinator.view.dataCenter(of: id) == coordinator.view.localDataCenter
         let size: Int = record.vote?.mutations.reduce(0) { $0 + $1.count } ?? 0
-        let timeout: UInt64 = (isNear ? Self.nearTimeout : Self.distantTimeout) + min(UInt64(size >> 18) * Self.timeoutPerPiece, Self.pauseMax)
+        let timeout: UInt64 =
+            (isNear ? Self.nearTimeout : Self.distantTimeout) + min(UInt64(size >> 18) * Self.timeoutPerPiece, Self.pauseMax)
         return await ask([id], .isRunning(record.header.id), timeout: timeout)[id] == true
     }
 
@@ -75,7 +80,10 @@ struct RecordResolver {
         )
         // A full disk must not keep a vote for ever.
         let terms: RecordDriver.Terms = RecordDriver.Terms(options: .isDeletion)
-        record.rivalBallot = max(record.rivalBallot, await RecordDriver(machine, record.header, shares, terms, view, coordinator).run().rivalBallot)
+        record.rivalBallot = max(
+            record.rivalBallot,
+            await RecordDriver(machine, record.header, shares, terms, view, coordinator).run().rivalBallot
+        )
     }
 
     /// Divides rows among their present replicas. They keep their planned timestamps, which each replica shifts.
@@ -99,7 +107,9 @@ struct RecordResolver {
 
     /// Returns whether it has forgotten the decision, or has set the time at which it may.
     private func forgetDecision() async -> Bool {
-        if record.acceptor?.hasMetResolver == true, now < record.since + Self.promiseLifetime, !node.environment.planted.contains(.forgetAbort) {
+        if record.acceptor?.hasMetResolver == true, now < record.since + Self.promiseLifetime,
+            !node.environment.planted.contains(.forgetAbort)
+        {
             record.dueTime = record.since + Self.promiseLifetime
             return true
         }
@@ -119,7 +129,8 @@ struct RecordResolver {
                 .ask(.record, question.bytes, timeout: timeout, epoch: 0)
         }
         return answers.compactMapValues { answer in
-            guard answer.message.kind == .recordAnswer, case .truth(let isTrue)? = try? RecordAnswer(decoding: answer.message.body) else { return nil }
+            guard answer.message.kind == .recordAnswer, case .truth(let isTrue)? = try? RecordAnswer(decoding: answer.message.body)
+            else { return nil }
             return isTrue
         }
     }

@@ -14,7 +14,9 @@ struct RecordShares: Sendable {
         var tests: [UInt8] = []
         var mutation: [UInt8] = []
 
-        var isFull: Bool { tests.count + mutation.count >= RecordShares.pieceSizeMax || positions.count >= RecordShares.partCountMax }
+        var isFull: Bool {
+            tests.count + mutation.count >= RecordShares.pieceSizeMax || positions.count >= RecordShares.partCountMax
+        }
     }
 
     /// A message takes no further piece once it has so many bytes or parts.
@@ -85,7 +87,8 @@ struct RecordPlaces {
         let set: ReplicaSet = map.replicas(of: token)
         let groups: [[NodeID]] = set.groups.map { $0.sorted() }
         if !places.contains(where: { $0.groups == groups }) {
-            let replicas: [NodeID] = groups.count == 1 && set.pending.isEmpty ? groups[0] : Set(groups.joined() + set.pending).sorted()
+            let replicas: [NodeID] =
+                groups.count == 1 && set.pending.isEmpty ? groups[0] : Set(groups.joined() + set.pending).sorted()
             places.append(Place(replicas: replicas, groups: groups, isOwned: set.natural.contains(view.local)))
         }
         let place: Int? = places.firstIndex { $0.groups == groups }

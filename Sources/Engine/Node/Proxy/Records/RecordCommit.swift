@@ -36,7 +36,8 @@ final class RecordCommit {
     /// Whether a voter has lately refused a distant coordinator the only part.
     private(set) var isContended: Bool = false
 
-    init(_ source: any RecordSource, as kind: CommitKind, options: UpdateOptions, _ proxy: StorageProxy, _ coordinator: Coordinator) {
+    init(_ source: any RecordSource, as kind: CommitKind, options: UpdateOptions, _ proxy: StorageProxy, _ coordinator: Coordinator)
+    {
         self.source = source
         self.kind = kind
         self.options = options
@@ -58,7 +59,10 @@ final class RecordCommit {
     }
 
     func run() async -> CommitEnding {
-        let end: UInt64 = min(start.monotonic + 5 * coordinator.options.casTimeout + UInt64(source.count) * 1_000_000, proxy.deadline)
+        let end: UInt64 = min(
+            start.monotonic + 5 * coordinator.options.casTimeout + UInt64(source.count) * 1_000_000,
+            proxy.deadline
+        )
         var attempt: Int = 0
         while now < end {
             let failureCount: Int = failures.count
@@ -86,12 +90,15 @@ final class RecordCommit {
         if let first = unmet.first {
             if open.count == 1 || isAllOrNothing, let refusal = unmet.lazy.compactMap(\.refusal).first { throw refusal }
             // This node's rows may be old, or missing. A batch that stops too early is only slower.
-            let doubtful: [Int] = unmet.filter { $0.refusal == nil && !checked.contains($0.position) && (isAllOrNothing || !$0.isOwned) }.map(\.position)
+            let doubtful: [Int] = unmet.filter {
+                $0.refusal == nil && !checked.contains($0.position) && (isAllOrNothing || !$0.isOwned)
+            }.map(\.position)
             if doubtful.first == first.position { return try await check(Set(doubtful), readings, places) }
             guard leaveOut(unmet.map(\.position)) else { return .conflict }
         }
         let time: Int64 = firstTimestamp(above: readings.reduce(0) { max($0, $1.latest) })
-        let isOpen: [Bool] = open.count == source.count ? [] : open.reduce(into: Array(repeating: false, count: source.count)) { $0[$1] = true }
+        let isOpen: [Bool] =
+            open.count == source.count ? [] : open.reduce(into: Array(repeating: false, count: source.count)) { $0[$1] = true }
         let shares: RecordShares = try await plan(readings, places, at: time) { isOpen.isEmpty || isOpen[$0] }
         let report: RecordDriver.Report = try await drive(shares, readings, places, at: time)
         switch report.outcome {
@@ -104,7 +111,10 @@ final class RecordCommit {
                 return shares.writes ? .unknown(.paxos(.unknown(received: received, required: required))) : nil
             }
             let last: Int = open[open.count - 1]
-            var written: CommitEnding.Written = CommitEnding.Written(count: last + 1, time: timestamp(at: last, from: time) + decision.shift)
+            var written: CommitEnding.Written = CommitEnding.Written(
+                count: last + 1,
+                time: timestamp(at: last, from: time) + decision.shift
+            )
             written.skipped = open.count == last + 1 ? [] : (0..<last).filter { !isOpen[$0] }
             written.shift = decision.shift
             if !isConfirmed { written.unconfirmed = .paxos(.appliedUnconfirmed(received: received, required: required)) }
@@ -114,11 +124,22 @@ final class RecordCommit {
 
     // MARK: Plans
 
-    private func read(_ positions: [Int], _ places: inout RecordPlaces, keepsRows: Bool = false) async throws(ProxyError) -> [RecordReading] {
+    private func read(
+        _ positions: [Int],
+        _ places: inout RecordPlaces,
+        keepsRows: Bool = false
+    ) async throws(ProxyError) -> [RecordReading] {
         let shares: [ShardShare] = node.shares(byTokensOf: positions) { source.latch(at: $0).token }
         var readings: [RecordReading] = []
         for share in shares {
-            let reading: RecordReading = RecordReading(source, returned, on: share.shard, proxy, fencesIndexes: options.fencesIndexes, keepsRows: keepsRows)
+            let reading: RecordReading = RecordReading(
+                source,
+                returned,
+                on: share.shard,
+                proxy,
+                fencesIndexes: options.fencesIndexes,
+                keepsRows: keepsRows
+            )
             reading.parts.reserveCapacity(share.indices.count)
             for position in share.indices {
                 guard let place = places.place(of: source.latch(at: position).token, in: source.table(at: position).keyspace) else {
@@ -155,7 +176,9 @@ final class RecordCommit {
 
     private lazy var isTracked: Bool = {
         let schema: Schema = node.schema
-        return tables.contains { $0.name != TableSchema.receiptsName && schema.table($0.keyspace, TrackedKeyspace.locksName) != nil }
+        return tables.contains {
+            $0.name != TableSchema.receiptsName && schema.table($0.keyspace, TrackedKeyspace.locksName) != nil
+        }
     }()
 
     /// Collects the tests and the rows of some parts.
@@ -174,7 +197,9 @@ final class RecordCommit {
                 var rest: ArraySlice<RecordReading.Part> = reading.parts.filter { $0.place == place && includes($0.position) }[...]
                 while !rest.isEmpty {
                     if stepCount >= Self.partsPerStep { await Task.yield() }
-                    let parts: ArraySlice<RecordReading.Part> = rest.prefix(source.turnLength(of: rest.prefix(Self.partsPerStep).map(\.position)[...]))
+                    let parts: ArraySlice<RecordReading.Part> = rest.prefix(
+                        source.turnLength(of: rest.prefix(Self.partsPerStep).map(\.position)[...])
+                    )
                     stepCount = stepCount % Self.partsPerStep + parts.count
                     rest = rest[parts.endIndex...]
                     var piece: RecordShares.Piece = RecordShares.Piece(replicas: replicas, positions: parts.map(\.position))
@@ -202,7 +227,8 @@ final class RecordCommit {
         let view: ClusterView = places.view
         let used: [RecordPlaces.Place] = places.places.filter { place in shares.pieces.contains { $0.replicas == place.replicas } }
         let groups: [[NodeID]] = used.flatMap(\.groups)
-        guard let voters = coordinator.voters(of: groups, in: view, failed: failures, isDeletion: kind.isDeletion || !shares.writes) else {
+        guard let voters = coordinator.voters(of: groups, in: view, failed: failures, isDeletion: kind.isDeletion || !shares.writes)
+        else {
             throw shortage(in: groups)
         }
         // Its replicas decide, and a coordinator that votes must be one of them.
@@ -219,14 +245,24 @@ final class RecordCommit {
             break
         }
         let header: RecordHeader = header(home: home.position, deciders: places.places[home.place].groups, voters: voters, at: time)
-        var terms: RecordDriver.Terms = RecordDriver.Terms(deadline: proxy.deadline, commitTimeout: options.commitTimeout, start: start, groups: groups)
+        var terms: RecordDriver.Terms = RecordDriver.Terms(
+            deadline: proxy.deadline,
+            commitTimeout: options.commitTimeout,
+            start: start,
+            groups: groups
+        )
         if !shares.writes { terms.options.insert(.isCheck) }
         if kind.isDeletion { terms.options.insert(.isDeletion) }
         if source.needsAbsence { terms.options.insert(.omitsRows) }
         terms.isTracked = isTracked
         terms.lastTime = shares.pieces.reduce(time) { max($0, TrackedKeyspace.latestTimestamp(in: $1.mutation, of: tables[0])) }
         let replicas: RecordMachine.Quorum = RecordMachine.Quorum(groups)
-        let machine: RecordMachine = RecordMachine(committing: header, on: replicas, isCheck: !shares.writes, needsAll: options.commit == .all)
+        let machine: RecordMachine = RecordMachine(
+            committing: header,
+            on: replicas,
+            isCheck: !shares.writes,
+            needsAll: options.commit == .all
+        )
         let report: RecordDriver.Report = await RecordDriver(machine, header, shares, terms, view, coordinator).run()
         isContended = isContended || report.isContended
         return report
@@ -260,7 +296,11 @@ final class RecordCommit {
     }
 
     /// Asks a majority whether it has later rows for the parts whose conditions have failed.
-    private func check(_ positions: Set<Int>, _ readings: [RecordReading], _ places: RecordPlaces) async throws(ProxyError) -> CommitEnding? {
+    private func check(
+        _ positions: Set<Int>,
+        _ readings: [RecordReading],
+        _ places: RecordPlaces
+    ) async throws(ProxyError) -> CommitEnding? {
         let shares: RecordShares = try await plan(readings, places, at: nil, includes: positions.contains)
         let report: RecordDriver.Report = try await drive(shares, readings, places, at: 0)
         guard report.outcome == .aborted else {
@@ -332,7 +372,10 @@ final class RecordCommit {
     private func repair(_ behind: [(voter: NodeID, positions: [Int])], _ shares: RecordShares) async -> Bool {
         guard !behind.isEmpty, !node.environment.planted.contains(.skipReadRepair) else { return true }
         var written: Set<TablePartition> = []
-        for piece in shares.pieces { try? MutationReader.forEachEntry(of: piece.mutation) { table, key, _ in written.insert(TablePartition(table, key.array)) } }
+        for piece in shares.pieces {
+            try? MutationReader.forEachEntry(of: piece.mutation) { table, key, _ in written.insert(TablePartition(table, key.array))
+            }
+        }
         for (voter, positions) in behind {
             let kept: [Int] = positions.filter { position in
                 let row: RowKey = row(at: position)
@@ -340,10 +383,13 @@ final class RecordCommit {
             }
             guard !kept.isEmpty else { continue }
             var places: RecordPlaces = RecordPlaces(coordinator.view)
-            guard let readings = try? await read(kept, &places, keepsRows: true), readings.allSatisfy({ $0.parts.allSatisfy { $0.refusal == nil } })
+            guard let readings = try? await read(kept, &places, keepsRows: true),
+                readings.allSatisfy({ $0.parts.allSatisfy { $0.refusal == nil } })
             else { return false }
             let mutation: [UInt8] = readings.flatMap { reading in reading.parts.flatMap { reading.copies[$0.position] ?? [] } }
-            let count: Int = await completion { done in coordinator.deliver(mutation, to: [voter], owner: node.homeShard) { count, _ in done(count) } }
+            let count: Int = await completion { done in
+                coordinator.deliver(mutation, to: [voter], owner: node.homeShard) { count, _ in done(count) }
+            }
             guard count == 1 else { return false }
         }
         return true

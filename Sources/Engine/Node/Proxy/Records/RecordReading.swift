@@ -42,7 +42,14 @@ final class RecordReading: @unchecked Sendable {  // Owner: the shard of its par
     private let keepsRows: Bool
     private var readCount: Int = 0
 
-    init(_ source: any RecordSource, _ returned: ReturnedRows, on shard: Shard, _ proxy: StorageProxy, fencesIndexes: Bool, keepsRows: Bool) {
+    init(
+        _ source: any RecordSource,
+        _ returned: ReturnedRows,
+        on shard: Shard,
+        _ proxy: StorageProxy,
+        fencesIndexes: Bool,
+        keepsRows: Bool
+    ) {
         self.source = source
         self.returned = returned
         self.shard = shard
@@ -66,7 +73,9 @@ final class RecordReading: @unchecked Sendable {  // Owner: the shard of its par
         var scratch: ByteWriter = ByteWriter(capacity: 128)
         for index in parts.indices {
             let start: Int = begin(parts[index].position)
-            source.forEachRow(at: parts[index].position, scratch: &scratch) { RecordTests.append(($0.storageID, $1, .absent), to: &tests) }
+            source.forEachRow(at: parts[index].position, scratch: &scratch) {
+                RecordTests.append(($0.storageID, $1, .absent), to: &tests)
+            }
             RecordTests.endPart(to: &tests)
             parts[index].range = start..<tests.count
         }
@@ -121,7 +130,8 @@ final class RecordReading: @unchecked Sendable {  // Owner: the shard of its par
                 refusal = proxy.refusal(ofRows: max(own?.count ?? 0, other.count))
                 guard refusal == nil else { return }
                 let fragment: [UInt8]? = other.isEmpty ? own?.array : try Self.merge(other, own, of: schema)
-                let version: RowVersion = try fragment?.withView { (view) throws(StorageError) in try table.version(of: view) } ?? .absent
+                let version: RowVersion =
+                    try fragment?.withView { (view) throws(StorageError) in try table.version(of: view) } ?? .absent
                 RecordTests.append((schema.storageID, key, version), to: &tests)
                 latest = max(latest, version.latest)
                 fragments.append(fragment)
@@ -134,7 +144,11 @@ final class RecordReading: @unchecked Sendable {  // Owner: the shard of its par
         }
         if let failure { throw failure }
         part.refusal = refusal
-        if keepsRows { copies[part.position] = copy.bytes.array } else { part.holds = refusal == nil && source.holds(at: part.position, fragments) }
+        if keepsRows {
+            copies[part.position] = copy.bytes.array
+        } else {
+            part.holds = refusal == nil && source.holds(at: part.position, fragments)
+        }
         return fragments.reduce(0) { $0 + ($1?.count ?? 0) }
     }
 

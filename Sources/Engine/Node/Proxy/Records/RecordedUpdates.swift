@@ -23,7 +23,9 @@ struct RecordedUpdates<Update: PartitionUpdate>: Sendable {
         Task(executorPreference: proxy.node.homeShard.executor) {
             var tokens: TokenSet = TokenSet(capacity: updates.count)
             // The updates of one partition must keep their order.
-            guard updates.allSatisfy({ update in tokens.insertIfNew(update.partition.withView { Key.token(of: $0) }, of: update.table) }),
+            guard
+                updates.allSatisfy({ update in tokens.insertIfNew(update.partition.withView { Key.token(of: $0) }, of: update.table)
+                    }),
                 let rows = try? updates.map({ try $0.rowKeys() })
             else { return runAlone(Array(updates.indices)) }
             var left: [Int] = []
@@ -49,7 +51,8 @@ struct RecordedUpdates<Update: PartitionUpdate>: Sendable {
             return (written.skipped + (written.count..<indices.count)).map { $0 + indices.lowerBound }
         // Another update may be to blame for a refusal.
         case .conflict, .busy, .declined, .failed(.write(.tooLarge)): return Array(indices)
-        case .failed(let error) where error.kind == .diskFull && !source.isDeletion && updates[indices].contains(where: \.isDeletion):
+        case .failed(let error)
+        where error.kind == .diskFull && !source.isDeletion && updates[indices].contains(where: \.isDeletion):
             return Array(indices)
         case .failed(let error), .unknown(let error):
             results.finish(Array(indices)[...]) { .failure(updates[indices.lowerBound + $0].failure(error)) }

@@ -79,7 +79,9 @@ final class UpdateSource<Update: PartitionUpdate>: RecordSource, Sendable {
 
     /// The outcome of a part that a record has committed.
     func outcome(at position: Int, _ written: CommitEnding.Written) -> Update.Outcome {
-        guard let outcome = parts.withLock({ $0[position].outcome }) else { invariantFailure("a part was committed without a decision") }
+        guard let outcome = parts.withLock({ $0[position].outcome }) else {
+            invariantFailure("a part was committed without a decision")
+        }
         return outcome.map { result in
             var result: UpdateResult<Update.Value> = result
             result.shift = written.shift

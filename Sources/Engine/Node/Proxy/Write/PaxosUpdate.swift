@@ -70,7 +70,9 @@ final class PaxosUpdate<Update: PartitionUpdate>: @unchecked Sendable {  // Owne
     private var isPostponed: Bool { ordered.map { $0.order.isPostponed($0.index) } ?? false }
 
     func perform() {
-        guard proxy.deadline == .max || clock.monotonicNanoseconds() < proxy.deadline else { return completion(.failure(update.failure(.notStarted))) }
+        guard proxy.deadline == .max || clock.monotonicNanoseconds() < proxy.deadline else {
+            return completion(.failure(update.failure(.notStarted)))
+        }
         if coordinator.lacksLease, update.table.takesLateWrites,
             let refusal = coordinator.journalRefusal(isOmittable: options.commit != .any)
         {

@@ -98,8 +98,12 @@ final class ReplicatedUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked 
     }
 
     private func perform() {
-        guard !proxy.writesRecords(of: update) else { return writeRecord(attempt: 0, until: clock.monotonicNanoseconds() + Self.latchTimeout) }
-        let round = PaxosUpdate(update, options: options, proxy: proxy, coordinator: coordinator, shard: shard) { [self] in finish($0) }
+        guard !proxy.writesRecords(of: update) else {
+            return writeRecord(attempt: 0, until: clock.monotonicNanoseconds() + Self.latchTimeout)
+        }
+        let round = PaxosUpdate(update, options: options, proxy: proxy, coordinator: coordinator, shard: shard) { [self] in
+            finish($0)
+        }
         round.ordered = ordered
         if takesTurns { round.lossesBeforeTurn = endTurn == nil ? 1 : 2 }
         round.perform()
@@ -116,7 +120,13 @@ final class ReplicatedUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked 
             return finish(.failure(update.failure(.replicaRead(.outcome(.overloaded(limit: limit))))))
         }
         Task(executorPreference: shard.executor) { [self] in
-            let commit: RecordCommit = RecordCommit(source, as: .each(isDeletion: update.isDeletion), options: options, proxy, coordinator)
+            let commit: RecordCommit = RecordCommit(
+                source,
+                as: .each(isDeletion: update.isDeletion),
+                options: options,
+                proxy,
+                coordinator
+            )
             let ending: CommitEnding = await commit.run()
             if case .busy = ending, endTurn != nil { await proxy.backOff(attempt: attempt) }
             shard.run { [self, isContended = commit.isContended] _ in
@@ -173,7 +183,8 @@ extension ReplicatedUpdate {
     private func performWithOthers() -> Bool {
         guard shard.paxos.hasWaiting(in: partition), let rows = rowsToShare else { return false }
         func joining(_ next: any QueuedUpdate) -> (ReplicatedUpdate, [RowKey])? {
-            guard let other = next as? ReplicatedUpdate, other.isQueued, other.options == options, other.update.table === update.table,
+            guard let other = next as? ReplicatedUpdate, other.isQueued, other.options == options,
+                other.update.table === update.table,
                 other.update.isDeletion == update.isDeletion, other.update.expiryTime == update.expiryTime
             else { return nil }
             return other.rowsToShare.map { (other, $0) }
@@ -189,10 +200,15 @@ extension ReplicatedUpdate {
         }
         guard members.count > 1 else { return false }
         let round: ReplicatedUpdate<CombinedUpdate<Delivery>> =
-            ReplicatedUpdate<CombinedUpdate<Delivery>>(combined, options: options, proxy: shared, coordinator: coordinator, shard: shard)
-        {
-            [self, members] in distribute($0, to: members)
-        }
+            ReplicatedUpdate<CombinedUpdate<Delivery>>(
+                combined,
+                options: options,
+                proxy: shared,
+                coordinator: coordinator,
+                shard: shard
+            ) {
+                [self, members] in distribute($0, to: members)
+            }
         round.isFirstInQueue = false
         round.endTurn = endTurn.take()
         round.perform()

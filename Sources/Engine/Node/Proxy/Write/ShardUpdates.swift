@@ -104,7 +104,10 @@ final class ShardUpdates<Update: PartitionUpdate>: @unchecked Sendable {  // Own
     func start(_ indices: ArraySlice<Int>) {
         if let coordinator {
             // Paxos must wait for a latch, such as that of a commit which began while the node was alone.
-            guard shard.latches.count == 0 || !indices.contains(where: { !proxy.writesRecords(of: updates[$0]) && shard.latches.covers(updates[$0]) }) else {
+            guard
+                shard.latches.count == 0
+                    || !indices.contains(where: { !proxy.writesRecords(of: updates[$0]) && shard.latches.covers(updates[$0]) })
+            else {
                 for index in indices { order?.skip(index) }
                 return fail(indices, .locked)
             }

@@ -40,7 +40,9 @@ final class DecisionStep: @unchecked Sendable {  // Owner: the record's shard.
         guard state.accept(decision, under: ballot) else { return end(.success(.decider(state))) }
         // The coordinator takes its own acceptance for the proof that its vote is durable.
         let isOwn: Bool = ballot == RecordAcceptor.firstBallot && record.header.coordinator.uuid == node.hostID
-        guard !isOwn || record.vote != nil || !record.header.voters.contains(record.header.coordinator) else { return end(.failure(.noVote)) }
+        guard !isOwn || record.vote != nil || !record.header.voters.contains(record.header.coordinator) else {
+            return end(.failure(.noVote))
+        }
         changed = state
         if let vote = record.vote, vote.decision == nil, concludes || planted.contains(.applyBeforeDecided) && decision != .abort {
             return commit(decision)

@@ -43,7 +43,9 @@ final class ShareWrite: Sendable {
         // A snapshot of files must know that it may have only some shards' rows.
         let passage: UInt64? = write.header.isTransaction ? node.commitGate.enterDecided(Set(write.header.tables), on: node) : nil
         let visible: Countdown<Never> = Countdown(shares.count) { [node] _ in passage.map { node.commitGate.leave($0, on: node) } }
-        let durable: Countdown<RequestFailure> = Countdown(shares.count) { [done] in done($0.map { .failure($0) } ?? .success(.applied)) }
+        let durable: Countdown<RequestFailure> = Countdown(shares.count) { [done] in
+            done($0.map { .failure($0) } ?? .success(.applied))
+        }
         shares.visit { [self, mutations] in store(mutations[$0.shard.index], on: $0.shard, visible, durable) }
     }
 
@@ -58,11 +60,15 @@ final class ShareWrite: Sendable {
             return service.clearing.hold(size: mutation.count, on: shard, refused: fail, retry: again)
         }
         guard store.hasRoom else {
-            return store.whenAdmitted(within: .short) { $0 == nil ? fail(RequestFailure(.overloaded, RoomPatience.refusal)) : again() }
+            return store.whenAdmitted(within: .short) {
+                $0 == nil ? fail(RequestFailure(.overloaded, RoomPatience.refusal)) : again()
+            }
         }
         let usesReserve: Bool =
             write.isDeletion && store.isDiskFull
-            && write.header.tables.allSatisfy { store.table(storageID: $0).map { node.mayUseReserve(for: $0.schema, on: shard) } ?? true }
+            && write.header.tables.allSatisfy {
+                store.table(storageID: $0).map { node.mayUseReserve(for: $0.schema, on: shard) } ?? true
+            }
         let timing: WriteTiming = write.isAwaited || !store.syncsInGroups ? .prompt : .unhurried
         mutation.withView { view in
             store.writeInThisTurn(view, usesReserve: usesReserve, timing: timing) { error in

@@ -77,7 +77,9 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
             return refuse(.failure(error))
         }
         let shares: [ShardShare] = node.shares(byTokensOf: names.indices) { names[$0].token }
-        let tested: Countdown<RequestFailure> = Countdown(shares.count) { [self] failure in shard.run { [self] _ in conclude(failure) } }
+        let tested: Countdown<RequestFailure> = Countdown(shares.count) { [self] failure in
+            shard.run { [self] _ in conclude(failure) }
+        }
         shares.visit { [self] in admit($0, tested) }
     }
 
@@ -89,7 +91,9 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
                     guard let first = try tests.nextRow() else { throw MalformedBytes(offset: offset, expected: "a row") }
                     let token: Token = Key.token(of: first.key)
                     while let row = try tests.nextRow() {
-                        if Key.token(of: row.key) != token { throw MalformedBytes(offset: offset, expected: "rows of one partition") }
+                        if Key.token(of: row.key) != token {
+                            throw MalformedBytes(offset: offset, expected: "rows of one partition")
+                        }
                     }
                     offsets.append(offset)
                     names.append(Latches.Name(table: first.storageID, token: token))
@@ -152,7 +156,12 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
         }
     }
 
-    private func test(_ parts: ArraySlice<Int>, in bytes: ByteView, on shard: Shard, after size: Int) throws(RequestFailure) -> Findings {
+    private func test(
+        _ parts: ArraySlice<Int>,
+        in bytes: ByteView,
+        on shard: Shard,
+        after size: Int
+    ) throws(RequestFailure) -> Findings {
         var found: Findings = Findings(size: size)
         var table: Table?
         var key: ByteWriter = ByteWriter(capacity: 0)
@@ -192,8 +201,12 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
             guard !store.isDiskFull || usesReserve else {
                 throw RequestFailure(.diskFull(path: node.options.dataDirectory, reserve: store.diskReserve))
             }
-            guard store.acceptsSharedRows(size: piece.mutation.count, usesReserve: true), store.acceptsSharedRows(of: rows.schema) else {
-                throw RequestFailure(.overloaded, "the node takes no writes to \(rows.schema.keyspace).\(rows.schema.name) now; try again")
+            guard store.acceptsSharedRows(size: piece.mutation.count, usesReserve: true), store.acceptsSharedRows(of: rows.schema)
+            else {
+                throw RequestFailure(
+                    .overloaded,
+                    "the node takes no writes to \(rows.schema.keyspace).\(rows.schema.name) now; try again"
+                )
             }
         }
         let tracked: TrackedKeyspace? = shard.tracking(of: rows.schema)
@@ -208,20 +221,33 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
     }
 
     /// Whether a write by Paxos may still be applied. Paxos in turn promises nothing at a latch, so the two exclude each other.
-    private func isUnsettled(_ partition: ByteView, in table: Table, states: TableStore?, key: inout ByteWriter) throws(StorageError) -> Bool {
+    private func isUnsettled(
+        _ partition: ByteView,
+        in table: Table,
+        states: TableStore?,
+        key: inout ByteWriter
+    ) throws(StorageError) -> Bool {
         guard !node.environment.planted.contains(.voteDespitePaxos) else { return false }
         if let states, states.mayHold(partition) {
             key.removeAll()
             PaxosStore.appendKey(partition, table.rows.schema.storageID, to: &key)
             let now: Int64 = node.environment.clock.secondsSinceEpoch()
             let state: PaxosState = try PaxosStore.read(key.view, partitionLength: partition.count, in: states, now: now)
-            if state.openPromise != nil || state.committed.flatMap({ table.tracked?.isLock($0.value.bytes) }) == true { return true }
+            if state.openPromise != nil || state.committed.flatMap({ table.tracked?.isLock($0.value.bytes) }) == true {
+                return true
+            }
         }
         guard let locks = table.locks, locks.mayHold(partition) else { return false }
         return try TrackedKeyspace.isLocked(partition, of: table.rows.schema, in: locks, key: &key)
     }
 
-    private func compare(_ rows: RecordTests, of part: Int, in partition: ByteView, on shard: Shard, _ found: inout Findings) throws(StorageError) {
+    private func compare(
+        _ rows: RecordTests,
+        of part: Int,
+        in partition: ByteView,
+        on shard: Shard,
+        _ found: inout Findings
+    ) throws(StorageError) {
         var (tests, isAhead, isBehind): (RecordTests, Bool, Bool) = (rows, false, false)
         while let row = try? tests.nextRow() {
             let table: TableStore = try shard.store.requireTable(storageID: row.storageID)
@@ -229,7 +255,9 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
             isAhead = isAhead || own.isAhead(of: row.version)
             isBehind = isBehind || row.version.isAhead(of: own)
         }
-        guard isAhead, !node.environment.planted.contains(.voteOnLaterVersion) else { return isBehind ? found.behind.append(part) : () }
+        guard isAhead, !node.environment.planted.contains(.voteOnLaterVersion) else {
+            return isBehind ? found.behind.append(part) : ()
+        }
         var fragments: [[UInt8]] = []
         tests = rows
         let returnsRows: Bool = !piece.options.contains(.omitsRows) && found.size < Self.returnedSizeMax
@@ -264,7 +292,9 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
         vote.isTracked = !tracked.isEmpty
         vote.mutations.append(piece.mutation)
         vote.rows.append(record.add(.vote(latches: names, mutation: piece.mutation), to: entry, node))
-        if !node.environment.planted.contains(.timesBeforeApply) { vote.writeSlots += node.writeTimes.hold(piece.mutation, in: tracked) }
+        if !node.environment.planted.contains(.timesBeforeApply) {
+            vote.writeSlots += node.writeTimes.hold(piece.mutation, in: tracked)
+        }
         if terms.isLocal, isLast { vote.unlogged = entry }
         record.vote = vote
         let now: UInt64 = node.environment.clock.monotonicNanoseconds()

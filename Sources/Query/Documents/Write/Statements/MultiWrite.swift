@@ -101,7 +101,8 @@ struct MultiWrite {
     private func applyTogether(_ changes: [DocumentChange], among matches: [Document]) async throws(DocumentError) -> [WriteResult]?
     {
         // These have no receipts, which a cluster needs to settle an unknown outcome.
-        guard changes.count > 1, changes.count <= matches.count, !statement.isDeletion, writer.joint.isPromising, operation.proxy.isAlone
+        guard changes.count > 1, changes.count <= matches.count, !statement.isDeletion, writer.joint.isPromising,
+            operation.proxy.isAlone
         else { return nil }
         let byID = Dictionary(matches.map { (DocumentRow.id(of: $0), $0) }) { _, later in later }
         let found = changes.map { byID[$0.id] }

@@ -193,7 +193,9 @@ final class StatementBatch {
 
     /// Writes a statement's pin and document with one sync. Returns false if it has written neither.
     private func writeWithPin(_ pending: PendingStatement, _ matches: Matches) async throws(DocumentError) -> Bool {
+        // In a cluster, a guarded insert must first claim its filter.
         guard let pins = pending.pins, pending.changes.count == 1, !pending.statement.isDeletion, !matches.isLarge,
+            pending.changes[0].lockedTable == nil || !operation.runtime.needsReceipts,
             writer.joint.isPromising, let pin = pins.firstPin(of: pending.changes[0].id, in: collection)
         else { return false }
         var change = pending.changes[0]
