@@ -22,6 +22,7 @@ final class ReplicatedUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked 
     private let coordinator: Coordinator
     private let shard: Shard
     private let completion: @Sendable (Update.Outcome) -> Void
+    private var isRecord: Bool
     /// Whether it waits behind other updates, and its caller has no answer yet.
     @ShardOwned private var isQueued: Bool = false
     @ShardOwned private var queueDeadline: UInt64 = .max
@@ -46,16 +47,22 @@ final class ReplicatedUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked 
         self.coordinator = coordinator
         self.shard = shard
         self.completion = completion
+        isRecord = proxy.writesRecords(of: update)
     }
 
     private var clock: any Clock { coordinator.node.environment.clock }
     private var partition: TablePartition { .init(update.table.storageID, update.partition) }
+    /// Records have queues of their own, since one may wait for a round of Paxos that settles its partition.
+    private var queue: TablePartition {
+        let id: UUID = update.table.storageID
+        return isRecord ? .init(UUID(high: ~id.high, low: id.low), update.partition) : partition
+    }
     /// A group has locks that others wait for, and an ordered call has other updates that do.
     private var takesTurns: Bool { !update.managesLocks && ordered == nil }
 
     func start() {
         if let (order, index) = ordered, order.isPostponed(index) { return complete(.failure(update.failure(.locked))) }
-        guard !shard.paxos.enter(partition, self) else { return begin() }
+        guard !shard.paxos.enter(queue, self) else { return begin() }
         if let (order, index) = ordered { order.skip(index) }
         isQueued = true
         let timeout: UInt64 = options.queues ? Self.queueTimeout : coordinator.options.casTimeout
@@ -69,7 +76,7 @@ final class ReplicatedUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked 
     }
 
     func takeTurn() {
-        guard isQueued else { return shard.leaveQueue(of: partition) }
+        guard isQueued else { return shard.leaveQueue(of: queue) }
         isQueued = false
         guard clock.monotonicNanoseconds() < queueDeadline || !options.queues else {
             return finish(
@@ -98,7 +105,7 @@ final class ReplicatedUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked 
     }
 
     private func perform() {
-        guard !proxy.writesRecords(of: update) else {
+        guard !isRecord else {
             return writeRecord(attempt: 0, until: clock.monotonicNanoseconds() + Self.latchTimeout)
         }
         let round = PaxosUpdate(update, options: options, proxy: proxy, coordinator: coordinator, shard: shard) { [self] in
@@ -149,7 +156,7 @@ final class ReplicatedUpdate<Update: PartitionUpdate>: QueuedUpdate, @unchecked 
 
     private func finish(_ outcome: Update.Outcome) {
         endTurn.take()?()
-        if isFirstInQueue { shard.leaveQueue(of: partition) }
+        if isFirstInQueue { shard.leaveQueue(of: queue) }
         complete(outcome)
     }
 
@@ -181,7 +188,7 @@ extension ReplicatedUpdate {
 
     /// Returns false if no other update can join.
     private func performWithOthers() -> Bool {
-        guard shard.paxos.hasWaiting(in: partition), let rows = rowsToShare else { return false }
+        guard shard.paxos.hasWaiting(in: queue), let rows = rowsToShare else { return false }
         func joining(_ next: any QueuedUpdate) -> (ReplicatedUpdate, [RowKey])? {
             guard let other = next as? ReplicatedUpdate, other.isQueued, other.options == options,
                 other.update.table === update.table,
@@ -196,7 +203,7 @@ extension ReplicatedUpdate {
             shared.deadline = min(shared.deadline, member.proxy.deadline)
             combined.add(rows: rows, isDeletion: update.isDeletion) { member.decideAsMember($0, timestamp: $1) }
             members.append(member)
-            next = members.count < Self.membersMax ? shard.paxos.takeNext(of: partition, joining) : nil
+            next = members.count < Self.membersMax ? shard.paxos.takeNext(of: queue, joining) : nil
         }
         guard members.count > 1 else { return false }
         let round: ReplicatedUpdate<CombinedUpdate<Delivery>> =
@@ -210,6 +217,7 @@ extension ReplicatedUpdate {
                 [self, members] in distribute($0, to: members)
             }
         round.isFirstInQueue = false
+        round.isRecord = isRecord
         round.endTurn = endTurn.take()
         round.perform()
         return true
@@ -229,8 +237,8 @@ extension ReplicatedUpdate {
     private func distribute(_ outcome: CombinedUpdate<Delivery>.Outcome, to members: [ReplicatedUpdate]) {
         let rest: [ReplicatedUpdate] = Array(members.dropFirst((try? outcome.get())?.value.count ?? members.count))
         for member in rest { member.isQueued = true }
-        shard.paxos.putBack(rest, of: partition)
-        shard.leaveQueue(of: partition)
+        shard.paxos.putBack(rest, of: queue)
+        shard.leaveQueue(of: queue)
         switch outcome {
         case .success(let shared): for result in shared.value { result.value(shared.unconfirmed, shared.shift) }
         case .failure(let error): for member in members { member.complete(.failure(member.update.failure(error))) }

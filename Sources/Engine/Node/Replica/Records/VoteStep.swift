@@ -237,7 +237,8 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
                 return true
             }
         }
-        guard let locks = table.locks, locks.mayHold(partition) else { return false }
+        // A row of the locks' own table is a receipt, which is tested like any row.
+        guard let locks = table.locks, locks !== table.rows, locks.mayHold(partition) else { return false }
         return try TrackedKeyspace.isLocked(partition, of: table.rows.schema, in: locks, key: &key)
     }
 
