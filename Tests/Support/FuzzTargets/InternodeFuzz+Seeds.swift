@@ -10,7 +10,7 @@ internal import Words
 extension InternodeFuzz {
     /// Messages of all kinds, each by itself and all over one connection.
     static func seeds() -> [[UInt8]] {
-        let messages = (requests + answers + gossipMessages + metadataMessages).map(\.bytes)
+        let messages = [requests, answers, recordMessages, gossipMessages, metadataMessages].joined().map(\.bytes)
         let connection = ClusterSeeds.bytes { writer in
             let shard = InternodeHello.Shard(index: 1, count: 4)
             let hello = InternodeHello(cluster: "c", address: ClusterSeeds.peerAddress, shard: shard)
@@ -178,6 +178,48 @@ extension InternodeFuzz {
             message(.adopted, bytes: ClusterSeeds.peer.uuid.bytes + ClusterSeeds.identity.bytes),
         ]
         return others + steps.map { message(.paxosAnswer, $0) }
+    }
+
+    // MARK: Records
+
+    private static var recordMessages: [InternodeMessage] {
+        let (id, peer): (NodeID, NodeID) = (ClusterSeeds.id, ClusterSeeds.peer)
+        let table: UUID = ClusterSeeds.table.storageID
+        let partition: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 0]
+        let key: [UInt8] = partition + [Key.clustered, Key.endRow]
+        let header: RecordHeader = RecordHeader(
+            unique: ClusterSeeds.identity,
+            home: partition,
+            coordinator: peer,
+            time: 9,
+            age: 7,
+            isTransaction: true,
+            deciders: [[id, peer]],
+            voters: [id, peer],
+            tables: [table]
+        )
+        var tests: ByteWriter = ByteWriter()
+        RecordTests.beginPart(fence: 1, to: &tests)
+        for version in [RowVersion.absent, RowVersion(latest: 5, base: 3)] {
+            key.withView { RecordTests.append((table, $0, version), to: &tests) }
+        }
+        RecordTests.endPart(to: &tests)
+        let decision: RecordDecision = .commit(shift: 2, latest: 11)
+        let steps: [RecordMessage] = [
+            .vote(RecordMessage.Vote(header, options: .isLast, number: 0, tests: tests.array, mutation: mutation)),
+            .prepare(header, ballot), .accept(header, ballot, decision, concludes: true), .commit(header.id, decision),
+            .write(RecordMessage.Write(header, decision, isAwaited: true, isDeletion: false, mutation: mutation)),
+            .notices([RecordMessage.Notice(.release, of: header.id), RecordMessage.Notice(.end, of: header.id)]),
+            .isRunning(header.id), .isUndecided(header.id),
+        ]
+        var state: RecordAcceptor = RecordAcceptor()
+        _ = state.accept(decision, under: ballot)
+        let replies: [RecordAnswer] = [
+            .voted(floor: 9, behind: [0, 2], isContended: true),
+            .refused([RecordAnswer.Refusal(part: 1, .laterRows, rows: [[1, 2], []])]),
+            .decider(state), .applied, .truth(false), .truth(true),
+        ]
+        return steps.map { message(.record, $0) } + replies.map { message(.recordAnswer, $0) }
     }
 
     // MARK: Gossip and the metadata log

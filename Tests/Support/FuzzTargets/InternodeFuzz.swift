@@ -62,6 +62,10 @@ enum InternodeFuzz {
         case .paxos: read(body, as: PaxosMessage.self)
         case .paxosBatch: read(body, as: PaxosBatch.self)
         case .paxosAnswer: read(body, as: PaxosAnswer.self)
+        case .record:
+            read(body, as: RecordMessage.self)
+            if case .vote(let vote)? = try? RecordMessage(decoding: body) { vote.tests.withView { readTests($0) } }
+        case .recordAnswer: read(body, as: RecordAnswer.self)
         case .counter: read(body, as: IncrementRequest.self)
         case .counterAnswer: read(body, as: ReplicaOutcome.self)
         case .repair: read(body, as: RepairMessage.self)
@@ -92,6 +96,16 @@ enum InternodeFuzz {
         let written = body.bytes
         let again = try? Body(decoding: written)
         invariant(again?.bytes == written, "a \(type) is read as another one than was written")
+    }
+
+    /// A vote carries its tests as plain bytes, which only the replica reads.
+    private static func readTests(_ view: ByteView) {
+        var tests: RecordTests = RecordTests(view)
+        do throws(MalformedBytes) {
+            while try tests.nextPart() != nil {
+                while let row = try tests.nextRow() { invariant(Key.isPartition(Key.partition(of: row.key)), "a key is no row's") }
+            }
+        } catch {}
     }
 
     // MARK: Machines

@@ -75,7 +75,7 @@ struct OperationCost {
         switch message.kind {
         case .write, .writeAnswer, .read, .readAnswer, .orderedRead, .orderedReadAnswer, .failure: return 1
         case .paxos, .paxosBatch, .paxosAnswer, .intent, .intentAnswer, .survey, .surveyAnswer: return 1
-        case .reservation, .reservationAnswer: return 1
+        case .reservation, .reservationAnswer, .record, .recordAnswer: return 1
         // One release serves all the scans of 100 ms.
         case .clock where message.body.first == ClockMessage.releaseScans([]).bytes.first: return 0
         // Nodes sample each other's wall clocks all the time. All clock answers look alike, so they count with their requests.
