@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import BSON
+import Cluster
 import Environment
 import Model
 import Node
@@ -25,6 +26,8 @@ final class SmallCluster {
     var shardCount: Int
     /// By machine; the others are in the first rack of dc1.
     private let locations: [NodeLocation]
+    /// Whether it stays at the previous feature level, where documents are written by Paxos and groups.
+    private let isHeld: Bool
 
     init(
         seed: UInt64,
@@ -32,8 +35,10 @@ final class SmallCluster {
         shardCount: Int = 2,
         pageWorkMax: Int? = nil,
         planted: PlantedBugs = [],
-        locations: [NodeLocation] = []
+        locations: [NodeLocation] = [],
+        isHeld: Bool = false
     ) throws {
+        self.isHeld = isHeld
         self.locations = locations
         self.pageWorkMax = pageWorkMax
         self.shardCount = shardCount
@@ -52,8 +57,9 @@ final class SmallCluster {
     func start(_ machine: Machine) throws {
         let seeds = [world.machines[0].address]
         let location = locations.dropFirst(machine.index).first ?? NodeLocation(dataCenter: "dc1", rack: "r1")
-        try machine.start(shardCount: shardCount) { [shardCount, pageWorkMax] outside in
-            let options = NodeOptions(dataDirectory: "/data", shardCount: shardCount)
+        try machine.start(shardCount: shardCount) { [shardCount, pageWorkMax, isHeld] outside in
+            var options = NodeOptions(dataDirectory: "/data", shardCount: shardCount)
+            if isHeld { options.featureLevelLimit = Int(FeatureLevel.previous.rawValue) }
             return try DatabaseProcess(outside, options: options, seeds: seeds, location: location, pageWorkMax: pageWorkMax, note: { _ in })
         }
     }

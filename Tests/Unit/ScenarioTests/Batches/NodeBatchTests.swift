@@ -55,7 +55,7 @@ import Testing
     }
 
     @Test(arguments: [nil, PlantedBug.closeDespiteLargeGroup]) func snapshotsPassTheLocksOfALargeGroup(bug: PlantedBug?) throws {
-        let cluster = try SmallCluster(seed: 2, planted: bug.map { [$0] } ?? [])
+        let cluster = try SmallCluster(seed: 2, planted: bug.map { [$0] } ?? [], isHeld: true)
         defer { cluster.world.end() }
         let writer = CausalSession(cluster)
         try writer.run(insert(0..<520), on: 0)

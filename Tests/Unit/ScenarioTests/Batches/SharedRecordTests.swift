@@ -22,7 +22,7 @@ import Testing
         private let time: Int64
 
         init(_ bug: PlantedBug?) throws {
-            cluster = try SmallCluster(seed: 2, planted: bug.map { [$0] } ?? [])
+            cluster = try SmallCluster(seed: 2, planted: bug.map { [$0] } ?? [], isHeld: true)
             try CausalSession(cluster).insert(1, 2, 3, 4, 5, 6, 7, 8, on: 0)
             cluster.world.run(for: 5 * SimulatedTime.second)
             cluster.isolate(1)

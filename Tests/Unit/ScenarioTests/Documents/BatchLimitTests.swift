@@ -87,7 +87,7 @@ import Testing
 
     /// A rival leaves the outcome of some locks open, but the group has surely aborted.
     @Test func aConflictIsReportedDespiteOutbidLocks() throws {
-        let cluster = try SmallCluster(seed: 1)
+        let cluster = try SmallCluster(seed: 1, isHeld: true)
         defer { cluster.world.end() }
         let session = CausalSession(cluster)
         try session.insert(0, on: 0)

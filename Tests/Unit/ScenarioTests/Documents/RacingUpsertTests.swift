@@ -16,9 +16,9 @@ import Testing
         ["update": "c", "updates": .array(jobs.map { ["q": ["job": .integer($0)], "u": ["$inc": ["n": 1]], "upsert": true] })]
     }
 
-    private static func isPaxos(_ message: [UInt8]) -> Bool {
+    private static func isWriteStep(_ message: [UInt8]) -> Bool {
         let kind = try? message.withView { try InternodeMessage(decoding: $0).kind }
-        return kind == .paxos || kind == .paxosBatch
+        return kind == .paxos || kind == .paxosBatch || kind == .record
     }
 
     /// The first upsert's node freezes at each of its messages in turn, until a rival has finished.
@@ -35,7 +35,7 @@ import Testing
             var upsert: Document = ["update": "c", "updates": [update]]
             if isRetryable { upsert = upsert.appending(["txnNumber": .int64(Int64(step))]) }
             var count = 0
-            world.network.routeObserver = { sender, _, bytes in if sender == 0, Self.isPaxos(bytes) { count += 1 } }
+            world.network.routeObserver = { sender, _, bytes in if sender == 0, Self.isWriteStep(bytes) { count += 1 } }
             let answer = try first.start(upsert, in: "k", on: 0)
             _ = world.run(for: SimulatedTime.second) { count >= step }
             world.network.routeObserver = nil
@@ -108,7 +108,7 @@ import Testing
         let rival = CausalSession(cluster, number: 2)
         try rival.run(["create": "c"], on: 0)
         var isClaiming = false
-        world.network.routeObserver = { sender, _, bytes in if sender == 0, Self.isPaxos(bytes) { isClaiming = true } }
+        world.network.routeObserver = { sender, _, bytes in if sender == 0, Self.isWriteStep(bytes) { isClaiming = true } }
         let answer = try CausalSession(cluster).start(Self.upserts(0..<1), in: "k", on: 0)
         try #require(world.run(for: SimulatedTime.second) { isClaiming })
         world.machines[0].hang()
@@ -128,7 +128,7 @@ import Testing
         try session.run(["create": "c"], on: 0)
         let counts = try [0..<16, 0..<16, 15..<31].map { jobs in
             var count = 0
-            cluster.world.network.routeObserver = { _, _, bytes in if Self.isPaxos(bytes) { count += 1 } }
+            cluster.world.network.routeObserver = { _, _, bytes in if Self.isWriteStep(bytes) { count += 1 } }
             try session.run(Self.upserts(jobs), on: 0)
             cluster.world.network.routeObserver = nil
             #expect(try session.run(["delete": "c", "deletes": [["q": [:], "limit": 0]]], on: 0).integer("n") == 16)
@@ -192,7 +192,7 @@ import Testing
         #expect(try Self.storedClaim(after: updates) == expected)
     }
 
-    /// The first upsert is cut off after each of its Paxos messages in turn. A unique index then finishes what is left of them.
+    /// The first upsert is cut off after each of its messages in turn. A unique index then finishes what is left of them.
     @Test(arguments: [false, true]) func anInsertInDoubtGetsNoTwin(losesNode: Bool) throws {
         let cluster = try SmallCluster(seed: 2, shardCount: 1)
         let world = cluster.world
@@ -204,7 +204,7 @@ import Testing
             let upsert: Document = ["update": "c", "updates": [update]]
             var count = 0
             world.network.routeObserver = { sender, _, bytes in
-                guard sender == 0, Self.isPaxos(bytes) else { return }
+                guard sender == 0, Self.isWriteStep(bytes) else { return }
                 count += 1
                 if count == step { cluster.isolate(0) }
             }

@@ -19,7 +19,7 @@ import Testing
     private let session: CausalSession
 
     init() throws {
-        cluster = try SmallCluster(seed: 5)
+        cluster = try SmallCluster(seed: 5, isHeld: true)
         session = CausalSession(cluster)
         try session.insert(-1, on: 0)
     }

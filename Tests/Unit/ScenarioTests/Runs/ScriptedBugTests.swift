@@ -34,7 +34,7 @@ import Testing
     }
 
     private func slowCommit(seed: UInt64, planted: PlantedBugs) throws -> Document {
-        let cluster = try SmallCluster(seed: seed, planted: planted)
+        let cluster = try SmallCluster(seed: seed, planted: planted, isHeld: true)
         try #require(cluster.run(["create": "c"], in: "k").isSuccess)
         let session: Document = [
             "lsid": ["id": .binary(subtype: 4, [UInt8](repeating: 7, count: 16))], "txnNumber": .int64(1), "autocommit": false,
