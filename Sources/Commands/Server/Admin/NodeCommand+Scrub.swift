@@ -84,6 +84,10 @@ extension NodeCommand {
     /// What goes wrong until lost rows of tables are there again, and what to do about it; nothing if reads only miss them.
     static func danger(ofLosing tables: [TableSchema]) -> String? {
         guard tables.contains(where: { $0.id == PaxosStore.table.id }) else {
+            if tables.contains(where: { $0.id == RecordStore.table.id }) {
+                return "this node's votes would be lost, so a write of documents that was under way could stay half applied;"
+                    + " replace the node, or stop the writes of documents until 'tholos admin repair' has run"
+            }
             guard tables.contains(where: { $0.id == OpenWriteStore.table.id }) else { return nil }
             return "this node's open writes would be lost, so change streams and snapshot reads could miss a write; stop them"
                 + " until 'tholos admin rebuild' has restored them"

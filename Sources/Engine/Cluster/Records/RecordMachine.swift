@@ -15,7 +15,7 @@ package import Model
 /// 2. Before its proposal, the coordinator may withdraw. After it, only the deciders tell the outcome, and they forget a finished
 ///    commit. So the coordinator never learns of an abort: its outcome is then unknown.
 /// 3. Rows are applied only once the commit is decided. A decider whose acceptance decides it may apply in the same step.
-/// 4. A vote is *released* only when its voter and a majority of each part have applied durably. Closes and reads wait for that.
+/// 4. A vote is *released* only when its voter and a majority of each of its parts have applied durably. Closes and reads wait for that.
 /// 5. The deciders may forget the decision only when all voters have applied durably, since the others would resolve it as aborted.
 package struct RecordMachine: Hashable, Sendable {
     package enum Step: Hashable, Sendable {

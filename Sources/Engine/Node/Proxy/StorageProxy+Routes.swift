@@ -26,7 +26,7 @@ extension StorageProxy {
 
     /// Whether a cluster writes a table by records. Otherwise each partition has its own Paxos, and several need a group.
     ///
-    /// This is the only gate: collections take the other routes only while the cluster is held at the previous feature level.
+    /// Collections take the other routes only while the cluster is held at the previous feature level.
     func writesRecords(to table: TableSchema) -> Bool { table.collection != nil && isEnabled(.records) && !isAlone }
 
     /// The steps of a group always go through Paxos.

@@ -107,7 +107,8 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
     private func perform(_ actions: [RecordMachine.Action]) {
         for action in actions {
             switch action {
-            case .send(let step, let id): send(step, to: id)
+            // An earlier step may have failed at once, and a vote must not follow its withdrawal.
+            case .send(let step, let id): if !machine.isOver { send(step, to: id) }
             case .decide(let floor): decide(from: floor)
             case .notify(let notice, let id): notify(notice, to: id)
             case .hint(let decision, let id): keepHints(decision, for: id)
@@ -131,7 +132,8 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
         let own: Int64 = shard.records.held[header.id].map(coordinator.replica.holdCloses) ?? 0
         let floor: Int64 = max(others, own)
         holdsCloses = floor > 0
-        let shift: Int64 = node.environment.planted.contains(.timeBelowVoter) ? 0 : max(floor - header.time, 0)
+        let shift: Int64 =
+            node.environment.planted.contains(.timeBelowVoter) ? 0 : min(max(floor - header.time, 0), .max - terms.lastTime)
         let latest: Int64 = holdsCloses || terms.isTracked ? terms.lastTime + shift : 0
         // The next write of this node comes later, whichever replicas it has.
         if !node.environment.planted.contains(.applyWithoutClock) { node.clock.raise(to: latest) }

@@ -32,7 +32,7 @@ struct RecordResolver {
         if record.vote == nil, record.acceptor != nil, await forgetDecision() { return }
         record.resolutionCount += 1
         let pause: UInt64 = min(
-            ShardRecords.patience / 8 << UInt64(min(record.resolutionCount, 10)),
+            (ShardRecords.patience / 8) << UInt64(min(record.resolutionCount, 10)),
             record.vote == nil ? Self.pauseMax : Self.pauseMax / 5
         )
         record.dueTime = now + pause / 2 + node.environment.random.next() % pause
