@@ -212,14 +212,14 @@ package enum PlantedBug: String, CaseIterable, Sendable {
     case timesBeforeApply = "times-before-apply"
     /// A node fetches ranges without waiting for the votes from before the movement.
     case streamBeforeDrain = "stream-before-drain"
-    /// A node reads a snapshot from its own rows, though it lacks a numbered record.
+    /// A node reads a snapshot from its own rows, though a record has not arrived.
     case ignoreGap = "ignore-gap"
     /// A node reads a snapshot from its own rows on the word of a partner that has restarted.
     case trustRestartedPartner = "trust-restarted-partner"
     /// A node reads a snapshot from its own rows without a repair.
     case skipBaseRepair = "skip-base-repair"
-    /// A row that a replica gets out of order counts as a write of only its last changed fields.
-    case repairWithoutTimes = "repair-without-times"
+    /// A snapshot trusts its node's write times, though that may have got a version without the one before.
+    case ignoreSkippedVersion = "ignore-skipped-version"
 }
 
 /// A set of planted bugs in two words, so that asking for one costs next to nothing.

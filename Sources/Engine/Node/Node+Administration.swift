@@ -84,7 +84,7 @@ extension Node {
         done: @escaping @Sendable (StorageError?) -> Void
     ) {
         // Also before: after a crash in the middle no rebuild may pass over what is gone.
-        control?.note(.removingRows)
+        noteRemovingRows()
         onEachTable(
             tables,
             { [self] store, table, finish in
@@ -97,7 +97,7 @@ extension Node {
                 cleanUp(table, in: store, keeping: kept, merges: merges, done: finish)
             },
             done: { [self] error in
-                control?.note(.removingRows)
+                noteRemovingRows()
                 if error == nil { control?.note(.cleanedUp) }
                 renewLogs(after: error, done: done)
             }
@@ -208,7 +208,7 @@ extension Node {
     ) {
         let found = Collected<[UUID: [SSTableSalvage]]>([:])
         // As for a cleanup.
-        control?.note(.removingRows)
+        noteRemovingRows()
         onEachTable(
             damaged.keys.sorted(),
             { store, table, finish in
@@ -221,7 +221,7 @@ extension Node {
                 )
             },
             done: { [self] error in
-                control?.note(.removingRows)
+                noteRemovingRows()
                 if found.value.values.joined().contains(where: { !$0.lost.isEmpty || $0.isLostWhole }) { control?.note(.lostRows) }
                 done(found.value, error)
             }
@@ -399,5 +399,13 @@ extension [SSTableSalvage] {
     /// Adds what is said of a file, once: several shards may have it.
     fileprivate mutating func add(_ report: SSTableSalvage) {
         if !contains(where: { $0.path == report.path }) { append(report) }
+    }
+}
+
+extension Node {
+    /// A cleanup or a scrub begins or ends.
+    fileprivate func noteRemovingRows() {
+        ownReplicas.endBases()
+        control?.note(.removingRows)
     }
 }

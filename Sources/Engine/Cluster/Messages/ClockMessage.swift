@@ -8,13 +8,30 @@ package import Model
 ///     body = 01 | 02 time (8) keyspace (UTF-8) | 03 storage-id (16) partition (length-prefixed) 2 ballots (16 each) | 04
 ///          | 10 key (4)* | 11 keyspace (UTF-8) | 12 storage-id (16) | 13 time (8) keyspace (UTF-8) | 14 keyspace (UTF-8)
 package enum ClockMessage: MessageBody, Hashable {
+    /// Asks for the records that a replica has not voted for, with timestamps after a time (`MissedRecords`).
+    package struct MissedQuestion: Hashable, Sendable {
+        package let asker: NodeID
+        package let after: Int64
+
+        package init(asker: NodeID, after: Int64) {
+            self.asker = asker
+            self.after = after
+        }
+    }
+
     /// Asks for a `ClockAnswer` at once.
     case read
     /// Asks for one when the node has no open write in the keyspace that could get this timestamp or an earlier one.
     /// The time 0 stands for the node's own clock, and so for all its open writes.
     case close(time: Int64, keyspace: String)
-    /// Closes the later of this time and the node's clock, which the answer then has.
-    case closePresent(atLeast: Int64, keyspace: String)
+    /// Closes the later of this time and the node's clock, which the answer then has. With a question:
+    ///
+    ///     body = 1E asker (16) after (8) time (8) keyspace (UTF-8)
+    case closePresent(atLeast: Int64, keyspace: String, missed: MissedQuestion? = nil)
+    /// Says that such questions will come. It has no answer.
+    ///
+    ///     body = 1F asker (16) after (8) keyspace (UTF-8)
+    case keepMissed(MissedQuestion, keyspace: String)
     /// Ends the open writes of a partition with some ballots. It has no answer.
     case release(TablePartition, ClosedRange<Ballot>)
     /// Asks for a `ClockAnswer` that has the wall clock in place of the hybrid one.
@@ -90,8 +107,13 @@ package enum ClockMessage: MessageBody, Hashable {
             writer.append(2)
             writer.appendBigEndian(time)
             writer.append(utf8: keyspace)
-        case .closePresent(let time, let keyspace):
-            writer.append(0x13)
+        case .keepMissed(let question, let keyspace):
+            writer.append(0x1F)
+            question.append(to: &writer)
+            writer.append(utf8: keyspace)
+        case .closePresent(let time, let keyspace, let question):
+            writer.append(question == nil ? 0x13 : 0x1E)
+            question?.append(to: &writer)
             writer.appendBigEndian(time)
             writer.append(utf8: keyspace)
         case .release(let partition, let ballots):
@@ -103,7 +125,8 @@ package enum ClockMessage: MessageBody, Hashable {
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
-        switch try reader.readByte() {
+        let tag: UInt8 = try reader.readByte()
+        switch tag {
         case 1: self = .read
         case 4: self = .readWallClock
         case 5: self = .turn(try TablePartition(from: &reader), try reader.readBigEndian(), isEnd: try reader.readByte() != 0)
@@ -126,10 +149,14 @@ package enum ClockMessage: MessageBody, Hashable {
         case 2:
             let time: Int64 = try reader.readBigEndian()
             self = .close(time: time, keyspace: String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
-        case 0x13:
+        case 0x1F:
+            let question: MissedQuestion = try MissedQuestion(from: &reader)
+            self = .keepMissed(question, keyspace: String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self))
+        case 0x13, 0x1E:
+            let question: MissedQuestion? = tag == 0x1E ? try MissedQuestion(from: &reader) : nil
             let time: Int64 = try reader.readBigEndian()
             let keyspace = String(decoding: try reader.readView(reader.remaining).buffer, as: UTF8.self)
-            self = .closePresent(atLeast: time, keyspace: keyspace)
+            self = .closePresent(atLeast: time, keyspace: keyspace, missed: question)
         case 3:
             let partition: TablePartition = try TablePartition(from: &reader)
             let (first, last): (Ballot, Ballot) = (try reader.readBallot(), try reader.readBallot())
@@ -137,6 +164,17 @@ package enum ClockMessage: MessageBody, Hashable {
             self = .release(partition, first...last)
         default: throw MalformedBytes(offset: reader.offset - 1, expected: "a request about the clock")
         }
+    }
+}
+
+extension ClockMessage.MissedQuestion: MessageBody {
+    package func append(to writer: inout ByteWriter) {
+        writer.appendUUID(asker.uuid)
+        writer.appendBigEndian(after)
+    }
+
+    package init(from reader: inout ByteReader) throws(MalformedBytes) {
+        self.init(asker: NodeID(try reader.readUUID()), after: try reader.readBigEndian())
     }
 }
 
@@ -157,15 +195,18 @@ package struct WriteTimesAnswer: MessageBody, Hashable {
     }
 }
 
-///     body = clock (8) oldest-start (8) epoch (8)
+///     body = clock (8) oldest-start (8) epoch (8) [ count record (16)* ]
 package struct ClockAnswer: MessageBody, Hashable {
     package let clock: Int64
     /// When the oldest tracked write or group began that the node is coordinating, on its wall clock; `.max` if there is none.
     package let oldestStart: Int64
     /// The node's metadata epoch.
     package let epoch: UInt64
+    /// The answer to a `MissedQuestion`; nil if there was none, or if the node cannot tell.
+    package let missed: [UUID]?
 
-    package init(clock: Int64, oldestStart: Int64, epoch: UInt64) {
+    package init(clock: Int64, oldestStart: Int64, epoch: UInt64, missed: [UUID]? = nil) {
+        self.missed = missed
         (self.clock, self.oldestStart, self.epoch) = (clock, oldestStart, epoch)
     }
 
@@ -173,11 +214,13 @@ package struct ClockAnswer: MessageBody, Hashable {
         writer.appendBigEndian(clock)
         writer.appendBigEndian(oldestStart)
         writer.appendBigEndian(epoch)
+        if let missed { writer.appendList(missed) { $1.appendUUID($0) } }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
         clock = try reader.readBigEndian()
         oldestStart = try reader.readBigEndian()
         epoch = try reader.readBigEndian()
+        missed = reader.isAtEnd ? nil : try reader.readList { (reader) throws(MalformedBytes) in try reader.readUUID() }
     }
 }

@@ -44,13 +44,23 @@ package enum RecordMessage: Hashable, Sendable {
         /// If false, its sync may wait for that of another write.
         package let isAwaited: Bool
         package let isDeletion: Bool
+        /// Whether the replica has got all other pieces.
+        package let isLast: Bool
         package let mutation: [UInt8]
 
-        package init(_ header: RecordHeader, _ decision: RecordDecision, isAwaited: Bool, isDeletion: Bool, mutation: [UInt8]) {
+        package init(
+            _ header: RecordHeader,
+            _ decision: RecordDecision,
+            isAwaited: Bool,
+            isDeletion: Bool,
+            isLast: Bool = true,
+            mutation: [UInt8]
+        ) {
             self.header = header
             self.decision = decision
             self.isAwaited = isAwaited
             self.isDeletion = isDeletion
+            self.isLast = isLast
             self.mutation = mutation
         }
     }
@@ -145,6 +155,7 @@ extension RecordMessage: MessageBody {
             write.decision.append(to: &writer)
             writer.append(write.isAwaited ? 1 : 0)
             writer.append(write.isDeletion ? 1 : 0)
+            writer.append(write.isLast ? 1 : 0)
             writer.append(write.mutation)
         case .notices(let notices):
             writer.append(6)
@@ -189,6 +200,7 @@ extension RecordMessage: MessageBody {
                 try commit(&reader),
                 isAwaited: try reader.readByte() != 0,
                 isDeletion: try reader.readByte() != 0,
+                isLast: try reader.readByte() != 0,
                 mutation: try reader.readView(reader.remaining).array
             )
             self = .write(write)

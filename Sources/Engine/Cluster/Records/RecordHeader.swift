@@ -37,6 +37,8 @@ package struct RecordHeader: Hashable, Sendable {
     package let voters: [NodeID]
     /// The storage ids of the tables whose partitions it latches.
     package let tables: [UUID]
+    /// For each of those, the latest timestamp in the rows that it has read. A missing one counts as `time`.
+    package let priorTimes: [Int64]
 
     package init(
         unique: UUID,
@@ -47,7 +49,8 @@ package struct RecordHeader: Hashable, Sendable {
         isTransaction: Bool,
         deciders: [[NodeID]],
         voters: [NodeID],
-        tables: [UUID]
+        tables: [UUID],
+        priorTimes: [Int64] = []
     ) {
         id = RecordID(token: home.withView { Key.token(of: $0) }, unique: unique)
         self.home = home
@@ -58,6 +61,7 @@ package struct RecordHeader: Hashable, Sendable {
         self.deciders = deciders
         self.voters = voters
         self.tables = tables
+        self.priorTimes = priorTimes
     }
 }
 
@@ -95,6 +99,7 @@ extension RecordHeader: MessageBody {
         writer.appendList(deciders) { $1.appendList($0) { $1.appendUUID($0.uuid) } }
         writer.appendList(voters) { $1.appendUUID($0.uuid) }
         writer.appendList(tables) { $1.appendUUID($0) }
+        writer.appendList(priorTimes) { $1.appendBigEndian($0) }
     }
 
     package init(from reader: inout ByteReader) throws(MalformedBytes) {
@@ -113,7 +118,8 @@ extension RecordHeader: MessageBody {
             isTransaction: try reader.readByte() != 0,
             deciders: try reader.readList(nodes),
             voters: try nodes(&reader),
-            tables: try reader.readList { (reader) throws(MalformedBytes) in try reader.readUUID() }
+            tables: try reader.readList { (reader) throws(MalformedBytes) in try reader.readUUID() },
+            priorTimes: try reader.readList { (reader) throws(MalformedBytes) in try reader.readTime() }
         )
     }
 }

@@ -243,6 +243,11 @@ extension ClusterMember {
         }
     }
 
+    package func repair(_ table: TableSchema, among ids: Set<NodeID>, done: @escaping @Sendable (String?) -> Void) {
+        let options: RepairRun.Options = RepairRun.Options(isGentle: true, among: ids)
+        repair("repair for snapshots", keyspace: table.keyspace, tables: [table.name], options, { _ in [.all] }) { done($1) }
+    }
+
     package func repairEverywhere(_ table: TableSchema, done: @escaping @Sendable (String?) -> Void) {
         repair("repair", keyspace: table.keyspace, tables: [table.name], RepairRun.Options(), { _ in [.all] }) { done($1) }
     }

@@ -24,6 +24,8 @@ package protocol ClusterControl: AnyObject, Sendable {
     func awaitTracking(of table: TableSchema, done: @escaping @Sendable (String?, _ isCertain: Bool) -> Void)
     /// Repairs all tokens of a table, also those of other nodes. `done` gets the reason of a failure, or nil.
     func repairEverywhere(_ table: TableSchema, done: @escaping @Sendable (String?) -> Void)
+    /// Compares all tokens of a table among some of its replicas, with rests. `done` gets the reason of a failure, or nil.
+    func repair(_ table: TableSchema, among ids: Set<NodeID>, done: @escaping @Sendable (String?) -> Void)
     /// The ranges of a keyspace whose rows on this node are no leftovers.
     func keptRanges(of keyspace: String) -> [TokenRange]
     /// The ranges in which a table's leftovers may be the last copy.

@@ -45,9 +45,12 @@ extension NodeContext {
             let published = Result { () throws(StorageError) in try publish(received.get(), of: table, as: arrival) }
             let (live, eras): ([ReceivedSSTable], CounterEras) = (try? published.get()) ?? ([], CounterEras())
             let isLoad: Bool = if case .load = arrival { true } else { false }
+            let endsBase: Bool = table.collection != nil && !live.isEmpty
+            if endsBase { ownReplicas.endBases(of: table.keyspace) }
             mapShards {
                 $0.store.take(live, of: table, beginning: eras, isLoad: isLoad)
-            } done: { _ in
+            } done: { [self] _ in
+                if endsBase { ownReplicas.endBases(of: table.keyspace) }
                 if case .failure(let error) = published { done(error) } else { done(nil) }
             }
         }

@@ -26,6 +26,7 @@ package class NodeContext: @unchecked Sendable {  // Only `cluster` is mutable.
     let commitGate: CommitGate = CommitGate()
     package let commits: OpenCommits
     let records: NodeRecords = NodeRecords()
+    let ownReplicas: OwnReplicas = OwnReplicas()
     /// In microseconds since 1970.
     let startTime: Int64
     package let audit: AuditLog

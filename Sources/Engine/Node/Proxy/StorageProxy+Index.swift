@@ -36,7 +36,7 @@ extension StorageProxy {
                 )
             }
         }
-        guard let coordinator = coordinator(of: table.keyspace, on: shard) else {
+        guard !readsOwnReplica, let coordinator = coordinator(of: table.keyspace, on: shard) else {
             let now = node.environment.clock.secondsSinceEpoch()
             var local = LocalIndexScan(scan: scan, storageID: table.storageID, now: now, isDurable: durable, gate: gate)
             local.deadline = deadline

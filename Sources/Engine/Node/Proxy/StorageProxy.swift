@@ -24,6 +24,10 @@ package struct StorageProxy: Sendable {
     package var awaitsLatchedRows: Bool = false
     /// Whether a plain read of one row in a cluster does the work of `awaitWrites` on its way.
     package var awaitsOpenWrites: Bool = false
+    /// Whether reads by key and scans of indexes take a lone node's routes (`OwnReplica`).
+    package var readsOwnReplica: Bool = false
+
+    var readsLocally: Bool { readsOwnReplica || isAlone }
 
     /// A timeout in nanoseconds, shortened so that it ends just after the deadline.
     func limit(_ timeout: UInt64) -> UInt64 {

@@ -41,6 +41,10 @@ struct PaxosTable {
     func note(_ value: ByteView, in partition: TablePartition, _ node: NodeContext) {
         guard let tracked else { return }
         node.writeTimes.note(value, in: tracked)
+        if schema.collection != nil {
+            node.clock.raise(to: TrackedKeyspace.latestTimestamp(in: value.array, of: schema))
+            node.ownReplicas.notePaxosWrite(in: schema.keyspace)
+        }
         let isLock: Bool = tracked.isLock(value)
         // A home is the partition in which a transaction's outcome is decided.
         var isHome = partition.storageID == tracked.locks.storageID && isLock

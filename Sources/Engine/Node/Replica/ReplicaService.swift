@@ -194,6 +194,7 @@ package final class ReplicaService: Sendable {
         if isForeign, let failure = ReplicaService.refusal(of: mutation, on: shard) { return .refused(failure) }
         if terms.waitsForClearing, clearing.covers(mutation, on: shard) { return .clearing }
         if terms.kind == .write { shard.store.noteReplicatedWrite() }
+        if !shard.trackedKeyspaces.isEmpty { node.ownReplicas.notePlainWrite(mutation, on: shard) }
         shard.store.write(mutation, completion: done)
         return nil
     }

@@ -101,14 +101,21 @@ extension StorageProxy {
         _ view: ClusterView
     ) async throws(ProxyError) -> Int64 {
         let keyspace = tracked.locks.keyspace
+        // The clock must be past all records that came before the base, and so are unknown to it.
+        let base: ReplicaBase? = node.ownReplicas.base(of: keyspace)
         let own = max(wanted, node.clock.now())
-        let request = ClockMessage.closePresent(atLeast: own, keyspace: keyspace)
+        let question: ClockMessage.MissedQuestion? = base.map { .init(asker: view.local, after: $0.span?.end ?? own) }
+        let request = ClockMessage.closePresent(atLeast: own, keyspace: keyspace, missed: question)
         let result = try await clocks(request, in: keyspace, known: ([view.local], view.epoch), needsSchema: true)
         let answers = result?.answers ?? [:]
         let time = answers.values.reduce(own) { max($0, $1.clock) }
         try await raiseClock(to: time)
         let closed = answers.compactMap { $1.clock == time ? $0 : nil }
         try await close(time, of: tracked, known: (closed, result?.view.epoch ?? 0))
+        if let base, let question, !closed.isEmpty, let view = node.coordinator?.view, base.holds(in: view, tracked) {
+            let missed: [UUID]? = closed.sorted().lazy.compactMap { answers[$0]?.missed }.first
+            base.noteClose(of: time, missed: missed, after: question.after, now: node.environment.clock.monotonicNanoseconds())
+        }
         return time
     }
 
@@ -355,17 +362,28 @@ extension Node {
 
 extension ReplicaService {
     func serve(_ message: ClockMessage, epoch: UInt64, on node: Node, answer: @escaping Answer) {
-        let present: Int64? = if case .closePresent(let time, _) = message { max(time, node.clock.now(), 1) } else { nil }
+        let asked: (question: ClockMessage.MissedQuestion, keyspace: String)? =
+            switch message {
+            case .closePresent(_, let keyspace, let question?), .keepMissed(let question, let keyspace): (question, keyspace)
+            default: nil
+            }
+        if let (question, keyspace) = asked { node.ownReplicas.keepList(for: question.asker, in: keyspace, node) }
+        let present: Int64? = if case .closePresent(let time, _, _) = message { max(time, node.clock.now(), 1) } else { nil }
         let reply: @Sendable (ProxyError?) -> Void = { [self] error in
             if let error { return answer(.failure, RequestFailure(.timeout, error.description).bytes) }
             // After the clock was raised: a node that gains ranges reads it at the new epoch.
             let clock: Int64 = present ?? node.clock.now()
             if let failure = staleness(of: RequestTerms(epoch: epoch)) { return answer(.failure, failure.bytes) }
             let current: UInt64 = node.coordinator?.view.epoch ?? 0
-            answer(.clockAnswer, ClockAnswer(clock: clock, oldestStart: node.transactions.oldestStart, epoch: current).bytes)
+            let missed: [UUID]? = asked.flatMap { node.ownReplicas.missed($0.question, in: $0.keyspace, upTo: clock) }
+            answer(
+                .clockAnswer,
+                ClockAnswer(clock: clock, oldestStart: node.transactions.oldestStart, epoch: current, missed: missed).bytes
+            )
         }
         switch message {
         case .read: reply(nil)
+        case .keepMissed(let question, let keyspace): node.ownReplicas.forgetMissed(question, in: keyspace)
         case .raise(let time):
             node.clock.raise(to: time)
             reply(nil)
@@ -385,7 +403,7 @@ extension ReplicaService {
         case .readWallClock:
             let time: Int64 = node.environment.clock.microsecondsSinceEpoch()
             answer(.clockAnswer, ClockAnswer(clock: time, oldestStart: .max, epoch: epoch).bytes)
-        case .close(let time, let keyspace), .closePresent(let time, let keyspace):
+        case .close(let time, let keyspace), .closePresent(let time, let keyspace, _):
             node.close(
                 present ?? time,
                 in: keyspace,

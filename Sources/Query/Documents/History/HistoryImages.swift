@@ -139,6 +139,11 @@ extension History {
         var size = 0
         while documents.count < all.count, size < operation.pageSize {
             let wave = Array(all[documents.count...].prefix(Self.concurrentScansMax))
+            // A write can be visible before the one that it replaces has reached a majority, which would leave a hole in its chain.
+            if !operation.proxy.isAlone, let latest = wave.map(\.stored.version).max(), latest > 0 {
+                operation.node.clock.raise(to: latest)
+                try await close(latest, operation)
+            }
             for (rewind, page) in zip(wave, await firstPages(of: wave, of: table, operation)) where size < operation.pageSize {
                 try operation.checkDeadline()
                 var chain = try await self.chain(of: rewind, of: table, startingWith: page, operation)

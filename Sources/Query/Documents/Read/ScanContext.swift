@@ -47,6 +47,9 @@ final class ScanContext: Sendable {
     private let pinned: Mutex<(isWanted: Bool, snapshot: ScanSnapshot?)> = Mutex((false, nil))
     /// Whether an earlier batch has read another snapshot.
     private let spansBatches: Atomic<Bool> = Atomic(false)
+    /// Whether a page has come from this node's replica alone, and whether any other read may have been made.
+    private let hasReadOwnReplica: Atomic<Bool> = Atomic(false)
+    private let hasReadReplicas: Atomic<Bool> = Atomic(false)
 
     init(_ table: TableSchema, filter: Filter, context: QueryContext? = nil, _ operation: Operation) {
         self.context = context
@@ -88,8 +91,15 @@ final class ScanContext: Sendable {
 
     func endSnapshot() { pinned.withLock { $0.snapshot.take() }?.end() }
 
-    /// Only reads by key can be serial.
-    var level: Consistency { operation.readLevel.isSerial ? .quorum : operation.readLevel }
+    /// The level of a read that is about to ask replicas. Only reads by key can be serial.
+    var level: Consistency {
+        hasReadReplicas.store(true, ordering: .relaxed)
+        return operation.readLevel.isSerial ? .quorum : operation.readLevel
+    }
+
+    var ownReplica: OwnReplica? { operation.snapshot?.ownReplica(of: table) }
+
+    var hasReadOnlyOwnReplica: Bool { hasReadOwnReplica.load(ordering: .relaxed) && !hasReadReplicas.load(ordering: .relaxed) }
 
     /// Tests rows on their shard, before they are copied.
     ///
@@ -171,6 +181,18 @@ final class ScanContext: Sendable {
     /// A cursor changes its snapshot between batches anyway, so after its first batch it replaces a lost one and goes on.
     @inline(__always)
     func read(_ request: OrderedScan, makeFold: IndexProgram.FoldMaker? = nil) async throws(DocumentError) -> OrderedScanResult {
+        if let own = ownReplica, makeFold == nil, !request.isFold {
+            let result: OrderedScanResult? = await operation.reading(table, from: own) { (proxy) throws(ProxyError) in
+                try await proxy.scanIndex(request, of: table, at: .one)
+            }
+            // Other replicas may have built the index.
+            if case .notBuilt? = result {
+                own.giveUp()
+            } else if let result {
+                hasReadOwnReplica.store(true, ordering: .relaxed)
+                return result
+            }
+        }
         var restartCount = 0
         while true {
             let snapshot = snapshot

@@ -25,6 +25,8 @@ final class CollectionSnapshot {
     let writes: Overlay = Overlay()
     /// That of the snapshot.
     var time: Int64
+    /// Set if its reads may have asked only this node's replica.
+    var own: OwnReplica?
     /// For some keys, the time up to which `changes` has all documents that were written with that key. For others it is `time`.
     private var knownTimes: [WriteKey: Int64] = [:]
     /// It does not count as the request's own, since a new snapshot would not need it.
@@ -54,7 +56,7 @@ final class CollectionSnapshot {
     func read(_ id: [UInt8], _ operation: Operation) async throws(DocumentError) -> Row {
         if let row = row(id) { return row }
         let lookup = DocumentLookup(id, in: table)
-        if await lookup.run(operation), let row = row(id, stored: lookup.stored) { return row }
+        if await lookup.run(operation, from: own), let row = row(id, stored: lookup.stored) { return row }
         return try await read(leading: [id], operation)[0]
     }
 
@@ -62,7 +64,7 @@ final class CollectionSnapshot {
     func read(leading ids: ArraySlice<[UInt8]>, _ operation: Operation) async throws(DocumentError) -> [Row] {
         let ids: ArraySlice<[UInt8]> = ids.prefix(256)
         let wanted = ids.filter { $0.count <= DocumentRow.idSizeMax && overlaid($0) == nil }
-        let stored = wanted.isEmpty ? [] : try await storedRows(leading: wanted[...], operation)
+        let stored = wanted.isEmpty ? [] : try await storedRows(leading: wanted[...], from: own, operation)
         if stored.contains(where: { $0.stored.version > time }) {
             try await checkCatalog(operation)
             try await rewind(stored, operation)
@@ -88,8 +90,17 @@ final class CollectionSnapshot {
 
     private func overlaid(_ id: [UInt8]) -> Overlay.Entry? { writes.entries[id] ?? changes.entries[id] }
 
-    private func storedRows(leading ids: ArraySlice<[UInt8]>, _ operation: Operation) async throws(DocumentError) -> [StoredRow] {
-        let fragments: [[UInt8]?] = try await operation.read(leading: ids.prefix(256).map(DocumentRow.key), of: table, at: .quorum)
+    private func storedRows(
+        leading ids: ArraySlice<[UInt8]>,
+        from own: OwnReplica? = nil,
+        _ operation: Operation
+    ) async throws(DocumentError) -> [StoredRow] {
+        let fragments: [[UInt8]?] = try await operation.read(
+            leading: ids.prefix(256).map(DocumentRow.key),
+            of: table,
+            at: .quorum,
+            from: own
+        )
         return try zip(ids, fragments).map { (id, fragment) throws(DocumentError) in (id, try DocumentRow(fragment)) }
     }
 
@@ -124,7 +135,10 @@ final class CollectionSnapshot {
     func checkCatalog(_ operation: Operation) async throws(DocumentError) { _ = try await catchUp(on: [], asking: [], operation) }
 
     /// Whether it is known without a message that nobody has written the collection since the snapshot. Ask after a read.
-    func isUnchanged(_ operation: Operation) throws(DocumentError) -> Bool {
+    ///
+    /// - Parameter isOwn: whether all its pages have come from this node's replica, so that only the writes to that count.
+    func isUnchanged(isOwn: Bool, _ operation: Operation) throws(DocumentError) -> Bool {
+        if isOwn, let own { return own.isUnchanged(by: [.anyWrite(to: table.id)], table) }
         let proxy = operation.proxy
         guard let written = proxy.localWriteTime(of: .anyWrite(to: table.id)), written <= time else { return false }
         let history = try History(reachingBackTo: time, for: namespace, operation)
@@ -139,17 +153,25 @@ final class CollectionSnapshot {
     ///   - paths: the fields that decide whether and where the scan finds a document; nil if any may.
     ///   - ids: the documents that it has found.
     ///   - reported: the write times that have come with its last read.
+    ///   - isOwn: as for `isUnchanged`.
     func findChanges(
         of paths: [String]?,
         among ids: [[UInt8]],
         reported: [UInt32: Int64] = [:],
+        isOwn: Bool = false,
         _ operation: Operation
     ) async throws(DocumentError) {
         let keys: [WriteKey] = paths.map { Self.writeKeys(of: $0, in: table.id) } ?? [.anyChange(in: table.id)]
         let ids = ids.filter { changes.entries[$0] == nil }
         let documentKeys: [WriteKey] = ids.map { id in .document(id.withView { Token(partitionKey: $0) }, of: table.id) }
+        if isOwn, let own, own.isUnchanged(by: keys + [.version1Record(of: table.id)], table) {
+            try await lookUp(zip(ids, documentKeys).compactMap { own.hasApplied($1) ? $0 : nil }, from: own, operation)
+            if own.isUsable { return }
+        }
         let isWritten = try await catchUp(on: keys, asking: documentKeys, reported: reported, operation)
         guard isWritten.contains(true) else { return }
+        // A quorum may still lack a write that only this node's replica has shown.
+        if own != nil { _ = try await History(reachingBackTo: time, for: namespace, operation).closePresent(operation) }
         try await lookUp(zip(ids, isWritten).compactMap { $1 ? $0 : nil }, operation)
     }
 
@@ -231,10 +253,10 @@ final class CollectionSnapshot {
     }
 
     /// Adds those of some documents to `changes` that have changed.
-    private func lookUp(_ ids: [[UInt8]], _ operation: Operation) async throws(DocumentError) {
+    private func lookUp(_ ids: [[UInt8]], from own: OwnReplica? = nil, _ operation: Operation) async throws(DocumentError) {
         var rest = ids.filter { changes.entries[$0] == nil }[...]
         while !rest.isEmpty {
-            let rows: [StoredRow] = try await storedRows(leading: rest, operation)
+            let rows: [StoredRow] = try await storedRows(leading: rest, from: own, operation)
             try await rewind(rows, includesPurged: true, operation)
             rest = rest.dropFirst(rows.count)
         }

@@ -31,9 +31,13 @@ final class DocumentLookup: RowChain, @unchecked Sendable {  // Owner: one shard
 
     /// Returns false if the rows must be read in the general way.
     @inline(__always)
-    func run(_ operation: Operation) async -> Bool {
+    func run(_ operation: Operation, from own: OwnReplica?) async -> Bool {
         if operation.lookupCount.add(1, ordering: .relaxed).newValue.isMultiple(of: Self.countPerTurn) { await Task.yield() }
-        return await withUnsafeContinuation { operation.node.proxy.follow(self, resuming: $0) }
+        var proxy: StorageProxy = operation.node.proxy
+        // A claim is only a hint, so its table may lack rows.
+        proxy.readsOwnReplica = own?.has(table) == true
+        return await withUnsafeContinuation { proxy.follow(self, resuming: $0) }
+            && (!proxy.readsOwnReplica || own?.isUsable == true)
     }
 
     func take(_ fragment: ByteView?) -> Bool {

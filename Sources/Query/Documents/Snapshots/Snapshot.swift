@@ -28,10 +28,14 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
     private var missing: Set<Namespace> = []
     /// The nodes beside the first database's replicas whose clocks `time` has reached.
     private var askedNodes: Set<NodeID> = []
+    /// Set if this node's replica of the first database has all writes up to `time`.
+    private var own: OwnReplica?
 
     init(at time: Int64? = nil, isOfTransaction: Bool) {
         (self.time, self.isOfTransaction, isFixed) = (time, isOfTransaction, time != nil)
     }
+
+    func ownReplica(of table: TableSchema) -> OwnReplica? { table.keyspace == databases.first ? own : nil }
 
     func includes(_ database: String) -> Bool { databases.contains(database) }
 
@@ -118,6 +122,7 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
         }
         if !includes(namespace.database) { try await include(namespace.database, operation) }
         let view: CollectionSnapshot = CollectionSnapshot(collection, at: time ?? 0, isOfTransaction: isOfTransaction, operation)
+        view.own = ownReplica(of: collection.table)
         // A read by key would not notice that another collection has taken the name.
         if operation.node.schemaEpoch != firstEpoch { try await view.checkCatalog(operation) }
         if collections.isEmpty, isOfTransaction { collections.reserveCapacity(6) }
@@ -154,6 +159,10 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
             guard view.changes.entries.isEmpty else { throw unavailable }
         }
         guard missing.allSatisfy({ Catalog.table($0, in: operation.node.schema) == nil }) else { throw unavailable }
+        own?.giveUp()
+        if databases.isEmpty, !operation.proxy.isAlone {
+            own = await OwnReplica(of: history.database, at: present, horizon: history.horizon, on: operation.node)
+        }
         time = present
         for view in collections.values { view.time = present }
     }

@@ -182,7 +182,7 @@ final class Transaction: @unchecked Sendable {  // Owner: the command that has i
         _ operation: Operation
     ) async throws(DocumentError) -> (id: [UInt8], row: CollectionSnapshot.Row)? {
         let isGained = claimCount > 0 && buffersByName[collection.namespace]?.gained[WriteBuffer.Term(claim)] != nil
-        if !isGained, let lookup = DocumentLookup(ownerOf: claim, in: view.table), await lookup.run(operation) {
+        if !isGained, let lookup = DocumentLookup(ownerOf: claim, in: view.table), await lookup.run(operation, from: view.own) {
             guard let id = lookup.id else { return nil }
             if let row = view.row(id, stored: lookup.stored) { return (id, row) }
             return (id, try await view.read(leading: [id], operation)[0])

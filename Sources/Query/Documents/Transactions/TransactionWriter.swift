@@ -389,7 +389,7 @@ final class TransactionWriter {
         where index.awaitsRebuild && gains.contains(where: { $0.claim.index === index }) {
             try await operation.waitForRebuild(of: index, in: buffer.collection)
         }
-        let rows: [DocumentRow] = try await operation.read(claims: gains.map(\.claim), of: buffer.collection)
+        let rows: [DocumentRow] = try await operation.read(claims: gains.map(\.claim), of: buffer.collection, from: buffer.view.own)
         let claims: Claims = Claims(collection: buffer.collection, operation: operation)
         let wanted: [(claim: Claim, owner: [UInt8])] = gains.compactMap { gain in
             gain.claim.index.definition.isPreparingUnique

@@ -165,7 +165,16 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
             next = own.next
             guard !own.piece.mutation.isEmpty || next != nil else { return perform(machine.take(.applied, to: step, from: id)) }
             let (isAwaited, isDeletion): (Bool, Bool) = (isAwaited || next != nil, terms.options.contains(.isDeletion))
-            message = .write(.init(header, decision, isAwaited: isAwaited, isDeletion: isDeletion, mutation: own.piece.mutation))
+            message = .write(
+                .init(
+                    header,
+                    decision,
+                    isAwaited: isAwaited,
+                    isDeletion: isDeletion,
+                    isLast: next == nil,
+                    mutation: own.piece.mutation
+                )
+            )
         }
         ask(id, message, as: step) { [self, positions = piece?.positions ?? [], next] answer in
             let reply: RecordMachine.Reply = reply(to: step, answer, from: id, positions: positions)

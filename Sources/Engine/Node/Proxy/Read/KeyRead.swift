@@ -40,16 +40,16 @@ final class KeyRead: Sendable {
 
     /// Starts the read, on any thread.
     func start(_ batch: ShardedBatch<Row>) {
-        if keys.count <= NodeContext.briefCountMax, !isDurable, proxy.isAlone {
+        if keys.count <= NodeContext.briefCountMax, !isDurable, proxy.readsLocally {
             return batch.start(on: proxy.node, isBriefRead: true, keyAt: { keys[$0] }) { [self] indices, shard, batch in
-                if proxy.isAlone {
+                if proxy.readsLocally {
                     readLocally(indices[...], on: shard, batch)
                 } else {
                     shard.run { self.start(indices, on: $0, batch) }
                 }
             }
         }
-        guard keys.count > 1, !level.isSerial, !proxy.isAlone else {
+        guard keys.count > 1, !level.isSerial, !proxy.readsLocally else {
             return batch.start(on: proxy.node, keyAt: { keys[$0] }, start)
         }
         let owner: Shard = proxy.node.homeShard
@@ -88,7 +88,9 @@ final class KeyRead: Sendable {
 
     /// Reads the keys that one shard owns, from replicas one by one. Call it on the shard's executor.
     @Sendable private func start(_ indices: [Int], on shard: Shard, _ batch: ShardedBatch<Row>) {
-        guard let source = ReplicaSource(of: table.keyspace, at: level, proxy.node, on: shard, preference: proxy.preference) else {
+        guard !proxy.readsOwnReplica,
+            let source = ReplicaSource(of: table.keyspace, at: level, proxy.node, on: shard, preference: proxy.preference)
+        else {
             return readLocally(indices[...], on: shard, batch)
         }
         batch.runConcurrently(indices[...], on: shard) { [self] index, done in

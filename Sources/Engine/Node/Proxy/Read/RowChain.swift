@@ -19,18 +19,21 @@ extension StorageProxy {
     ///
     /// The result is false if a row has replicas, is large or cannot be read. The caller then uses `read`, which also reports errors.
     package func follow(_ chain: any RowChain, resuming continuation: UnsafeContinuation<Bool, Never>) {
-        if isAlone { ChainTrip(chain, node, continuation).advance() } else { continuation.resume(returning: false) }
+        guard readsLocally else { return continuation.resume(returning: false) }
+        ChainTrip(chain, node, needsLoneNode: !readsOwnReplica, continuation).advance()
     }
 }
 
 private struct ChainTrip: Sendable {
     private let chain: any RowChain
     private let node: Node
+    private let needsLoneNode: Bool
     private let continuation: UnsafeContinuation<Bool, Never>
 
-    init(_ chain: any RowChain, _ node: Node, _ continuation: UnsafeContinuation<Bool, Never>) {
+    init(_ chain: any RowChain, _ node: Node, needsLoneNode: Bool, _ continuation: UnsafeContinuation<Bool, Never>) {
         self.chain = chain
         self.node = node
+        self.needsLoneNode = needsLoneNode
         self.continuation = continuation
     }
 
@@ -47,7 +50,7 @@ private struct ChainTrip: Sendable {
 
     private func read(_ key: [UInt8], of table: TableSchema, on shard: Shard) {
         // The node may have been joined meanwhile.
-        guard node.proxy.isAlone else { return continuation.resume(returning: false) }
+        guard !needsLoneNode || node.proxy.isAlone else { return continuation.resume(returning: false) }
         // Only a read that must wait for the disk allocates closures.
         if let isTaken = shard.store.readAtOnce({ try passRow(key, of: table, on: shard) }) {
             return proceed(if: isTaken, on: shard)

@@ -96,7 +96,7 @@ final class RecordCommit {
             if doubtful.first == first.position { return try await check(Set(doubtful), readings, places) }
             guard leaveOut(unmet.map(\.position)) else { return .conflict }
         }
-        let time: Int64 = firstTimestamp(above: readings.reduce(0) { max($0, $1.latest) })
+        let time: Int64 = firstTimestamp(above: readings.lazy.flatMap(\.parts).reduce(0) { max($0, $1.latest) })
         let isOpen: [Bool] =
             open.count == source.count ? [] : open.reduce(into: Array(repeating: false, count: source.count)) { $0[$1] = true }
         let shares: RecordShares = try await plan(readings, places, at: time) { isOpen.isEmpty || isOpen[$0] }
@@ -244,7 +244,13 @@ final class RecordCommit {
             home = part
             break
         }
-        let header: RecordHeader = header(home: home.position, deciders: places.places[home.place].groups, voters: voters, at: time)
+        let header: RecordHeader = header(
+            home: home.position,
+            deciders: places.places[home.place].groups,
+            voters: voters,
+            readings,
+            at: time
+        )
         var terms: RecordDriver.Terms = RecordDriver.Terms(
             deadline: proxy.deadline,
             commitTimeout: options.commitTimeout,
@@ -268,7 +274,20 @@ final class RecordCommit {
         return report
     }
 
-    private func header(home: Int, deciders: [[NodeID]], voters: [NodeID], at time: Int64) -> RecordHeader {
+    private func header(
+        home: Int,
+        deciders: [[NodeID]],
+        voters: [NodeID],
+        _ readings: [RecordReading],
+        at time: Int64
+    ) -> RecordHeader {
+        var priorTimes: [Int64] = Array(repeating: 0, count: tables.count)
+        for part in readings.lazy.flatMap(\.parts) where part.latest > 0 {
+            let id: UUID = source.table(at: part.position).storageID
+            if let index = tables.firstIndex(where: { $0.storageID == id }) {
+                priorTimes[index] = max(priorTimes[index], part.latest)
+            }
+        }
         let isTransaction: Bool = if case .transaction = kind { true } else { false }
         return RecordHeader(
             unique: UUID(random: node.environment.random.next(), node.environment.random.next()),
@@ -279,7 +298,8 @@ final class RecordCommit {
             isTransaction: isTransaction,
             deciders: deciders,
             voters: voters,
-            tables: tables.map(\.storageID)
+            tables: tables.map(\.storageID),
+            priorTimes: priorTimes
         )
     }
 

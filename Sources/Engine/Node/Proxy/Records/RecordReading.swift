@@ -21,6 +21,8 @@ final class RecordReading: @unchecked Sendable {  // Owner: the shard of its par
         /// Its bytes in `tests`.
         var range: Range<Int> = 0..<0
         var holds: Bool = true
+        /// The latest timestamp in its rows.
+        var latest: Int64 = 0
         /// Set if its rows are too large to be copied now.
         var refusal: ProxyError?
     }
@@ -31,8 +33,6 @@ final class RecordReading: @unchecked Sendable {  // Owner: the shard of its par
     let shard: Shard
     var parts: [Part] = []
     private(set) var tests: ByteWriter = ByteWriter(capacity: 512)
-    /// The latest timestamp in the rows.
-    private(set) var latest: Int64 = 0
     /// With `keepsRows`, the mutation that writes each part's rows as they were read.
     private(set) var copies: [Int: [UInt8]] = [:]
     private let source: any RecordSource
@@ -120,7 +120,7 @@ final class RecordReading: @unchecked Sendable {  // Owner: the shard of its par
         var copy: MutationWriter = MutationWriter(capacity: 0)
         var failure: StorageError?
         let (others, isOwned): ([[UInt8]], Bool) = (returned.isEmpty ? [] : returned[part.position] ?? [], part.isOwned)
-        var refusal: ProxyError?
+        var (refusal, latest): (ProxyError?, Int64) = (nil, 0)
         source.forEachRow(at: part.position, scratch: &scratch) { schema, key in
             guard failure == nil, refusal == nil else { return }
             do throws(StorageError) {
@@ -144,6 +144,7 @@ final class RecordReading: @unchecked Sendable {  // Owner: the shard of its par
         }
         if let failure { throw failure }
         part.refusal = refusal
+        part.latest = latest
         if keepsRows {
             copies[part.position] = copy.bytes.array
         } else {

@@ -55,7 +55,13 @@ final class DecisionStep: @unchecked Sendable {  // Owner: the record's shard.
     func commit(_ decision: RecordDecision) {
         guard let vote = record.vote else { return end(.failure(.noVote)) }
         guard vote.decision == nil else { return end(.success(.applied)) }
-        raiseClock(to: decision) { [self] in apply(piece: 0, decision) }
+        raiseClock(to: decision) { [self] in
+            if case let tracked = shard.tracking(ofAny: record.header.tables), !tracked.isEmpty {
+                node.ownReplicas.noteReplacedVersions(of: record.header)
+                node.ownReplicas.noteVoted(record.header, decision, in: tracked, now: node.environment.clock.monotonicNanoseconds())
+            }
+            apply(piece: 0, decision)
+        }
     }
 
     private func raiseClock(to decision: RecordDecision, then next: @escaping @Sendable () -> Void) {

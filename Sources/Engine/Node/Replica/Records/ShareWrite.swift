@@ -37,22 +37,34 @@ final class ShareWrite: Sendable {
         }
         guard !shares.isEmpty else { return done(.success(.applied)) }
         if !node.environment.planted.contains(.applyWithoutClock) { node.clock.raise(to: write.decision.latest) }
-        for tracked in shard.tracking(ofAny: write.header.tables) {
+        let keyspaces: [TrackedKeyspace] = shard.tracking(ofAny: write.header.tables)
+        if !keyspaces.isEmpty { node.ownReplicas.noteReplacedVersions(of: write.header) }
+        for tracked in keyspaces {
             for share in shares { node.writeTimes.note(mutations[share.shard.index], in: tracked) }
         }
         // A snapshot of files must know that it may have only some shards' rows.
         let passage: UInt64? = write.header.isTransaction ? node.commitGate.enterDecided(Set(write.header.tables), on: node) : nil
-        let visible: Countdown<Never> = Countdown(shares.count) { [node] _ in passage.map { node.commitGate.leave($0, on: node) } }
+        let visible: Countdown<RequestFailure> = Countdown(shares.count) { [node, write] failure in
+            if let passage { node.commitGate.leave(passage, on: node) }
+            for tracked in keyspaces where failure == nil && write.isLast {
+                node.ownReplicas.base(of: tracked.locks.keyspace)?.noteApplied(MissedRecords.Entry(write.header, write.decision))
+            }
+        }
         let durable: Countdown<RequestFailure> = Countdown(shares.count) { [done] in
             done($0.map { .failure($0) } ?? .success(.applied))
         }
         shares.visit { [self, mutations] in store(mutations[$0.shard.index], on: $0.shard, visible, durable) }
     }
 
-    private func store(_ mutation: [UInt8], on shard: Shard, _ visible: Countdown<Never>, _ durable: Countdown<RequestFailure>) {
+    private func store(
+        _ mutation: [UInt8],
+        on shard: Shard,
+        _ visible: Countdown<RequestFailure>,
+        _ durable: Countdown<RequestFailure>
+    ) {
         let store: ShardStore = shard.store
         let fail: @Sendable (RequestFailure) -> Void = { failure in
-            visible.finish()
+            visible.finish(failure)
             durable.finish(failure)
         }
         let again: @Sendable () -> Void = { self.store(mutation, on: shard, visible, durable) }
@@ -70,12 +82,14 @@ final class ShareWrite: Sendable {
                 store.table(storageID: $0).map { node.mayUseReserve(for: $0.schema, on: shard) } ?? true
             }
         let timing: WriteTiming = write.isAwaited || !store.syncsInGroups ? .prompt : .unhurried
+        let refusal: Collected<RequestFailure?> = Collected(nil)
         mutation.withView { view in
             store.writeInThisTurn(view, usesReserve: usesReserve, timing: timing) { error in
+                refusal.change { $0 = error.map { RequestFailure($0) } }
                 if let error { return durable.finish(RequestFailure(error)) }
                 shard.store.beforeTelling { durable.finish($0.map { RequestFailure($0) }) }
             }
         }
-        visible.finish()
+        visible.finish(refusal.value)
     }
 }

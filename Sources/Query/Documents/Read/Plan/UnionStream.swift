@@ -103,7 +103,8 @@ final class UnionStream: PlanStream {
     }
 
     private func readTogether(_ reads: [(Branch, OrderedScan)]) async {
-        guard !reads.isEmpty else { return }
+        // This node's replica answers at once, so its pages are read one by one.
+        guard !reads.isEmpty, scan.ownReplica?.has(scan.table) != true else { return }
         var proxy: StorageProxy = scan.operation.proxy
         proxy.gate = ClosedGate()
         let snapshot = scan.snapshot

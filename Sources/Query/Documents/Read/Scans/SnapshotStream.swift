@@ -53,12 +53,17 @@ final class SnapshotStream: DocumentStream {
         (seed, lease) = (scan.operation.runtime.random.next(), MemoryLease("the snapshot read", query.context))
     }
 
+    /// Whether all pages so far have come from this node's replica. Only ordinary indexes are read there.
+    private var isOwn: Bool {
+        scan.hasReadOnlyOwnReplica && plan.nearest == nil && plan.scans.allSatisfy { $0.indexScan?.index.isText == false }
+    }
+
     func next(wanted: Int) async throws(DocumentError) -> [Document]? {
         if ready.isEmpty, let input {
             // Pages grow while their documents are dropped.
             let page = try await input.next(wanted: max(wanted, droppedCount))
             let isLast = page == nil || (input as? any PlanStream)?.isAtEnd == true
-            let isUnchanged = try view.isUnchanged(operation)
+            let isUnchanged = try view.isUnchanged(isOwn: isOwn, operation)
             if isLast, isUnchanged, view.writes.entries.isEmpty, view.changes.entries.isEmpty {
                 self.input = nil
                 given = []
@@ -92,6 +97,7 @@ final class SnapshotStream: DocumentStream {
                 of: decidingPaths(isLast: isLast),
                 among: found.map(\.id).filter { !isWritten($0) },
                 reported: scan.takeWriteTimes(),
+                isOwn: isOwn,
                 operation
             )
         }

@@ -113,14 +113,17 @@ extension Operation: LargeRowGate {
         of table: TableSchema,
         at level: Consistency,
         durable: Bool = false,
-        awaitsLatches: Bool = false
+        awaitsLatches: Bool = false,
+        from own: OwnReplica? = nil
     ) async throws(DocumentError) -> [[UInt8]?] {
         let size: Int = pageSize
-        let rows: [[UInt8]?] = try await reading { (proxy) throws(ProxyError) in
+        func read(_ proxy: StorageProxy) async throws(ProxyError) -> [[UInt8]?] {
             var proxy = proxy
             proxy.awaitsLatchedRows = awaitsLatches
             return try await proxy.read(keys, of: table, at: level, durable: durable, bytesMax: size)
         }
+        let rows: [[UInt8]?] =
+            if own != nil, let rows = await reading(table, from: own, read) { rows } else { try await reading(read) }
         if rows.count < keys.count { notePage(size: size) }
         return rows
     }
