@@ -18,6 +18,8 @@ package enum RecordMessage: Hashable, Sendable {
             package static let isDeletion: Options = Options(rawValue: 4)
             /// A refusal needs no rows, since the coordinator will leave those parts out.
             package static let omitsRows: Options = Options(rawValue: 8)
+            /// Some part leaves its rows as they are, so the vote says that the replica has them durably.
+            package static let keepsRows: Options = Options(rawValue: 16)
         }
 
         package let header: RecordHeader

@@ -2,6 +2,7 @@
 
 internal import BSON
 internal import Model
+internal import Node
 
 extension Operation {
     /// The stored rows of some claims, in the same order.

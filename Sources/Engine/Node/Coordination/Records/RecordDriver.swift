@@ -129,6 +129,7 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
     }
 
     private func decide(from others: Int64) {
+        guard !isLate else { return perform(machine.expire()) }
         let own: Int64 = shard.records.held[header.id].map(coordinator.replica.holdCloses) ?? 0
         let floor: Int64 = max(others, own)
         holdsCloses = floor > 0

@@ -26,6 +26,8 @@ struct RecordShares: Sendable {
     private(set) var pieces: [Piece] = []
     private(set) var size: Int = 0
     private(set) var partCount: Int = 0
+    /// Whether some part writes nothing to its table.
+    var keepsRows: Bool = false
 
     var writes: Bool { pieces.contains { !$0.mutation.isEmpty } }
 

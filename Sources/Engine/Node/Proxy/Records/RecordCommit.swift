@@ -210,10 +210,19 @@ final class RecordCommit {
                     let limit: Int = StoreOptions.documentMutationSizeMax / 2
                     guard piece.mutation.count <= limit else { throw .write(.tooLarge(size: piece.mutation.count, limit: limit)) }
                     shares.add(piece)
+                    if !source.needsAbsence, !shares.keepsRows { shares.keepsRows = keepsRows(piece) }
                 }
             }
         }
         return shares
+    }
+
+    private func keepsRows(_ piece: RecordShares.Piece) -> Bool {
+        var written: [Latches.Name] = []
+        try? MutationReader.forEachEntry(of: piece.mutation) { table, key, _ in
+            written.append(Latches.Name(table: table, token: Key.token(of: key)))
+        }
+        return !piece.positions.allSatisfy { written.contains(source.latch(at: $0)) }
     }
 
     // MARK: Attempts
@@ -258,6 +267,7 @@ final class RecordCommit {
             groups: groups
         )
         if !shares.writes { terms.options.insert(.isCheck) }
+        if shares.keepsRows { terms.options.insert(.keepsRows) }
         if kind.isDeletion { terms.options.insert(.isDeletion) }
         if source.needsAbsence { terms.options.insert(.omitsRows) }
         terms.isTracked = isTracked

@@ -150,8 +150,8 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
             guard turn.count == parts.count else {
                 return shard.executor.yield { self.test(parts.dropFirst(turn.count), on: shard, tested, returnedSize: found.size) }
             }
-            guard record == nil, found.refusals.isEmpty else { return tested.finish() }
-            // The answer of a check vouches for the rows, which a repair may have written without a sync.
+            guard record == nil || piece.options.contains(.keepsRows), found.refusals.isEmpty else { return tested.finish() }
+            // The answer vouches for the rows, which may have come without a sync.
             shard.store.whenDurable { tested.finish($0.map { RequestFailure($0) }) }
         }
     }
