@@ -161,7 +161,7 @@ class Tholos(Server):
         self.prefix: list[str] = []
 
     def start(self) -> list[int]:
-        settings = {"seeds": f"127.0.0.1:{self.ports[0]}", "auto_repair": "disabled"} if self.count > 1 else {}
+        settings = {"seeds": f"127.0.0.1:{self.ports[0]}"} if self.count > 1 else {}
         settings |= self.settings
         self.members = [
             nodes.Node(self.folder / f"node{n}", self.binary, storage_port=port, **settings) for n, port in enumerate(self.ports)

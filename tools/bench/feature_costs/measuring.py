@@ -85,7 +85,7 @@ def request_costs(sides: Sequence[tuple[Meter, Callable[[int], Any]]]) -> tuple[
 
 def tholos(binary: str, folder: Path, nodes: int, shards: int, memory: str) -> Tholos:
     """Repair keeps its default, as in production."""
-    return Tholos(binary, folder, nodes, {"num_shards": shards, "memory": memory, "auto_repair": None})
+    return Tholos(binary, folder, nodes, {"num_shards": shards, "memory": memory})
 
 
 def mongo(binary: str, folder: Path, nodes: int) -> Mongo:

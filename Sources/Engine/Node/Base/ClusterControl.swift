@@ -13,6 +13,8 @@ package protocol ClusterControl: AnyObject, Sendable {
     var journalRefusal: String? { get }
     /// Whether the journal has no room for writes that may reach no replica.
     var isJournalFull: Bool { get }
+    /// Whether the operator allows repairs that nobody has asked for.
+    var repairsBySchedule: Bool { get }
 
     /// Stores an entry, and sends a copy to the node that `neighbor` then names. `done` gets whether it is durable.
     func store(_ entry: JournalEntry, neighbor: @escaping @Sendable () -> NodeID?, done: @escaping @Sendable (Bool) -> Void)

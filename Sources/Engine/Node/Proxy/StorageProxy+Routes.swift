@@ -18,6 +18,9 @@ extension StorageProxy {
         writesTogether(with: options) && (!isAlone || options.durable || node.options.commitLog.sync == .group)
     }
 
+    /// Whether a read may find some rows of a commit before a majority has all of it. A close waits for that.
+    package var showsPartsOfCommits: Bool { !isAlone }
+
     /// Whether several partitions of collections can be written as one record.
     package var writesTogether: Bool { isAlone || isEnabled(.records) }
 

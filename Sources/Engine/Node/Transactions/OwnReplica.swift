@@ -29,6 +29,7 @@ package final class OwnReplica: Sendable {
     ///   - horizon: that of the keyspace's history. A restore, whose rows have no records, makes it later than any base.
     package init?(of keyspace: String, at time: Int64, horizon: Int64, on node: Node) async {
         guard let view = node.coordinator?.view, view.closesWithOnePartner(keyspace), node.proxy.isEnabled(.records),
+            node.control?.repairsBySchedule == true,
             let tracked = TrackedKeyspace(keyspace, in: node.schema)
         else { return nil }
         let now: UInt64 = node.environment.clock.monotonicNanoseconds()

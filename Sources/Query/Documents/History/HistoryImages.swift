@@ -140,7 +140,7 @@ extension History {
         while documents.count < all.count, size < operation.pageSize {
             let wave = Array(all[documents.count...].prefix(Self.concurrentScansMax))
             // A write can be visible before the one that it replaces has reached a majority, which would leave a hole in its chain.
-            if !operation.proxy.isAlone, let latest = wave.map(\.stored.version).max(), latest > 0 {
+            if operation.proxy.showsPartsOfCommits, let latest = wave.map(\.stored.version).max(), latest > 0 {
                 operation.node.clock.raise(to: latest)
                 try await close(latest, operation)
             }

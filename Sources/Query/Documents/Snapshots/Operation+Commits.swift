@@ -56,7 +56,7 @@ extension Operation {
 
     /// Whether it asks a majority of a cluster, in a database that transactions have written.
     private func mayMeetCommits(to collection: Collection) -> Bool {
-        readLevel != .one && !proxy.isAlone && Catalog.hasCommits(collection.table.keyspace, in: node.schema)
+        readLevel != .one && proxy.showsPartsOfCommits && Catalog.hasCommits(collection.table.keyspace, in: node.schema)
     }
 
     private static func partition(of id: [UInt8]) -> [UInt8]? {
@@ -74,7 +74,7 @@ extension Catalog {
 
     /// Call it before a transaction's commit writes a database. From then on, all nodes' reads there wait for commits.
     func markCommits(in database: String) async throws(DocumentError) {
-        guard !node.proxy.isAlone, !Self.hasCommits(database, in: node.schema), node.proxy.isEnabled(.lockWaits) else {
+        guard node.proxy.showsPartsOfCommits, !Self.hasCommits(database, in: node.schema), node.proxy.isEnabled(.lockWaits) else {
             return
         }
         try await commit { schema in

@@ -160,7 +160,7 @@ final class Snapshot: @unchecked Sendable {  // Owner: the command that reads it
         }
         guard missing.allSatisfy({ Catalog.table($0, in: operation.node.schema) == nil }) else { throw unavailable }
         own?.giveUp()
-        if databases.isEmpty, !operation.proxy.isAlone {
+        if databases.isEmpty {
             own = await OwnReplica(of: history.database, at: present, horizon: history.horizon, on: operation.node)
         }
         time = present

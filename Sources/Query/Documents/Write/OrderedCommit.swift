@@ -70,7 +70,7 @@ struct OrderedCommit {
     /// Returns a verdict for each change that has ended. It is `decided` or `repeated`.
     func run(_ updates: ArraySlice<ChangeUpdate>) async throws(DocumentError) -> [ChangeUpdate.Verdict] {
         // A compare-and-set may have an unknown outcome, which only its repetition settles.
-        guard operation.proxy.writesTogether, operation.proxy.isAlone || updates.first?.failures == 0 else { return [] }
+        guard operation.proxy.writesTogether, !operation.runtime.needsReceipts || updates.first?.failures == 0 else { return [] }
         let steps: [Step] = steps(of: updates)
         guard steps.count > 1 else { return [] }
         let parts: [GroupPart] = steps.map { step in

@@ -54,7 +54,7 @@ import Testing
         let first = try session.start(insert, in: "k", on: 1)
         _ = cluster.world.run(for: SimulatedTime.minute) { first.value != nil }
         #expect(first.value?["n"]?.asExactInt64 == 1)
-        for machine in cluster.world.machines.dropFirst() { machine.diskSlowness = 10 * SimulatedTime.minute }
+        for machine in cluster.world.machines.dropFirst() { machine.crash(.none) }
         let retry = try session.start(insert, in: "k", on: 0)
         _ = cluster.world.run(for: 2 * SimulatedTime.minute) { retry.value != nil }
         let message = try #require(retry.value?["errmsg"]?.asString)

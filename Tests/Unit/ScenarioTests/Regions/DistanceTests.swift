@@ -64,7 +64,7 @@ import Testing
             try trips { try session.update("visits", ["name": 0], on: $0, with: retryable($1)) },
             try trips { try session.update("visits", ["name": .integer($1)], isUpsert: true, on: $0, with: retryable($1)) },
         ]
-        #expect(counts == [[0, 1], [0, 3], [0, 6], [0, 7], [0, 10]])
+        #expect(counts == [[0, 1], [0, 3], [0, 3], [0, 4], [0, 10]])
         let transaction = try trips { node, number in
             let fields = retryable(number).appending(["autocommit": false])
             try session.update("visits", ["_id": 0], on: node, with: fields.appending(["startTransaction": true]))
@@ -72,7 +72,7 @@ import Testing
             let commit: Document = ["commitTransaction": 1]
             try session.run(commit.appending(fields), in: "admin", on: node)
         }
-        #expect(transaction == [0, 9])
+        #expect(transaction == [0, 8])
     }
 
     /// The near client never pauses for as long as one distant round takes.

@@ -19,6 +19,7 @@ final class RecordCommit {
     /// After so many refusals, a commit that may leave parts out gives up. Its caller then writes them one by one, and takes turns.
     private static let refusalsMax: Int = 3
     private static let partsPerStep: Int = 64
+    private static let withdrawalPatience: UInt64 = 1_000_000_000
 
     private let source: any RecordSource
     private let kind: CommitKind
@@ -33,6 +34,8 @@ final class RecordCommit {
     private var checked: Set<Int> = []
     private var failures: [ReplicaFailure] = []
     private var refusalCount: Int = 0
+    /// When it last gave up an attempt that nobody had refused, on the monotonic clock.
+    private var withdrawalTime: UInt64?
     /// Whether a voter has lately refused a distant coordinator the only part.
     private(set) var isContended: Bool = false
 
@@ -362,11 +365,22 @@ final class RecordCommit {
             }
         }
         if !unsettled.isEmpty { try await proxy.settlePaxos(at: Set(unsettled).sorted().map(row)) }
+        if report.refusals.isEmpty, !isCheck { withdrawalTime = now }
         guard unsettled.count < report.refusals.count else { return nil }
-        if case .transaction = kind, report.refusals.contains(where: { $0.cause == .olderLatch }) { return .conflict }
+        guard !mayMeetOwnLatches(report) else {
+            await proxy.backOff(attempt: .max)
+            return nil
+        }
+        if case .transaction = kind, !isCheck, report.refusals.contains(where: { $0.cause == .olderLatch }) { return .conflict }
         // A large commit learns of later rows a part at a time.
         if !isAllOrNothing, !isCheck { refusalCount += 1 }
         return refusalCount <= Self.refusalsMax && (lost.isEmpty || leaveOut(lost)) ? nil : .busy
+    }
+
+    /// A slow voter keeps the latches of a withdrawn attempt until its disk has answered.
+    private func mayMeetOwnLatches(_ report: RecordDriver.Report) -> Bool {
+        withdrawalTime.map { now < $0 + Self.withdrawalPatience } == true
+            && report.refusals.allSatisfy { $0.cause == .youngerLatch }
     }
 
     private func row(at position: Int) -> RowKey {

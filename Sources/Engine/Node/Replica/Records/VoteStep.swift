@@ -177,12 +177,11 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
             let partition: ByteView = Key.partition(of: first.key)
             // It goes on after a lookup that must wait for the disk, so that the blocks are read together.
             do throws(StorageError) {
-                if let cause = latchCause(of: part, on: shard) {
-                    found.refusals.append(RecordAnswer.Refusal(part: part, cause))
-                } else if try isUnsettled(partition, in: current, states: states, key: &key) {
+                let latch: RecordAnswer.Refusal.Cause? = latchCause(of: part, on: shard)
+                if latch == nil, try isUnsettled(partition, in: current, states: states, key: &key) {
                     found.refusals.append(RecordAnswer.Refusal(part: part, .unsettled))
                 } else {
-                    try compare(tests, of: part, in: partition, on: shard, &found)
+                    try compare(tests, of: part, in: partition, latch: latch, on: shard, &found)
                 }
             } catch {
                 failure = failure ?? error
@@ -217,7 +216,7 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
         guard shard.latches.count > 0, let other = shard.latches.holder(of: names[part]), other.number != holder.number,
             !node.environment.planted.contains(.voteThroughLatch)
         else { return nil }
-        return other.age <= holder.age ? .olderLatch : .youngerLatch
+        return other.age < holder.age ? .olderLatch : .youngerLatch
     }
 
     /// Whether a write by Paxos may still be applied. Paxos in turn promises nothing at a latch, so the two exclude each other.
@@ -246,6 +245,7 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
         _ rows: RecordTests,
         of part: Int,
         in partition: ByteView,
+        latch: RecordAnswer.Refusal.Cause?,
         on shard: Shard,
         _ found: inout Findings
     ) throws(StorageError) {
@@ -257,7 +257,9 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
             isBehind = isBehind || row.version.isAhead(of: own)
         }
         guard isAhead, !node.environment.planted.contains(.voteOnLaterVersion) else {
-            return isBehind ? found.behind.append(part) : ()
+            guard let latch else { return isBehind ? found.behind.append(part) : () }
+            // If the coordinator has read later rows, they may be those of the latch's record, which is then no rival.
+            return found.refusals.append(RecordAnswer.Refusal(part: part, isBehind ? .youngerLatch : latch))
         }
         var fragments: [[UInt8]] = []
         tests = rows

@@ -102,7 +102,7 @@ struct MultiWrite {
     {
         // These have no receipts, which a cluster needs to settle an unknown outcome.
         guard changes.count > 1, changes.count <= matches.count, !statement.isDeletion, writer.joint.isPromising,
-            operation.proxy.isAlone
+            !operation.runtime.needsReceipts
         else { return nil }
         let byID = Dictionary(matches.map { (DocumentRow.id(of: $0), $0) }) { _, later in later }
         let found = changes.map { byID[$0.id] }
