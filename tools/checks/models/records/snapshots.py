@@ -2,16 +2,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tries every order of events around a snapshot that reads only its own node, with Spin. Each bug must be found.
 
-A takes the snapshot, with B or C as its partner. C coordinates all records, and numbers them as it proposes them.
-A's *base* is the numbers up to which it has all records without counting them. A clock is below the snapshot's time,
-or raised to it. An outcome is decided in one step, since commits.py checks that part. Applies are durable, and at most
-one node restarts.
+A closes two times, each with B or C as its partner. The first is the start of its base, and the second is the snapshot's.
+A timestamp says only whether a write lies before, between or after them. A record is decided in one step, since
+commits.py checks that part. Any message may be lost, applies are durable, and at most one partner restarts.
 
-  local  While A reads alone, it has each visible write at or below the snapshot's time.
-  query  If A's document has a field that changed after the snapshot's time, A's write times say so.
-  ends   When nothing more can happen, A reads alone.
+  local   While A reads alone, it has each visible write up to the snapshot's time.
+  query   If A's document has a field that changed after the snapshot's time, A's write times or skip times say so.
+  useful  A can read alone after a record that it has not voted for. The search shows it by refuting the opposite.
 
-It leaves out several coordinators, changes of the replicas, scrubs, and the rebuilding of old versions.
+It leaves out concurrent closes, the trimming of lists, changes of the replicas, scrubs, and the rebuilding of old versions.
+A restart of A ends its base, so that is the same as a base that is made later.
 """
 
 import sys
@@ -21,246 +21,272 @@ from promela import Bug, Model, every, main, majority, raise_to, some
 
 A, B, C = NODES = (0, 1, 2)
 NAMES = "ABC"
-STARTS = (0, 1)
-NUMBER_MAX = 3
-# These are the values of `phase`, `vote` and `stage`. A has a base at stage 0.
-VOTING, PROPOSED, COMMITTED, ABORTED = 1, 2, 3, 4
-LATCHED, APPLIED = 1, 2
-NO_BASE, ASKING, DRAINING, REPAIRING, REPAIRED = 1, 2, 3, 4, 5
+# Closed times are even, and the timestamps of writes are odd.
+START, SNAPSHOT = CLOSES = (2, 4)
+TIMESTAMPS = (1, 3, 5)
+# These are the values of `vote`, which is 0 at first.
+LATCHED, APPLIED, RELEASED = 1, 2, 3
+PAXOS, RESTORE = "paxos", "restore"
 
 
 @dataclass(frozen=True)
 class World:
-    # Each record has C and this node as its voters.
-    voters: tuple[int, ...]
-    restarts: tuple[int, ...] = ()
-    # Whether A may give up its base at any time, and whether it gets a new one.
-    drops_base: bool = False
-    gets_base: bool = False
-    has_restore: bool = False
+    # The voters of each record.
+    records: tuple[tuple[int, int], ...] = ()
+    restarts: bool = False
+    # Whether A can get a part of its share: an early piece, or what the resolver of another keyspace has.
+    has_pieces: bool = False
     # Whether the records write one document in turn, and only the first changes the field that a query tests.
     is_one_document: bool = False
+    has_paxos: bool = False
+    has_restore: bool = False
 
 
 WORLDS = {
-    "numbers": World((B, B)),
-    "own-vote": World((A, B), restarts=NODES),
-    "restarts": World((B, B), restarts=NODES),
-    "base": World((B,), restarts=NODES, drops_base=True, gets_base=True),
-    "base-and-numbers": World((B, B), restarts=(C,), drops_base=True, gets_base=True),
-    "restore": World((B,), gets_base=True, has_restore=True),
-    "versions": World((B, B), drops_base=True, gets_base=True, is_one_document=True),
+    "spare": World(((B, C),), restarts=True, has_pieces=True),
+    "voter": World(((A, B),), restarts=True),
+    "both": World(((A, B), (B, C))),
+    "versions": World(((B, C), (A, B)), is_one_document=True),
+    "spare-versions": World(((B, C), (B, C)), is_one_document=True),
+    "paxos": World(has_paxos=True),
+    "restore": World(has_restore=True),
 }
 BUGS = {
-    # Closes and numbers.
-    "skip-own-close": Bug("own-vote", "local"),
-    "numbers-before-close": Bug("numbers", "local"),
-    "ignore-gap": Bug("numbers", "local"),
-    "trust-restarted-partner": Bug("restarts", "local"),
-    "numbers-without-start": Bug("restarts", "local"),
-    "numbers-of-last-start": Bug("restarts", "local"),
-    "silent-abort": Bug("numbers", "ends"),
-    # Bases.
-    "starts-after-repair": Bug("base", "local"),
-    "base-without-drain": Bug("base", "local"),
-    "base-without-repair": Bug("base", "local"),
-    "restore-keeps-bases": Bug("restore", "local"),
-    "end-bases-before-restore": Bug("restore", "local"),
+    # Closes and lists.
+    "skip-own-close": Bug("voter", "local"),
+    "trust-own-list": Bug("spare", "local"),
+    "names-before-close": Bug("spare", "local"),
+    "ignore-gap": Bug("spare", "local"),
+    "trust-restarted-partner": Bug("spare", "local"),
+    "apply-without-clock": Bug("spare", "local"),
+    "count-early-piece": Bug("spare", "local"),
+    "count-other-keyspace": Bug("spare", "local"),
+    # Repairs.
+    "skip-base-repair": Bug("spare", "local"),
+    "repair-before-close": Bug("spare", "local"),
+    # Writes without a record.
+    "list-outlives-paxos": Bug("paxos", "local"),
+    "base-outlives-promise": Bug("paxos", "local"),
+    "repair-outlives-restore": Bug("restore", "local"),
+    "mark-before-restore": Bug("restore", "local"),
     "ignore-partner-epoch": Bug("restore", "local"),
     # Write times.
-    "skip-version-unnoted": Bug("versions", "query"),
-    "repair-without-times": Bug("versions", "query"),
+    "ignore-skipped-version": Bug("spare-versions", "query"),
+    "voter-skips-unnoted": Bug("versions", "query"),
+    "plain-write-unnoted": Bug("spare-versions", "query"),
+    "never-alone": Bug("spare", "useful"),
 }
 
 
 class Snapshots(Model):
-    """In its names, `r` is a record, `n` is a node, and `s` counts the restarts of C."""
+    """In its names, `r` is a record, `w` is any write, `n` is a node, and `t` is a closed time."""
 
     def __init__(self, world: World, bug: str | None) -> None:
         super().__init__(bug)
         self.world = world
-        self.records = range(len(world.voters))
-        self.stage = self.variable("stage", width=3)
-        self.count = self.variable("count", width=2)
-        self.alone = self.variable("alone")
+        self.records = range(len(world.records))
+        # These are the writes for which closes wait.
+        self.writes: list[int | str] = [*self.records, *([PAXOS] if world.has_paxos else [])]
+        self.end = self.variable("end", width=3)
+        self.is_ended = self.variable("ended")
+        self.is_alone = every([f"{self.end} == {SNAPSHOT}", self.variable("repaired"), f"!{self.is_ended}"])
         for r in self.records:
             self.add_record(r)
-        self.add_restarts()
-        self.add_snapshot()
-        if world.drops_base:
-            dropped = self.variable("dropped")
-            self.step("A gives up its base", [f"!{dropped}", f"!{self.alone}"], f"{dropped} = 1", self.lose_base())
-        if world.gets_base:
-            self.add_base()
+        for t in CLOSES:
+            self.add_close(t)
+        self.add_repair()
+        if world.restarts:
+            self.add_restarts()
+        if world.has_paxos:
+            self.add_paxos()
         if world.has_restore:
             self.add_restore()
+        self.add_checks()
 
     # State
 
-    def phase(self, r: int) -> str:
-        return self.variable("phase", r, width=3)
+    def clock(self, n: int) -> str:
+        return self.variable("clock", n, width=3)
 
-    def number(self, r: int) -> str:
-        return self.variable("number", r, width=2)
+    def time(self, w: int | str) -> str:
+        """It is 0 until the write has a timestamp."""
+        return self.variable("time", w, width=3)
+
+    def floor(self, w: int | str, n: int) -> str:
+        """A close of this time or a later one waits for the write. It is 0 without an open write."""
+        return self.variable("floor", w, n, width=3)
 
     def vote(self, r: int, n: int) -> str:
-        return self.variable("vote", r, n, width=2) if n in (C, self.world.voters[r]) else "0"
+        return self.variable("vote", r, n, width=2)
 
-    def highest(self, n: int, s: int) -> str:
-        return self.variable("highest", n, s, width=2)
+    def has(self, w: int | str, n: int) -> str:
+        return self.variable("has", w, n)
 
-    def floor(self, s: int) -> str:
-        return self.variable("floor", s, width=2)
+    def list_start(self, n: int) -> str:
+        return self.variable("list_start", n, width=3)
 
-    def start(self) -> str:
-        return self.rule("numbers-without-start", self.variable("restarted", C), "0")
+    def has_base(self) -> str:
+        return self.variable("asked", START)
 
-    def of_start(self, r: int, value: str, s: int) -> str:
-        return f"({self.variable('start', r)} == {s} -> {value} : 0)"
+    def is_confirmed(self, w: int | str) -> str:
+        return majority(NODES, lambda n: self.has(w, n))
 
-    def lose_base(self) -> str:
-        return f"{self.stage} = {NO_BASE}"
+    def may_close(self, t: int, n: int) -> list[str]:
+        return [f"{self.clock(n)} >= {t}", *(f"(!{self.floor(w, n)} || {self.floor(w, n)} > {t})" for w in self.writes)]
+
+    # Effects
+
+    def open_write(self, w: int | str, n: int) -> str:
+        return f"{self.floor(w, n)} = {self.clock(n)} | 1"
+
+    def keep_list(self, n: int) -> str:
+        start, is_kept = self.list_start(n), self.variable("keeps_list", n)
+        return f"{start} = ({is_kept} -> {start} : {self.rule('trust-restarted-partner', self.clock(n), '0')}); {is_kept} = 1"
+
+    def drop_list(self, n: int) -> str:
+        names = [self.variable("keeps_list", n), self.list_start(n), *(self.variable("listed", r, n) for r in self.records)]
+        return "; ".join(f"{name} = 0" for name in names)
+
+    def note_later(self, r: int, condition: str = "1") -> str:
+        """A learns that a scan may have missed the document, if the record is later than the snapshot."""
+        noted = self.variable("noted")
+        return f"{noted} = {noted} || {condition} && {self.time(r)} > {SNAPSHOT}" if self.world.is_one_document else ""
 
     # Steps
 
+    def pick_time(self, name: str, w: int | str, guards: list[str], floors: list[str]) -> None:
+        for time in TIMESTAMPS:
+            is_above = [f"{floor} <= {time}" for floor in floors]
+            self.step(f"{name} gets the timestamp {time}", [f"!{self.time(w)}", *guards, *is_above], f"{self.time(w)} = {time}")
+
     def add_record(self, r: int) -> None:
-        v, phase, voter = self.variable, self.phase(r), self.world.voters[r]
+        v, voters, time = self.variable, self.world.records[r], self.time(r)
         is_next = self.world.is_one_document and r > 0
-        # A record is at or below the snapshot's time only if all its voters' clocks, and the version before it, are.
-        early, may_be_early = v("early", r), v("early", r - 1) if is_next else "1"
-
-        def vote(n: int) -> str:
-            return f"{self.vote(r, n)} = {LATCHED}; {v('low', r, n)} = !{v('raised', n)}; {early} = {early} && {v('low', r, n)}"
-
-        may_begin = [f"!{phase}", v("has", r - 1, C) if is_next else "1"]
-        self.step(f"{NAMES[voter]} votes for {r}", may_begin, f"{phase} = {VOTING}; {early} = {may_be_early}", vote(voter))
-        self.step(
-            f"C proposes {r}",
-            [f"{phase} == {VOTING}"],
-            f"{phase} = {PROPOSED}; {self.count}++; {self.number(r)} = {self.count}; {v('start', r)} = {self.start()}",
-            vote(C),
-        )
-        self.step(f"{r} is committed", [f"{phase} == {PROPOSED}"], f"{phase} = {COMMITTED}")
-        self.step(f"{r} is aborted", [f"{phase} == {PROPOSED}"], f"{phase} = {ABORTED}; {v('early', r)} = 0")
-        counted = v("counted", r)
-        is_announced = [f"{phase} == {ABORTED}", self.number(r), f"!{counted}", self.rule("silent-abort", "1", "0")]
-        self.step(f"A hears that {r} is aborted", is_announced, f"{counted} = 1")
-        at_majority = majority(NODES, lambda n: v("has", r, n))
+        floors = [self.floor(r, n) for n in voters] + ([self.time(r - 1)] if is_next else [])
+        self.pick_time(f"record {r}", r, [self.vote(r, n) for n in voters], floors)
         for n in NODES:
-            has, held = v("has", r, n), self.vote(r, n)
-            effects = [f"{has} = 1"]
+            effects = [f"{self.has(r, n)} = 1", self.rule("apply-without-clock", raise_to(self.clock(n), time), "")]
             if n == A:
-                effects.append(f"{counted} = 1")
-                skips = self.rule("skip-version-unnoted", f"!{v('has', r - 1, A)}", "0") if is_next else "1"
-                effects.append(f"{v('noted')} = {v('noted')} || {skips}" if self.world.is_one_document else "")
-            else:
-                effects += [raise_to(self.highest(n, s), self.of_start(r, self.number(r), s)) for s in STARTS]
-            if held == "0":
-                self.step(f"{NAMES[n]} is sent {r}", [f"{phase} == {COMMITTED}", f"!{counted if n == A else has}"], *effects)
+                # The first record has the changed field in its history row, and the next has the first's time in its header.
+                bug = "voter-skips-unnoted" if A in voters else "ignore-skipped-version"
+                effects.append(self.rule(bug, self.note_later(0), "") if is_next else self.note_later(0))
+            if n not in voters:
+                arrived = v("arrived", r) if n == A else self.has(r, n)
+                self.step(f"{NAMES[n]} is sent {r}", [time, f"!{arrived}"], *effects, f"{arrived} = 1")
                 continue
-            is_due = [f"{phase} == {COMMITTED}", f"{held} == {LATCHED}"]
-            self.step(f"{NAMES[n]} applies {r}", is_due, f"{held} = {APPLIED}", *effects)
-            is_over = f"({phase} == {ABORTED} || {held} == {APPLIED} && {at_majority})"
-            self.step(f"{NAMES[n]} releases {r}", [held, is_over], f"{held} = 0; {v('low', r, n)} = 0")
-        self.check("local", every([self.alone, v("early", r), some(v("has", r, n) for n in NODES)]), v("has", r, A))
-        if self.world.is_one_document:
-            self.check("query", every([self.alone, v("has", r, A), f"!{v('early', 0)}"]), v("noted"))
+            vote = self.vote(r, n)
+            # A voter is free for the next record once it has applied the one before, if it has voted for that.
+            is_free = f"{self.vote(r - 1, n)} > {LATCHED}" if is_next and n in self.world.records[r - 1] else "1"
+            self.step(f"{NAMES[n]} votes for {r}", [f"!{vote}", is_free], f"{vote} = {LATCHED}", self.open_write(r, n))
+            if A not in voters:
+                effects.append(f"{v('listed', r, n)} = {v('keeps_list', n)}")
+            self.step(f"{NAMES[n]} applies {r}", [time, f"{vote} == {LATCHED}"], f"{vote} = {APPLIED}", *effects)
+            is_over = [f"{vote} == {APPLIED}", self.is_confirmed(r)]
+            self.step(f"{NAMES[n]} releases {r}", is_over, f"{vote} = {RELEASED}; {self.floor(r, n)} = 0")
+        note = self.rule("plain-write-unnoted", self.note_later(r), "")
+        self.step(f"A gets a hint of {r}", [time, f"!{self.has(r, A)}"], f"{self.has(r, A)} = 1", note)
+        if self.world.has_pieces:
+            for bug, part in (("count-early-piece", "an early piece"), ("count-other-keyspace", "another keyspace's rows")):
+                counts = self.rule(bug, "", f"{v('arrived', r)} = 1")
+                self.step(f"A is sent {part} of {r}", [time], raise_to(self.clock(A), time), counts)
+
+    def add_close(self, t: int) -> None:
+        v = self.variable
+        asked, answered, closed, is_known = v("asked", t), v("answered", t), v("closed", t), v("known")
+        is_due = f"{self.end} == {t - START}"
+        self.step(f"A begins to close {t}", [f"!{asked}", is_due, f"{self.clock(A)} <= {t}"], f"{asked} = 1")
+        # After a change of the schema, a round asks A too. Its own list is always empty.
+        for n in NODES if self.bug == "trust-own-list" and t == SNAPSHOT else (B, C):
+            begun = v("begun", t, n)
+            tell = [f"{is_known} = {v('keeps_list', n)} && {self.list_start(n)} <= {START}; {v('told_epoch')} = {v('epoch', n)}"]
+            for r in self.records:
+                tell.append(f"{v('named', r)} = {v('listed', r, n)} && {self.time(r)} > {START} && {self.time(r)} <= {t}")
+            tell = tell if t == SNAPSHOT else []
+            is_hasty = self.bug == "names-before-close"
+            self.step(
+                f"{NAMES[n]} picks {t}",
+                [asked, f"!{answered}", f"!{begun}", f"{self.clock(n)} <= {t}"],
+                f"{begun} = 1",
+                self.keep_list(n),
+                f"{self.clock(n)} = {t}",
+                *(tell if is_hasty else []),
+            )
+            self.step(
+                f"{NAMES[n]} closes {t} as the partner",
+                [begun, f"!{answered}", *self.may_close(t, n)],
+                f"{answered} = 1",
+                *(f"{v('begun', t, m)} = 0" for m in NODES),
+                *([] if is_hasty else tell),
+            )
+        self.step(f"A raises its clock to {t}", [answered, f"{self.clock(A)} < {t}"], f"{self.clock(A)} = {t}")
+        self.step(f"A closes {t}", [answered, f"!{closed}", *self.may_close(t, A)], f"{closed} = 1")
+        # Without A, the other two are a majority that ends the close just as well.
+        by_others = every([answered, *self.may_close(t, B), *self.may_close(t, C)])
+        guards = [is_due, self.rule("skip-own-close", closed, some([closed, by_others]))]
+        guards.append(self.rule("trust-own-list", "1", some(every(self.may_close(t, n)) for n in (B, C))))
+        if t == SNAPSHOT:
+            guards += [is_known, self.rule("ignore-partner-epoch", f"{v('told_epoch')} <= {v('epoch', A)}")]
+            guards += [self.rule("ignore-gap", f"(!{v('named', r)} || {v('arrived', r)})") for r in self.records]
+        self.step(f"A's span reaches {t}", guards, f"{self.end} = {t}")
+
+    def add_repair(self) -> None:
+        v = self.variable
+        for n in (B, C):
+            self.step(f"{NAMES[n]} is told to keep a list", [f"!{v('keeps_list', n)}"], self.keep_list(n))
+            brings = {r: f"{self.has(r, n)} && !{self.has(r, A)}" for r in self.records}
+            notes = [self.rule("plain-write-unnoted", self.note_later(r, brings[r]), "") for r in self.records]
+            writes = [*self.writes, *([RESTORE] if self.world.has_restore else [])]
+            copies = [self.rule("skip-base-repair", raise_to(self.has(w, A), self.has(w, n)), "") for w in writes]
+            may_begin = [self.rule("repair-before-close", self.end, self.has_base()), f"!{v('repaired')}"]
+            self.step(f"A repairs against {NAMES[n]}", may_begin, f"{v('repaired')} = 1", *notes, *copies)
 
     def add_restarts(self) -> None:
-        v = self.variable
-        for n in self.world.restarts:
-            effects = [f"{v('restarted', n)} = 1"]
+        restarted = self.variable("restarted")
+        for n in (B, C):
+            effects = [f"{restarted} = 1", self.drop_list(n), *(f"{self.variable('begun', t, n)} = 0" for t in CLOSES)]
             for r in self.records:
-                if (held := self.vote(r, n)) != "0":
-                    effects.append(f"{held} = ({held} > 0); {v('low', r, n)} = {held}")
-                if n == C:
-                    effects.append(f"{self.phase(r)} = ({self.phase(r)} == {VOTING} -> {ABORTED} : {self.phase(r)})")
-            if n == A:
-                effects += [self.lose_base(), f"{self.alone} = 0", *(f"{v('counted', r)} = 0" for r in self.records)]
-            else:
-                effects += [f"{self.highest(n, s)} = 0" for s in STARTS]
-            effects.append(f"{self.count} = 0" if n == C else "")
-            self.step(f"{NAMES[n]} restarts", [f"!{v('restarted', m)}" for m in self.world.restarts], *effects)
+                vote = self.vote(r, n)
+                effects.append(f"{vote} = ({vote} == {APPLIED} -> {LATCHED} : {vote})")
+            self.step(f"{NAMES[n]} restarts", [f"!{restarted}"], *effects)
 
-    def add_snapshot(self) -> None:
-        v = self.variable
-        told = [v("told", s, width=2) for s in STARTS]
-        partner, closed = v("partner", width=2), v("closed")
-
-        def may_close(n: int) -> list[str]:
-            return [v("raised", n), *(f"!{v('low', r, n)}" for r in self.records)]
-
-        self.step("A raises its clock", [f"!{v('raised', A)}"], f"{v('raised', A)} = 1")
-        self.step("A closes", [f"!{closed}", *may_close(A)], f"{closed} = 1")
-        for n in (B, C):
-            # A restart forgets the numbers, so a partner tells the highest of each start of the coordinator.
-            first = self.rule("numbers-of-last-start", self.highest(n, 0), f"({self.highest(n, 1)} -> 0 : {self.highest(n, 0)})")
-            tell = f"{told[0]} = {first}; {told[1]} = {self.highest(n, 1)}"
-            is_hasty = self.bug == "numbers-before-close"
-            self.step(f"{NAMES[n]} raises its clock", [f"!{v('raised', n)}"], f"{v('raised', n)} = 1", tell if is_hasty else "")
-            self.step(
-                f"{NAMES[n]} closes as the partner",
-                [f"!{partner}", *may_close(n)],
-                f"{partner} = {n}; {v('told_start')} = {v('restarted', n)}; {v('told_epoch')} = {v('epoch', n)}",
-                "" if is_hasty else tell,
-            )
-            guards = [f"!{self.alone}", f"!{self.stage}", f"{partner} == {n}", self.rule("skip-own-close", closed)]
-            guards.append(self.rule("trust-restarted-partner", f"{v('told_start')} == {v('known_start', n)}"))
-            guards.append(self.rule("ignore-partner-epoch", f"{v('told_epoch')} <= {v('epoch', A)}"))
-            for s in STARTS:
-                for number in range(1, len(self.records) + 1):
-                    counted = some(f"{v('counted', r)} && {self.of_start(r, self.number(r), s)} == {number}" for r in self.records)
-                    is_beyond = f"{number} {self.rule('ignore-gap', '>', '!=')} {told[s]}"
-                    guards.append(some([is_beyond, f"{number} <= {self.floor(s)}", counted]))
-            self.step(f"A reads alone after {NAMES[n]}", guards, f"{self.alone} = 1")
-        # After a restart, this snapshot may have to read quorums.
-        self.check("ends", f"!{some(v('restarted', n) for n in NODES)}", self.alone)
-
-    def add_base(self) -> None:
-        """A takes the others' start counts, then their numbers. It drains the votes of those numbers, and repairs."""
-        v, stage = self.variable, self.stage
-        starts = "; ".join(f"{v('known_start', n)} = {v('restarted', n)}" for n in (B, C))
-        # The start counts come first, since a partner that restarts may forget numbers that the repair has not covered.
-        self.step("A takes the start counts", [f"{stage} == {NO_BASE}"], f"{stage}++", starts)
-        self.step("A takes the start counts anew", [f"{stage} == {REPAIRED}"], f"{stage} = 0", starts)
-        # All numbers of an earlier start are below the base.
-        self.step(
-            "A takes the numbers",
-            [f"{stage} == {ASKING}"],
-            f"{stage}++; {self.floor(0)} = ({self.start()} -> {NUMBER_MAX} : {self.count})",
-            f"{self.floor(1)} = {self.start()} * {self.count}",
-        )
-
-        def is_drained(n: int) -> str:
-            floor = {r: f"({v('start', r)} -> {self.floor(1)} : {self.floor(0)})" for r in self.records}
-            return every(f"!({self.vote(r, n)} && {self.number(r)} && {self.number(r)} <= {floor[r]})" for r in self.records)
-
-        may_go_on = self.rule("base-without-drain", majority(NODES, is_drained))
-        self.step("A drains", [f"{stage} == {DRAINING}", may_go_on], f"{stage}++")
-        writes: list[int | str] = [*self.records, *(["restore"] if self.world.has_restore else [])]
-        for n in (B, C):
-            brings = some(f"{v('has', r, n)} && !{v('has', r, A)}" for r in writes)
-            note = self.rule("repair-without-times", f"{v('noted')} = {v('noted')} || {brings}", "")
-            self.step(
-                f"A repairs against {NAMES[n]}",
-                [f"{stage} == {REPAIRING}"],
-                f"{stage} = {self.rule('starts-after-repair', '0', str(REPAIRED))}",
-                note if self.world.is_one_document else "",
-                *(self.rule("base-without-repair", raise_to(v("has", r, A), v("has", r, n)), "") for r in writes),
-            )
+    def add_paxos(self) -> None:
+        """A node at the previous feature level writes a document. Each of its three steps may reach another majority."""
+        v, time = self.variable, self.time(PAXOS)
+        end_base = f"{self.is_ended} = {self.is_ended} || {self.has_base()}"
+        is_promised = majority(NODES, lambda n: self.floor(PAXOS, n))
+        self.pick_time("a write by Paxos", PAXOS, [is_promised], [self.floor(PAXOS, n) for n in NODES])
+        is_accepted = majority(NODES, lambda n: v("accepted", n))
+        for n in NODES:
+            floor, has = self.floor(PAXOS, n), self.has(PAXOS, n)
+            on_promise = self.rule("base-outlives-promise", end_base, "") if n == A else ""
+            self.step(f"{NAMES[n]} promises", [f"!{time}", f"!{floor}"], self.open_write(PAXOS, n), on_promise)
+            note = [raise_to(self.clock(n), time), end_base if n == A else self.rule("list-outlives-paxos", self.drop_list(n), "")]
+            self.step(f"{NAMES[n]} accepts", [time, f"!{v('accepted', n)}"], f"{v('accepted', n)} = 1", *note)
+            self.step(f"{NAMES[n]} commits", [is_accepted, f"!{has}"], f"{has} = 1", *note)
+            self.step(f"{NAMES[n]} releases the promise", [floor, self.is_confirmed(PAXOS)], f"{floor} = 0")
 
     def add_restore(self) -> None:
-        """It writes rows to B and C without a record. It ends before the snapshot begins, once a majority knows its entry."""
+        """It writes rows to B and C, and marks their table in the schema. It ends before the snapshot begins."""
         v = self.variable
-        written, logged, done = v("has", "restore", B), v("logged"), v("restored")
-        self.step("a restore writes to B and C", [f"!{written}"], f"{written} = 1; {v('has', 'restore', C)} = 1")
-        self.step("the cluster log ends all bases", [f"!{logged}", self.rule("end-bases-before-restore", written)], f"{logged} = 1")
+        written, marked, done = self.has(RESTORE, B), v("marked"), v("restored")
+        self.step("a restore writes to B and C", [f"!{written}"], f"{written} = 1; {self.has(RESTORE, C)} = 1")
+        self.step("the restore marks the table", [f"!{marked}", self.rule("mark-before-restore", written)], f"{marked} = 1")
         for n in NODES:
-            lose = self.rule("restore-keeps-bases", self.lose_base(), "") if n == A else ""
-            self.step(f"{NAMES[n]} learns the entry", [logged, f"!{v('epoch', n)}"], f"{v('epoch', n)} = 1", lose)
+            forget = self.rule("repair-outlives-restore", f"{v('repaired')} = 0", "") if n == A else ""
+            self.step(f"{NAMES[n]} learns the mark", [marked, f"!{v('epoch', n)}"], f"{v('epoch', n)} = 1", forget)
         is_known = majority(NODES, lambda n: v("epoch", n))
-        self.step("the restore ends", [written, is_known, f"!{done}", *(f"!{v('raised', n)}" for n in NODES)], f"{done} = 1")
-        self.check("local", f"{self.alone} && {done}", v("has", "restore", A))
+        self.step("the restore ends", [written, is_known, f"!{done}", f"!{v('asked', SNAPSHOT)}"], f"{done} = 1")
+        self.check("local", every([self.is_alone, done]), self.has(RESTORE, A))
+
+    def add_checks(self) -> None:
+        for w in self.writes:
+            is_visible = some(self.has(w, n) for n in NODES)
+            self.check("local", every([self.is_alone, is_visible, f"{self.time(w)} <= {SNAPSHOT}"]), self.has(w, A))
+        if self.world.is_one_document:
+            is_changed = every([some(self.has(r, A) for r in self.records), f"{self.time(0)} > {SNAPSHOT}"])
+            self.check("query", every([self.is_alone, is_changed]), self.variable("noted"))
+        if self.bug == "never-alone":
+            self.check("useful", self.variable("named", 0), f"!{self.is_alone}")
 
 
 if __name__ == "__main__":
