@@ -95,6 +95,7 @@ extension InternodeFuzz {
         ]
         let leaf = DigestRequest.Leaf(storageID: table.storageID, bounds: KeyBounds(range), proof: 3, size: 9, digest: .init(high: 1, low: 2))
         let write = InternodeMessage(.write, epoch: 0, body: WriteRequest(timeout: 5_000_000, mutation: mutation).bytes)
+        let question: ClockMessage.MissedQuestion = ClockMessage.MissedQuestion(asker: NodeID(table.id), after: 7)
         let single = [
             message(.forward, ForwardedRequest(coordinator: NodeID(table.id), targets: [NodeID(table.id)], message: write)),
             message(.write, WriteRequest(timeout: 5_000_000, mutation: mutation)), message(.read, read), message(.read, row),
@@ -102,6 +103,9 @@ extension InternodeFuzz {
             message(.survey, PaxosSurvey(timeout: 5_000_000, storageIDs: [table.storageID], start: key)),
             message(.survey, PaxosSurvey(timeout: 5_000_000, storageIDs: [table.storageID], wantsUnconfirmed: true)),
             message(.clock, ClockMessage.closePresent(atLeast: 9, keyspace: table.keyspace)),
+            message(.clock, ClockMessage.closePresent(atLeast: 9, keyspace: table.keyspace, missed: question)),
+            message(.clock, ClockMessage.keepMissed(question, keyspace: table.keyspace)),
+            message(.clockAnswer, ClockAnswer(clock: 9, oldestStart: 8, epoch: 0, missed: [table.id])),
             message(.clock, ClockMessage.releaseScans([1, 2])),
             message(.clock, ClockMessage.raise(to: 9)),
             message(.clock, ClockMessage.awaitWrites(storageID: table.storageID, partition: partition)),
