@@ -88,7 +88,8 @@ final class BaseKeeper: @unchecked Sendable {  // Owner: the shard's executor.
                 }
                 base.state.withLock { state in
                     state.wanted.removeFirst()
-                    state.repaired.insert(table.storageID)
+                    state.repaired[table.storageID] = table
+                    state.checkedEpoch = nil
                 }
                 repair(among: ids)
             }

@@ -16,7 +16,7 @@ package final class OwnReplica: Sendable {
     private static let sampleInterval: UInt64 = 64
 
     private let base: ReplicaBase
-    private let repaired: Set<UUID>
+    private let repaired: [UUID: TableSchema]
     private let time: Int64
     private let epoch: UInt64
     private let node: Node
@@ -26,10 +26,10 @@ package final class OwnReplica: Sendable {
     ///
     /// - Parameters:
     ///   - time: one that `closePresent` has just returned.
-    ///   - horizon: that of the keyspace's history. A restore, whose rows have no records, makes it later than any base.
+    ///   - horizon: that of the keyspace's history. It becomes later than any base when writes may have been lost.
     package init?(of keyspace: String, at time: Int64, horizon: Int64, on node: Node) async {
         guard let view = node.coordinator?.view, view.closesWithOnePartner(keyspace), node.proxy.isEnabled(.records),
-            node.control?.repairsBySchedule == true,
+            node.control?.repairsBySchedule == true, view.placement(of: keyspace)?.groups.first?.count != 1,
             let tracked = TrackedKeyspace(keyspace, in: node.schema)
         else { return nil }
         let now: UInt64 = node.environment.clock.monotonicNanoseconds()
@@ -43,8 +43,9 @@ package final class OwnReplica: Sendable {
         if !base.holds(in: view, tracked) || horizon >= start { base.end() }
         guard !base.isEnded, node.environment.random.next() % Self.sampleInterval != 0 else { return nil }
         if base.span?.end ?? .min < time { await Self.wait(for: time, of: base, now: now, node) }
-        let repaired: Set<UUID>? = base.state.withLock { state in
+        let repaired: [UUID: TableSchema]? = base.state.withLock { state in
             state.useTime = now
+            state.forgetChangedTables(on: node)
             return state.progress.span?.end ?? .min >= time || node.environment.planted.contains(.ignoreGap) ? state.repaired : nil
         }
         guard let repaired else { return nil }
@@ -75,9 +76,9 @@ package final class OwnReplica: Sendable {
 
     /// Whether a table may be read here. If not for want of a repair, it gets one for later snapshots.
     package func has(_ table: TableSchema) -> Bool {
-        guard !repaired.contains(table.storageID) else { return isUsable }
+        guard repaired[table.storageID] == nil else { return isUsable }
         base.state.withLock { state in
-            guard !state.repaired.contains(table.storageID), !state.wanted.contains(where: { $0.storageID == table.storageID })
+            guard state.repaired[table.storageID] == nil, !state.wanted.contains(where: { $0.storageID == table.storageID })
             else { return }
             state.wanted.append(table)
         }

@@ -111,9 +111,13 @@ extension StorageProxy {
         let time = answers.values.reduce(own) { max($0, $1.clock) }
         try await raiseClock(to: time)
         let closed = answers.compactMap { $1.clock == time ? $0 : nil }
-        try await close(time, of: tracked, known: (closed, result?.view.epoch ?? 0))
-        if let base, let question, !closed.isEmpty, let view = node.coordinator?.view, base.holds(in: view, tracked) {
-            let missed: [UUID]? = closed.sorted().lazy.compactMap { answers[$0]?.missed }.first
+        let others: [NodeID] = try await close(time, of: tracked, known: (closed, result?.view.epoch ?? 0))
+        // The two other replicas can close a time without this one, which then tells nothing about its own votes.
+        let partners: [NodeID] = closed.filter { $0 != view.local }.sorted()
+        if let base, let question, !partners.isEmpty, (closed + others).contains(view.local), let view = node.coordinator?.view,
+            base.holds(in: view, tracked)
+        {
+            let missed: [UUID]? = partners.lazy.compactMap { answers[$0]?.missed }.first
             base.noteClose(of: time, missed: missed, after: question.after, now: node.environment.clock.monotonicNanoseconds())
         }
         return time
@@ -135,19 +139,25 @@ extension StorageProxy {
             }
             limitSharing(shared, of: tracked)
             defer { node.transactions.endClose(shared, of: tracked) }
-            return try await close(shared.time, of: tracked)
+            try await close(shared.time, of: tracked)
+            return
         }
         try await close(time, of: tracked)
     }
 
+    /// Returns the replicas that have answered.
+    ///
     /// - Parameter time: 0 for a drain.
+    @discardableResult
     private func close(
         _ time: Int64,
         of tracked: TrackedKeyspace,
         known: (ids: [NodeID], epoch: UInt64) = ([], 0)
-    ) async throws(ProxyError) {
+    ) async throws(ProxyError) -> [NodeID] {
         let keyspace: String = tracked.locks.keyspace
-        if try await clocks(.close(time: time, keyspace: keyspace), in: keyspace, known: known, needsSchema: time > 0) == nil {
+        let answers: [NodeID: ClockAnswer]? =
+            try await clocks(.close(time: time, keyspace: keyspace), in: keyspace, known: known, needsSchema: time > 0)?.answers
+        if answers == nil {
             let deadline: UInt64 = node.environment.clock.monotonicNanoseconds() + limit(Self.closeTimeout)
             let error: ProxyError? = await completion { node.close(time, in: keyspace, deadline: deadline, done: $0) }
             if let error { throw error }
@@ -155,6 +165,7 @@ extension StorageProxy {
             _ = try await askMajorities(.close(time: time, keyspace: keyspace), in: keyspace, needsSchema: time > 0)
         }
         node.transactions.noteClosed(time, of: tracked)
+        return answers.map { Array($0.keys) } ?? []
     }
 
     /// Returns when every write that a schema change has fenced is confirmed, or can no longer be decided.

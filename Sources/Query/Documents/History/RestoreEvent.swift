@@ -19,7 +19,7 @@ package struct RestoreEvent: Sendable {
         case created, replaced, merged
     }
 
-    private let table: TableSchema
+    package let table: TableSchema
     package let kind: Kind
 
     /// Nil for a table whose writes are in no history.

@@ -141,15 +141,16 @@ def test_a_restore_needs_only_the_replicas_that_a_new_keyspace_gets(start, tmp_p
 
 
 def test_a_join_reads_each_paxos_state_once(start):
-    nodes = [start("0", seeds=None)]
-    nodes += [start(name, seeds=nodes[0]) for name in "12"]
+    # Documents leave Paxos states only at this level.
+    nodes = [start("0", seeds=None, feature_level=9)]
+    nodes += [start(name, seeds=nodes[0], feature_level=9) for name in "12"]
     wait_for(lambda: all(node.admin("status").count("\nUN ") == 3 for node in nodes), "three nodes that are up")
     tenants, size = [f"tenant{number}" for number in range(12)], 4000
     cql(nodes[0], "".join(f"CREATE KEYSPACE {name} WITH {TWO} AND colocated = true;" for name in tenants))
     with nodes[0].connect(retryWrites=False) as client:
         for name in tenants:
             client[name].c.insert_many(({"_id": f"{name}-{key}", "note": "x" * size} for key in KEYS), ordered=False)
-    joined = start("3", seeds=nodes[0])
+    joined = start("3", seeds=nodes[0], feature_level=9)
     gained = len(tenants) - joined.admin("snapshot", *tenants).count("has no rows")
     assert gained > 1
     assert len(rows(joined, "SELECT row_key FROM system.paxos")) == gained * len(KEYS)

@@ -190,7 +190,7 @@ def test_tools_and_documents_show_no_clear_values(node, root, clerk, monkeypatch
     assert "(1 rows)" in shown and "masked" not in shown
     assert MASKED in run_tool(node, "shell", *login, "--sql", "-e", "SELECT phone FROM m.members WHERE name = 'Ann'")
     assert "no UNMASK permission" in run_tool(node, "admin", *login, "backup", "saved", "m", code=1)
-    for table in ["system.paxos", "system.batches", "system_traces.sessions"]:
+    for table in ["system.paxos", "system.records", "system.batches", "system_traces.sessions"]:
         with pytest.raises(Unauthorized, match="no UNMASK permission"):
             clerk.execute(f"SELECT * FROM {table}")
     with node.connect(username="clerk", password=PASSWORD) as client:

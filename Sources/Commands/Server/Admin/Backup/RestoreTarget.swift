@@ -140,7 +140,16 @@ extension AdminContext {
     /// Applies edits as one schema change, and puts its events and those of the restore into the histories.
     func restoreSchema(notingRestores plan: @escaping @Sendable (Schema) throws -> ([SchemaEdit], [RestoreEvent])) async throws {
         try await restoreSchema { schema in
-            let (edits, events) = try plan(schema)
+            var (edits, events) = try plan(schema)
+            // Restored rows are in no record, so a higher `nextIndexID` tells the nodes to repair before they read only their own.
+            for table in events.lazy.filter({ $0.kind != .replaced }).map(\.table) where table.collection != nil {
+                let index: Int? = edits.lastIndex { if case .putTable(let other) = $0 { other.id == table.id } else { false } }
+                if let index, case .putTable(let new) = edits[index] {
+                    edits[index] = .putTable(new.changing(nextIndexID: new.nextIndexID + 1))
+                } else if let current = schema.table(id: table.id) {
+                    edits.append(.putTable(current.changing(nextIndexID: current.nextIndexID + 1)))
+                }
+            }
             return self.documents.adding(events, to: edits, in: schema)
         }
         await documents.writeCatalogEvents()

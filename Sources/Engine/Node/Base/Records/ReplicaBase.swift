@@ -12,13 +12,23 @@ import Synchronization
 final class ReplicaBase: Sendable {
     struct State {
         var progress: ReplicaProgress = ReplicaProgress()
-        /// The storage ids of the tables that were repaired after the first close, and the tables that snapshots would like to be.
-        var repaired: Set<UUID> = []
+        /// The tables that were repaired after the first close, as they were before that, by storage id.
+        var repaired: [UUID: TableSchema] = [:]
+        /// The schema's epoch for which `repaired` was last checked.
+        var checkedEpoch: UInt64?
+        /// The tables that snapshots would like to read.
         var wanted: [TableSchema] = []
         /// On the monotonic clock: the last snapshot, and the first close that `progress` has not reached.
         var useTime: UInt64
         var stallTime: UInt64?
         var waiters: [(time: Int64, done: Once<Void>)] = []
+
+        /// A restore writes rows without records, and then raises its tables' `nextIndexID`.
+        mutating func forgetChangedTables(on node: NodeContext) {
+            guard case let epoch = node.schemaEpoch, exchange(&checkedEpoch, with: epoch) != epoch else { return }
+            let schema: Schema = node.schema
+            repaired = repaired.filter { schema.table(storageID: $0)?.nextIndexID == $1.nextIndexID }
+        }
     }
 
     let keyspace: String

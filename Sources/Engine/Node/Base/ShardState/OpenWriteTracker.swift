@@ -101,6 +101,12 @@ final class OpenWriteTracker: @unchecked Sendable {  // Owner: the shard's execu
     ) {
         let count = keyspaces[keyspace, default: OpenWrites()].open(write, inAll: partitions)
         guard count > 0 else { return }
+        // The other two replicas may commit it alone.
+        if node.ownReplicas.base(of: keyspace) != nil,
+            partitions.contains(where: { shard.store.table(storageID: $0.storageID)?.schema.collection != nil })
+        {
+            node.ownReplicas.notePaxosWrite(in: keyspace)
+        }
         latestBallot = max(latestBallot, write.ballot)
         for index in closes.indices where closes[index].keyspace == keyspace {
             if write.blocks(closes[index].time, isDrain: closes[index].isDrain) { closes[index].blockers += count }

@@ -166,13 +166,15 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
             next = own.next
             guard !own.piece.mutation.isEmpty || next != nil else { return perform(machine.take(.applied, to: step, from: id)) }
             let (isAwaited, isDeletion): (Bool, Bool) = (isAwaited || next != nil, terms.options.contains(.isDeletion))
+            // A resolver has only its own share, which may lack another keyspace.
+            let isLast: Bool = next == nil && (terms.start != nil || shard.keyspaces(of: header.tables).count == 1)
             message = .write(
                 .init(
                     header,
                     decision,
                     isAwaited: isAwaited,
                     isDeletion: isDeletion,
-                    isLast: next == nil,
+                    isLast: isLast,
                     mutation: own.piece.mutation
                 )
             )
