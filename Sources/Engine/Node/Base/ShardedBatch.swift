@@ -48,7 +48,8 @@ final class ShardedBatch<Output: Sendable>: Sendable {
 
     /// Records the results of some items, and completes the batch after the last.
     func finish(_ indices: ArraySlice<Int>, with output: (_ offset: Int) -> Output) {
-        if count == 1 { return indices.isEmpty ? () : completion([output(0)]) }
+        guard !indices.isEmpty else { return }
+        if count == 1 { return completion([output(0)]) }
         let outputs = state.withLock { state -> [Output]? in
             for (offset, index) in indices.enumerated() { state.outputs[index] = output(offset) }
             state.missing -= indices.count
