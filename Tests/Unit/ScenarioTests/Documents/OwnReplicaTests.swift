@@ -61,10 +61,13 @@ import Testing
 
     @Test func aStatementAsksNoOtherReplica() throws {
         let shop = try Shop()
-        #expect(try shop.remoteReads { _ = try shop.openOrders(starts: true) } > 0)
+        let before = try shop.remoteReads { _ = try shop.openOrders(starts: true) }
+        #expect(before > 0)
         try shop.earnBase()
         try shop.set(["status": "paid"], of: 0)
-        #expect(try shop.remoteReads { #expect(try shop.openOrders(starts: true) == 3) } == 0)
+        var found = 0
+        let count = try shop.remoteReads { found = try shop.openOrders(starts: true) }
+        #expect(found == 3 && count == 0)
     }
 
     @Test(arguments: [([], 3), ([.ignoreGap], 4)] as [(PlantedBugs, Int)])
