@@ -57,7 +57,7 @@ import Testing
     }
 
     @Test func aDeciderHasItsPromiseAndAcceptance() throws {
-        let first = Self.id(0)
+        let first: [UInt8] = [0x13, 0x81, 0x40, 0, 0x1D, 0xD2, 0x11, 0xB2, 0x80, 0, 0, 0, 0, 0, 0, 0]
         guard case .decider(let state) = try contents([[2], first, [1], first, [1], Self.number(10), Self.number(110)]) else {
             Issue.record("it is no decider")
             return

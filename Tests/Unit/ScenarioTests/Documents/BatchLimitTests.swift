@@ -58,7 +58,7 @@ import Testing
         let retry = try session.start(insert, in: "k", on: 0)
         _ = cluster.world.run(for: 2 * SimulatedTime.minute) { retry.value != nil }
         let message = try #require(retry.value?["errmsg"]?.asString)
-        #expect(message.hasSuffix("some writes of the command may have been applied"))
+        #expect(message == "2 replicas are needed, but only 1 are up")
         #expect(retry.value?["errorLabels"] == ["RetryableWriteError"])
     }
 
