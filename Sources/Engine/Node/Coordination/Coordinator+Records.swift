@@ -57,10 +57,12 @@ extension Coordinator {
     }
 
     /// Whether the replicas that have not been late or silent are a majority of each group.
-    func hasPromptVoters(of groups: [[NodeID]], in view: ClusterView) -> Bool {
+    ///
+    /// - Parameter acceptsLate: whether only silence counts.
+    func hasPromptVoters(of groups: [[NodeID]], in view: ClusterView, acceptsLate: Bool = false) -> Bool {
         let quorum: RecordMachine.Quorum = RecordMachine.Quorum(groups)
         let (silent, now): ([NodeID], UInt64) = (peers.silentNodes, node.environment.clock.monotonicNanoseconds())
         let usable: [NodeID] = quorum.members.filter { ($0 == local || peers.isReachable($0)) && !silent.contains($0) }
-        return quorum.isMet(by: voterScores.withLock { scores in usable.filter { !scores.isDemoted($0, at: now) } })
+        return quorum.isMet(by: voterScores.withLock { scores in usable.filter { acceptsLate || !scores.isDemoted($0, at: now) } })
     }
 }

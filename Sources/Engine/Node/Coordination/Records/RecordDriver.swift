@@ -42,6 +42,8 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
     private static let timePerByte: UInt64 = 200
     private static let timePerPart: UInt64 = 200_000
     private static let ownPatience: UInt64 = 1_000_000_000
+    /// A replica that is so many nanoseconds later than it can be expected to be counts as silent.
+    private static let silenceMin: UInt64 = 100_000_000
     /// A record with more parts or bytes is *large*. Its times say little about a replica, and it is costly to begin anew.
     private static let smallPartCountMax: Int = 64
     private static let smallSizeMax: Int = 64 << 10
@@ -307,8 +309,10 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
         guard !machine.isOver, !isApplying else { return }
         let now: UInt64 = now
         coordinator.voterScores.withLock { $0.demote(id, at: now) }
-        // Under load all replicas are slow, and a new attempt would only add to it.
-        guard step != .vote || coordinator.hasPromptVoters(of: terms.groups, in: view) else {
+        let isSilent: Bool = id != view.local && now - request.start > Self.silenceMin + 4 * (patience(with: id, for: step) ?? 0)
+        if isSilent { coordinator.peers.noteSilent(id) }
+        // Under load all replicas are slow, and a new attempt would only add to it. But a late one is better than one that hangs.
+        guard step != .vote || coordinator.hasPromptVoters(of: terms.groups, in: view, acceptsLate: isSilent) else {
             return pending.remind(request.number)
         }
         if id == view.local, !coordinator.hasPromptVoters(of: terms.groups, in: view) { return pending.remind(request.number) }

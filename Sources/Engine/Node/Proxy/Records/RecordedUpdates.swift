@@ -24,8 +24,9 @@ struct RecordedUpdates<Update: PartitionUpdate>: Sendable {
             var tokens: TokenSet = TokenSet(capacity: updates.count)
             // The updates of one partition must keep their order.
             guard
-                updates.allSatisfy({ update in tokens.insertIfNew(update.partition.withView { Key.token(of: $0) }, of: update.table)
-                    }),
+                updates.allSatisfy({ update in
+                    tokens.insertIfNew(update.partition.withView { Key.token(of: $0) }, of: update.table)
+                }),
                 let rows = try? updates.map({ try $0.rowKeys() })
             else { return runAlone(Array(updates.indices)) }
             var left: [Int] = []
