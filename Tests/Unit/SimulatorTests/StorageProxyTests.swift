@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Bytes
+import Cluster
 import Environment
 import Model
 import Node
@@ -21,7 +22,10 @@ private final class ProxyFixture {
         return TableSchema(id: id, keyspace: "k", name: "t\(number)", columns: columns, nextColumnID: 2, collection: [0])
     }
 
-    init(nodeCount: Int) throws {
+    private let level: FeatureLevel
+
+    init(nodeCount: Int, level: FeatureLevel = .current) throws {
+        self.level = level
         for _ in 0..<nodeCount { _ = world.addMachine() }
         try start()
         let replication = ["class": "org.apache.cassandra.locator.SimpleStrategy", "replication_factor": "\(nodeCount)"]
@@ -31,8 +35,10 @@ private final class ProxyFixture {
     func start() throws {
         let seeds = world.machines.count > 1 ? [world.machines[0].address] : []
         for machine in world.machines where !machine.isUp {
-            try machine.start(shardCount: 2) { outside in
-                try DatabaseProcess(outside, options: NodeOptions(dataDirectory: "/data", shardCount: 2), seeds: seeds) { _ in }
+            try machine.start(shardCount: 2) { [level] outside in
+                var options = NodeOptions(dataDirectory: "/data", shardCount: 2)
+                options.featureLevelLimit = Int(level.rawValue)
+                return try DatabaseProcess(outside, options: options, seeds: seeds) { _ in }
             }
         }
         _ = world.run(for: SimulatedTime.minute) { [world] in
@@ -192,8 +198,9 @@ private final class ClosedGate: LargeRowGate {
         #expect(try fixture.read([1, 2], at: .serial).map(value) == [nil, [2]])
     }
 
+    /// Only Paxos leaves such a write open. The voters of a record resolve it unasked.
     @Test func settlingFinishesAWriteWhoseCoordinatorCrashedBeforeTheCommit() throws {
-        let fixture = try ProxyFixture(nodeCount: 3)
+        let fixture = try ProxyFixture(nodeCount: 3, level: .previous)
         let (world, row) = (fixture.world, RowKey(fixture.tables[0], key(1)))
         let isProposed = Collected(false)
         let update = CompareAndSet<Void>([row]) { _, timestamp in
