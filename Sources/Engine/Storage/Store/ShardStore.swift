@@ -174,6 +174,8 @@ package final class ShardStore: @unchecked Sendable {  // Owner: the shard's exe
         self.log = log
         logHandle.log = log
         logHandle.store = self
+        // The first merges and index builds would otherwise take any disk for a large one.
+        if options.diskReserve > 0 { disk.free = files.diskAccount.measure() }
         if pendingReplay.take() != nil { checkDisk() }
         // Not weak: references to an object that has weak ones are counted slowly.
         log.onOwedAppended = { [unowned self] position in
