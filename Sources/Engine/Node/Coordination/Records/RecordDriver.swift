@@ -87,7 +87,9 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
     private var pending: PendingRequests { coordinator.messenger.pending[shard.index] }
     private var now: UInt64 { node.environment.clock.monotonicNanoseconds() }
     private var isLarge: Bool { shares.partCount > Self.smallPartCountMax || shares.size > Self.smallSizeMax }
-    private var allowance: UInt64 { UInt64(shares.size) * Self.timePerByte + UInt64(shares.partCount) * Self.timePerPart }
+    private var allowance: UInt64 { Self.allowance(size: shares.size, parts: shares.partCount) }
+
+    private static func allowance(size: Int, parts: Int) -> UInt64 { UInt64(size) * timePerByte + UInt64(parts) * timePerPart }
 
     /// On any thread.
     func run() async -> Report {
@@ -181,7 +183,8 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
                 )
             )
         }
-        ask(id, message, as: step) { [self, positions = piece?.positions ?? [], next] answer in
+        ask(id, message, as: step, patience: patience(with: id, for: step, piece)) {
+            [self, positions = piece?.positions ?? [], next] answer in
             let reply: RecordMachine.Reply = reply(to: step, answer, from: id, positions: positions)
             guard let next, reply != .failed, reply != .refused else { return perform(machine.take(reply, to: step, from: id)) }
             if !machine.isOver { send(step, to: id, from: next, number: number + 1) }
@@ -237,13 +240,14 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
         _ id: NodeID,
         _ message: RecordMessage,
         as step: RecordMachine.Step,
+        patience: UInt64?,
         done: @escaping @Sendable (Result<RecordAnswer, RequestFailure>) -> Void
     ) {
         let isLocal: Bool = id == view.local
         guard isLocal || coordinator.peers.isReachable(id) else { return done(.failure(.unreachable)) }
-        let request: Request = Request(start: now, done: done)
+        let request: Request = Request(start: now, patience: patience, done: done)
         let timeout: UInt64 = 5 * coordinator.options.casTimeout + allowance
-        request.number = pending.add(timeout: timeout, slow: patience(with: id, for: step), at: request.start) { [self] event in
+        request.number = pending.add(timeout: timeout, slow: patience, at: request.start) { [self] event in
             switch event {
             case .slow: noteSlow(id, at: step, request)
             case .unreachable(let other): if other == id { end(request, .failure(.unreachable)) }
@@ -272,11 +276,13 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
 
     private final class Request: @unchecked Sendable {  // Owner: the driver's shard.
         let start: UInt64
+        let patience: UInt64?
         var number: UInt64 = 0
         var done: (@Sendable (Result<RecordAnswer, RequestFailure>) -> Void)?
 
-        init(start: UInt64, done: @escaping @Sendable (Result<RecordAnswer, RequestFailure>) -> Void) {
+        init(start: UInt64, patience: UInt64?, done: @escaping @Sendable (Result<RecordAnswer, RequestFailure>) -> Void) {
             self.start = start
+            self.patience = patience
             self.done = done
         }
     }
@@ -289,18 +295,24 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
     private func noteTime(of request: Request, by id: NodeID) {
         guard !isLarge else { return }
         let now: UInt64 = now
-        coordinator.voterScores.withLock { $0.note(now - request.start, of: id, at: now) }
+        // A node that wakes up answers many old requests at once, which would make it seem slow by seconds.
+        let duration: UInt64 = min(now - request.start, request.patience.map { 2 * $0 } ?? .max)
+        coordinator.voterScores.withLock { $0.note(duration, of: id, at: now) }
     }
 
     /// Nil if no other node can take the step.
-    private func patience(with id: NodeID, for step: RecordMachine.Step) -> UInt64? {
+    ///
+    /// - Parameter piece: the one that a vote is asked for. Only a late vote costs a new attempt, so only that has time for its size.
+    private func patience(with id: NodeID, for step: RecordMachine.Step, _ piece: RecordShares.Piece?) -> UInt64? {
         guard terms.start != nil else { return nil }
         switch step {
         case .accept where id == view.local: return Self.ownPatience + allowance
         case .vote where id != view.local, .accept:
             let isNear: Bool = view.dataCenter(of: id) == view.localDataCenter
-            return coordinator.voterScores.withLock { $0.patience(with: id, isNear: isNear) } + allowance
-                + (isLarge ? Self.largePatience : 0)
+            let work: UInt64 =
+                piece.map { Self.allowance(size: $0.tests.count + $0.mutation.count, parts: $0.positions.count) } ?? 0
+            return coordinator.voterScores.withLock { $0.patience(with: id, isNear: isNear) }
+                + (isLarge ? work + Self.largePatience : allowance)
         default: return nil
         }
     }
@@ -309,7 +321,7 @@ final class RecordDriver: @unchecked Sendable {  // Owner: the shard of the reco
         guard !machine.isOver, !isApplying else { return }
         let now: UInt64 = now
         coordinator.voterScores.withLock { $0.demote(id, at: now) }
-        let isSilent: Bool = id != view.local && now - request.start > Self.silenceMin + 4 * (patience(with: id, for: step) ?? 0)
+        let isSilent: Bool = id != view.local && now - request.start > Self.silenceMin + 4 * (request.patience ?? 0)
         if isSilent { coordinator.peers.noteSilent(id) }
         // Under load all replicas are slow, and a new attempt would only add to it. But a late one is better than one that hangs.
         guard step != .vote || coordinator.hasPromptVoters(of: terms.groups, in: view, acceptsLate: isSilent) else {
