@@ -40,6 +40,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
     @ShardOwned var hasConditionalWriter = false
     /// How many of them are plain writes of a cluster, and when the first of those came (`ReplicaWindow`).
     @ShardOwned private var replicated: (count: Int, since: UInt64)?
+    @ShardOwned private var siblings: SiblingWindow = SiblingWindow()
     /// Whether a background job has the files.
     private var isWriting: Bool { spare == nil }
     /// Whether a job that looks for work is queued on the executor.
@@ -241,6 +242,9 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
         replicated?.count += 1
     }
 
+    /// Notes that the next writer is a step of one of so many commits that are under way (`SiblingWindow`).
+    func noteStep(siblingCount: Int) { siblings.noteStep(siblingCount: siblingCount, now: environment.clock.monotonicNanoseconds()) }
+
     /// Has `watcher` told, on the executor, what becomes of the record that was appended last. Others wait for that; the log goes by
     /// their number.
     package func watch(_ watcher: @escaping @Sendable (CommitLogError?) -> Void) { waiting.append(watcher: .other(watcher)) }
@@ -321,6 +325,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
             return write(inRound: false)
         }
         let count = waiting.count
+        if let end = siblings.end(waiting: count, now: environment.clock.monotonicNanoseconds()) { return lookAgain(at: end) }
         switch rounds.turn(ofShard: shard, waiting: count, replicatedSince: replicated?.count == count ? replicated?.since : nil) {
         case .round: write(inRound: true)
         case .alone: write(inRound: false)
@@ -370,6 +375,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
         let isConditional = hasConditionalWriter
         hasConditionalWriter = false
         replicated = nil
+        siblings.beginBatch()
         environment.background.execute { [self] in
             let result = Result { () throws(FileError) in try files.write(batch, sync: sync) }
             var unbegun: UInt64?
@@ -401,6 +407,7 @@ package final class CommitLog: @unchecked Sendable {  // Owner: the shard's exec
         unbegun: UInt64?
     ) {
         if case .failure(let cause) = result, let unbegun { return leaveSegment(batch, cause, unbegun: unbegun) }
+        siblings.syncTime = writeDuration
         if needsSync { unsynced.append(batch) } else { unsynced.removeAll() }
         if unsynced.count > CommitLog.earlyBytesMax { isSyncDue = true }
         var waiters = batch.waiters.takeAll()

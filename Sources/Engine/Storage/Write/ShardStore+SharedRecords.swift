@@ -43,6 +43,7 @@ extension ShardStore {
     /// - Parameters:
     ///   - owner: keeps the mutation unchanged and in place.
     ///   - timed: the table whose write latency it counts for.
+    ///   - siblingCount: how many commits are under way on this shard, if it may wait a little for their steps.
     ///   - synced: called in a later turn. After an error the record may be durable or not. If the log had no room, it is called
     ///     again after each further try.
     /// - Returns: its segment, which the caller unpins once all rows are applied; nil if nothing was written.
@@ -50,6 +51,7 @@ extension ShardStore {
         _ mutation: ByteView,
         of owner: AnyObject,
         timed: TableSchema,
+        siblingCount: Int = 0,
         synced: @escaping @Sendable (WriteError?) -> Void
     ) -> SharedSegment? {
         guard !refusesWrites, let log else { return nil }
@@ -64,6 +66,7 @@ extension ShardStore {
         let ended = measuring(beginWrite(to: table(storageID: timed.storageID)), synced)
         if syncsInGroups {
             noteConditionalWrite()
+            log.noteStep(siblingCount: siblingCount)
             log.awaitLast { [self] in report($0, to: ended) }
         } else {
             awaitSync(ended)

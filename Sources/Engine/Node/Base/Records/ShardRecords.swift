@@ -17,6 +17,8 @@ final class ShardRecords: @unchecked Sendable {  // Owner: the shard's executor.
     private static let latchesPerTurn: Int = 2048
 
     @ShardOwned private(set) var held: [RecordID: HeldRecord] = [:]
+    /// The votes since the start that are neither applied nor dropped.
+    @ShardOwned private var undecidedCount: Int = 0
     /// The deletions of rows that are only in the log. They join its next entry.
     private var deletions: MutationWriter = MutationWriter(capacity: 0)
     /// The latches on this shard of the votes from before the start. Several may have had one, since deletions of votes can be lost.
@@ -57,7 +59,8 @@ final class ShardRecords: @unchecked Sendable {  // Owner: the shard's executor.
     ) {
         let end: Int = entry.writer.bytes.count
         entry.writer.bytes.append(deletions.bytes.view)
-        entry.segment = shard.store.appendShared(entry.writer.bytes.view, of: entry, timed: timed) { [self] error in
+        entry.segment = shard.store.appendShared(entry.writer.bytes.view, of: entry, timed: timed, siblingCount: undecidedCount) {
+            [self] error in
             if let error {
                 record.noteDoubt(RequestFailure(error))
                 return failed(RequestFailure(error), true)
@@ -120,9 +123,21 @@ final class ShardRecords: @unchecked Sendable {  // Owner: the shard's executor.
 
     // MARK: Votes
 
+    func beginVote(of record: HeldRecord, by holder: Latches.Holder) {
+        record.vote = HeldRecord.Vote(holder: holder, isRecovered: false)
+        undecidedCount += 1
+    }
+
+    /// Call it once for a vote, before it gets its decision or is dropped.
+    func noteOutcome(of vote: HeldRecord.Vote) {
+        if !vote.isRecovered, vote.decision == nil { undecidedCount -= 1 }
+        assert(undecidedCount >= 0, "a vote has had two outcomes")
+    }
+
     /// Ends a vote that is applied or will never be.
     func dropVote(of record: HeldRecord, _ shard: Shard, _ node: NodeContext) {
         guard let vote = record.vote.take() else { return }
+        noteOutcome(of: vote)
         delete(vote.rows, shard, node)
         node.writeTimes.release(vote.writeSlots)
         Self.unlatch(vote, node) { node.commits.end(vote.holder.number) }

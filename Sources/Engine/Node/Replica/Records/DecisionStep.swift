@@ -116,6 +116,7 @@ final class DecisionStep: @unchecked Sendable {  // Owner: the record's shard.
 
     private func unlatch(_ decision: RecordDecision) {
         guard var vote = record.vote.take() else { invariantFailure("a vote stays during its own step") }
+        shard.records.noteOutcome(of: vote)
         let latched: HeldRecord.Vote = vote
         node.writeTimes.release(exchange(&vote.writeSlots, with: []))
         vote.latches = []

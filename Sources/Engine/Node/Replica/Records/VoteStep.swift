@@ -114,7 +114,7 @@ final class VoteStep: @unchecked Sendable {  // Owner: the record's shard; each 
             guard let number = node.commits.begin(in: shard.keyspaces(of: header.tables), vote: OpenCommits.Vote(header)) else {
                 throw RequestFailure(.closed)
             }
-            record.vote = HeldRecord.Vote(holder: (header.age, number), isRecovered: false)
+            shard.records.beginVote(of: record, by: (header.age, number))
             if header.isTransaction { node.commitGate.note(header.tables, on: node) }
         }
         holder = record.vote?.holder ?? holder
