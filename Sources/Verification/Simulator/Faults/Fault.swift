@@ -30,6 +30,7 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case rebuild
     case cleanup
     case replication
+    case interruption
 
     /// Whether it needs several nodes.
     package var needsCluster: Bool { isOfNetwork || isOperation }
@@ -42,7 +43,7 @@ package enum FaultKind: String, Sendable, CaseIterable {
     /// Whether it happens to messages between nodes.
     package var isOfNetwork: Bool {
         switch self {
-        case .partition, .oneWay, .loss, .delay, .duplication, .staleNode: true
+        case .partition, .oneWay, .loss, .delay, .duplication, .staleNode, .interruption: true
         default: false
         }
     }
@@ -108,6 +109,9 @@ package enum FaultKind: String, Sendable, CaseIterable {
         case .rebuild: "a node fetches all rows of its ranges anew"
         case .cleanup: "a node removes what it has of others' ranges"
         case .replication: "a keyspace gets any other replication, or is colocated or spread, also while an earlier change runs"
+        case .interruption:
+            "at the next step of a document's commit, the message is lost or late, and its two nodes may crash, hang or be cut off"
+                + " for the time; amount: draws the step and what happens"
         }
     }
 }

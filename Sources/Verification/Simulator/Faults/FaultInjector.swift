@@ -12,6 +12,9 @@ final class FaultInjector {
     private let start: (Machine) -> Void
     private var isOver = false
     private var hasCrashes: Bool = false
+    private lazy var interruptions: Interruptions = Interruptions(world) { [weak self] in
+        if self?.isOver == false { self?.begin($0) }
+    }
     /// How often each kind happened; a fault of a node that was down at the time, or gone, didn't.
     private(set) var counts: [FaultKind: Int] = [:]
 
@@ -36,6 +39,7 @@ final class FaultInjector {
         isOver = true
         world.network.weather = SimulatedNetwork.Weather()
         world.network.mendAll()
+        interruptions.end()
         for machine in world.machines {
             machine.onNewOwners = nil
             machine.afterJob = nil
@@ -85,6 +89,7 @@ final class FaultInjector {
         case .partition, .oneWay: cut(fault)
         case .loss, .delay, .duplication: changeWeather(fault)
         case .staleNode: cutOffLog(machine, fault)
+        case .interruption: interruptions.arm(fault)
         case .clockJump:
             machine.clock.jump(microseconds: Int64(fault.amount) * 1000)
             if fault.duration > 0 { after(fault) { machine.clock.jump(microseconds: Int64(fault.amount) * -1000) } }

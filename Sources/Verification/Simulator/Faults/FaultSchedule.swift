@@ -19,7 +19,7 @@ package struct FaultSchedule: Hashable, Sendable {
         duration: Int
     ) {
         var random = SplitMix64(seed: SplitMix64.mixed(seed ^ 0x6661_756c_7473))
-        let chosen = FaultKind.possible(nodeCount: nodeCount).filter { kinds.contains($0) }
+        let chosen = FaultKind.possible(nodeCount: nodeCount).filter { kinds.contains($0) && $0 != .interruption }
         var faults: [Fault] = []
         let pause = min([500, 1000, 2500, 5000][random.pick(0...3)], duration / 6 + 1)
         var time = 0
@@ -57,6 +57,12 @@ package struct FaultSchedule: Hashable, Sendable {
             if kind == .join || kind == .replace {
                 nodes = min(nodes + 1, nodeCount + ClusterOperations.newcomersMax)
             }
+        }
+        // Each tries one of many combinations, so they have a pace of their own.
+        time = random.pick(1...1000)
+        while kinds.contains(.interruption), nodeCount > 1, time < duration {
+            add(.interruption, at: time)
+            time += random.pick(1...2000)
         }
         self.init(faults)
     }
@@ -112,6 +118,10 @@ package struct FaultSchedule: Hashable, Sendable {
             // The others have to be a majority, or nothing is decided that could be missed.
             if nodeCount < 5 { fault.amount = min(fault.amount, 1) }
         case .hang: break
+        case .interruption:
+            // Long enough for a resolver to end the record, and for a rival to follow.
+            fault.duration = random.pick(400...1500)
+            fault.amount = random.pick(1...1_000_000)
         case .preemption:
             // Few requests look at the clock twice in one computation.
             fault.duration = random.pick(2000...10_000)

@@ -155,6 +155,11 @@ final class WorkloadContext {
     /// - Parameter isLocal: whether it has to stand in the data center of the first one.
     func coordinator(isLocal: Bool = false) -> Machine {
         var members = members.filter { $0.lastingFault == nil || random.chance(0.1) }
+        // Sessions that all wait for a stopped coordinator would leave its record without a rival.
+        if faults.contains(.interruption), members.contains(where: \.isHung), random.chance(0.9) {
+            let awake: [Machine] = members.filter { !$0.isHung }
+            if !awake.isEmpty { members = awake }
+        }
         if isLocal {
             let center = operations.location(of: world.machines[0]).dataCenter
             let local = members.filter { operations.location(of: $0).dataCenter == center }

@@ -20,6 +20,14 @@ package final class SimulatedNetwork {
         package init() {}
     }
 
+    /// What becomes of one message, besides the weather.
+    enum Fate {
+        case usual
+        case lost
+        /// In nanoseconds.
+        case late(by: UInt64)
+    }
+
     private struct Way: Hashable {
         let from: Int
         let to: Int
@@ -35,6 +43,8 @@ package final class SimulatedNetwork {
     var observer: (([UInt8]) -> Void)?
     /// The same with the indices of its sender and receiver.
     var routeObserver: ((_ from: Int, _ to: Int, _ message: [UInt8]) -> Void)?
+    /// Decides on each message that is sent.
+    var fate: ((_ from: Int, _ to: Int, _ message: [UInt8]) -> Fate)?
     /// The link between two machines if they are in different data centers.
     var longLink: (Machine, Machine) -> LongLink? = { _, _ in nil }
     /// Gets the indices of the sender and the receiver of each answer with SSTables.
@@ -60,6 +70,7 @@ package final class SimulatedNetwork {
         machines = []
         longLink = { _, _ in nil }
         streamObserver = nil
+        fate = nil
     }
 
     /// The machine at an address, whose last two bytes are its index.
@@ -115,6 +126,11 @@ package final class SimulatedNetwork {
             let sent = max(busyUntil[way] ?? 0, world.now) + link.time(toSend: message.count)
             busyUntil[way] = sent
             distance = sent - world.now + link.delay
+        }
+        switch fate?(sender.index, receiver.index, message) ?? .usual {
+        case .usual: break
+        case .lost: return lose(message, sender)
+        case .late(let delay): distance += delay
         }
         for _ in 0..<copies {
             world.after(distance + latency(sender, receiver)) { [self] in
