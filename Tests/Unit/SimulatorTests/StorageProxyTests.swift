@@ -24,9 +24,11 @@ private final class ProxyFixture {
 
     private let level: FeatureLevel
 
-    init(nodeCount: Int, level: FeatureLevel = .current) throws {
+    init(nodeCount: Int, level: FeatureLevel = .current, planted: PlantedBugs = []) throws {
         self.level = level
-        for _ in 0..<nodeCount { _ = world.addMachine() }
+        var settings = Machine.Settings()
+        settings.planted = planted
+        for _ in 0..<nodeCount { _ = world.addMachine(settings) }
         try start()
         let replication = ["class": "org.apache.cassandra.locator.SimpleStrategy", "replication_factor": "\(nodeCount)"]
         try change([.putKeyspace(name: "k", replication: replication, durableWrites: true)] + tables.map { .putTable($0) })
@@ -214,6 +216,25 @@ private final class ClosedGate: LargeRowGate {
         try fixture.start()
         #expect(try fixture.read([1], at: .all) == [nil])
         try fixture.run { node in try await node.proxy.settleWrites(to: row.table) }
+        #expect(try fixture.read([1]).map(value) == [[1]])
+    }
+
+    /// The deciders refuse the late proposal, because a resolver has their promises. The coordinator's own resolver then commits it.
+    @Test(arguments: [[], [.abortAfterProposal]] as [PlantedBugs])
+    func aRefusedProposalMayHaveWritten(planted: PlantedBugs) throws {
+        let fixture = try ProxyFixture(nodeCount: 3, planted: planted)
+        let (world, row) = (fixture.world, RowKey(fixture.tables[0], key(1)))
+        let end = world.now + 1500 * SimulatedTime.millisecond
+        world.network.fate = { _, receiver, bytes in
+            switch world.now < end ? RecordTraffic(bytes) : nil {
+            case .request(.accept(_, RecordAcceptor.firstBallot, _, _)), .answer(.truth): .late(by: SimulatedTime.second)
+            case .answer(.decider) where receiver != 0: .late(by: 1500 * SimulatedTime.millisecond)
+            default: .usual
+            }
+        }
+        let error = #expect(throws: ProxyError.self) { try fixture.apply([put([1], row)]) }
+        #expect(error?.mayHaveWritten == planted.isEmpty)
+        world.run(for: 5 * SimulatedTime.second)
         #expect(try fixture.read([1]).map(value) == [[1]])
     }
 

@@ -26,27 +26,41 @@ import Testing
 
         deinit { cluster.world.end() }
 
-        func earnBase() throws {
+        func earnBase(by status: Value = "open") throws {
             for _ in 0..<24 {
-                _ = try openOrders(starts: true)
+                _ = try openOrders(starts: true, status: status)
                 cluster.world.run(for: 100 * SimulatedTime.millisecond)
             }
         }
 
-        func openOrders(starts: Bool = false) throws -> Int {
+        func openOrders(starts: Bool = false, status: Value = "open") throws -> Int {
             number += starts ? 1 : 0
-            let find: Document = ["find": "orders", "filter": ["status": "open"], "txnNumber": .int64(number), "autocommit": false]
+            let find: Document = ["find": "orders", "filter": ["status": status], "txnNumber": .int64(number), "autocommit": false]
             return try reader.run(starts ? find.appending(["startTransaction": true]) : find, on: 0).batch.count
         }
 
-        func set(_ fields: Value, of id: Int) throws {
-            try writer.run(["update": "orders", "updates": [["q": ["_id": .integer(id)], "u": ["$set": fields]]]], on: 1)
+        static func update(_ fields: Value, of id: Int) -> Document {
+            ["update": "orders", "updates": [["q": ["_id": .integer(id)], "u": ["$set": fields]]]]
+        }
+
+        func set(_ fields: Value, of id: Int, through node: Int = 1) throws {
+            try writer.run(Self.update(fields, of: id), on: node)
+        }
+
+        /// The other nodes forget which records node 0 has missed, and keep no hint.
+        func restartOthers() throws {
+            // A vote whose deletion is not logged yet would be resolved again, and so reach node 0.
+            cluster.world.run(for: 800 * SimulatedTime.millisecond)
+            for node in 1...2 { cluster.world.machines[node].crash(.all) }
+            try cluster.start(cluster.world.machines[1])
+            try cluster.cutPower(of: 2)
         }
 
         /// Node 0 gets nothing of the write.
         func setUnseen(_ fields: Value, of id: Int) throws {
             cluster.world.network.cut(from: 1, to: 0)
             try set(fields, of: id)
+            cluster.world.run(for: SimulatedTime.millisecond)
             cluster.world.network.mend(from: 1, to: 0)
         }
 
@@ -86,6 +100,48 @@ import Testing
         try shop.setUnseen(["status": "paid"], of: 0)
         try shop.set(["note": "gift"], of: 0)
         shop.cluster.world.run(for: 10 * SimulatedTime.millisecond)
+        #expect(try shop.openOrders() == count)
+    }
+
+    @Test(arguments: [([], 3), ([.trustRestartedPartner], 4)] as [(PlantedBugs, Int)])
+    func aSnapshotHasAWriteThatARestartedPartnerCannotName(planted: PlantedBugs, count: Int) throws {
+        let shop = try Shop(planted: planted)
+        try shop.earnBase()
+        try shop.setUnseen(["status": "paid"], of: 0)
+        // A restart begins a repair.
+        shop.cluster.world.network.fate = { _, _, bytes in bytes[1] == MessageKind.repair.rawValue ? .lost : .usual }
+        try shop.restartOthers()
+        shop.cluster.world.run(for: SimulatedTime.second)
+        #expect(try shop.openOrders(starts: true) == count)
+    }
+
+    @Test(arguments: [([], 3), ([.skipBaseRepair], 4)] as [(PlantedBugs, Int)])
+    func aSnapshotHasAWriteFromBeforeItsBase(planted: PlantedBugs, count: Int) throws {
+        let shop = try Shop(planted: planted)
+        try shop.setUnseen(["status": "paid"], of: 0)
+        try shop.earnBase(by: "lost")
+        #expect(try shop.openOrders(starts: true) == count)
+    }
+
+    /// Node 2 has applied the change, but hangs. Node 1 has only voted for it, and node 0 gets it with a later version.
+    @Test(arguments: [([], 4), ([.timesBeforeApply], 3)] as [(PlantedBugs, Int)])
+    func aSnapshotLearnsOfAChangeFromAVote(planted: PlantedBugs, count: Int) throws {
+        let shop = try Shop(planted: planted)
+        let world: World = shop.cluster.world
+        try shop.earnBase()
+        #expect(try shop.openOrders(starts: true) == 4)
+        world.network.fate = { from, to, bytes in
+            switch RecordTraffic(bytes) {
+            case .answer(.applied) where from == 2 && to == 1: .late(by: SimulatedTime.second)
+            case .request where from == 1 && to == 0, .request(.vote) where to == 1: .lost
+            default: .usual
+            }
+        }
+        _ = try CausalSession(shop.cluster, number: 3).start(Shop.update(["status": "paid"], of: 0), in: "k", on: 1)
+        world.run(for: 50 * SimulatedTime.millisecond)
+        try shop.set(["note": "gift"], of: 0, through: 2)
+        world.machines[2].hang()
+        world.after(SimulatedTime.second) { world.machines[2].resume() }
         #expect(try shop.openOrders() == count)
     }
 }
