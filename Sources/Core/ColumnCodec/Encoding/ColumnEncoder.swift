@@ -77,11 +77,13 @@ package final class ColumnEncoder {
         let (rowCount, stepCount): (Int, Int) = (splitter.recorder.rowCount, splitter.recorder.stepCount)
         let longest: Int = max(gatherColumns(), rowCount)
         // Strings and literals come from the arena, and each run of a shape has a step.
-        var text: BytePointer = textBytes.prepare(8 * blockSize + 2 * fieldCount + 7 * stepCount + 8)
+        let textRoom: Int = 8 * blockSize + 2 * fieldCount + 7 * stepCount + 8
+        let numbersRoom: Int = 16 * (stepCount + rowCount) + 80 * fieldCount + NumberEncoder.sizeMax(count: longest)
+        var text: BytePointer = textBytes.prepare(textRoom)
         putFields(to: &text)
         putShapes(to: &text)
         var encoder: NumberEncoder = NumberEncoder(
-            output: numbers.prepare(16 * (stepCount + rowCount) + 80 * fieldCount + NumberEncoder.sizeMax(count: longest)),
+            output: numbers.prepare(numbersRoom),
             spare: spare.prepare(NumberEncoder.spareCount(count: longest))
         )
         encoder.putIntegers(splitter.recorder.rowShapes.base, count: rowCount)
@@ -89,14 +91,17 @@ package final class ColumnEncoder {
         for index in 0..<fieldCount {
             let (field, before, textBefore) = (fields[index], encoder.output, text)
             let column: WordPointer = columns.base + starts.base[index].offset
+            assert(before - numbers.base + NumberEncoder.sizeMax(count: Int(field.count)) <= numbersRoom, "a column has no room")
             if field.kind.hasNumbers {
                 if !putRepeated(index, to: &encoder.output) { encoder.put(column, count: Int(field.count), as: field.reading) }
             } else if field.kind.hasColumn {
                 putStrings(column, count: Int(field.count), &encoder, text: &text)
             }
+            assert(encoder.spare == spare.base, "an encoding has kept its spare words")
             costs[index] = (encoder.output - before, text - textBefore, encoder.output > before ? before.pointee : 0)
         }
         (numbersSize, textSize) = (encoder.output - numbers.base, text - textBytes.base)
+        assert(numbersSize <= numbersRoom && textSize <= textRoom, "the columns have outgrown their buffers")
     }
 
     /// Sorts the values by field, and returns the length of the longest column.
@@ -112,6 +117,7 @@ package final class ColumnEncoder {
             longest = max(longest, Int(fields[index].count))
             starts[index] = (end, 0)
         }
+        assert(end == stepCount, "each value is counted by one field")
         for step in (0..<stepCount).reversed() {
             let offset: Int = starts[Int(ids[step])].offset &- 1
             (starts[Int(ids[step])].offset, columns[offset]) = (offset, values[step])
@@ -151,6 +157,7 @@ package final class ColumnEncoder {
             encoder.spare, encoder.spare + count, encoder.spare + 2 * count
         )
         let slotBits: Int = UInt64(count).width + 1
+        assert(2 * count + 1 << slotBits <= NumberEncoder.spareCount(count: count), "the hash table does not fit")
         slots.update(repeating: 0, count: 1 << slotBits)
         var distinctCount: Int = 0
         for row in 0..<count {

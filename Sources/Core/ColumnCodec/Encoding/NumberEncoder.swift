@@ -21,6 +21,7 @@ struct NumberEncoder {
 
     mutating func put(_ values: WordPointer, count: Int, as reading: Reading, triesDictionary: Bool = true) {
         let start: BytePointer = output
+        defer { assert(output > start && output - start <= Self.sizeMax(count: count), "a column is empty or too large") }
         let exponent: Int? = reading == .integers ? nil : Self.exponent(of: values, count: count, isFloat: reading == .floats)
         if let exponent { putDecimals(values, count: count, exponent: exponent, isFloat: reading == .floats) }
         // The bits of a few different fractions are hardly ever better than their digits.
@@ -142,6 +143,7 @@ struct NumberEncoder {
 
     /// Writes the low bits of each value, the first one lowest.
     private mutating func pack(_ values: WordPointer, count: Int, width: Int) {
+        assert(width <= NumberEncoding.packedWidthMax || width == 64, "a value and the open byte must fit into one word")
         guard width > 0 else { return }
         guard width < 64 else {
             UnsafeMutableRawPointer(output).copyMemory(from: values, byteCount: 8 * count)

@@ -44,6 +44,7 @@ final class UnitLoads: @unchecked Sendable {  // Owner: the first shard's execut
     }
 
     private func begin(_ load: UnitLoad, epoch: UInt64, _ coordinator: Coordinator) {
+        if case .ended = loads[load.id] { assertionFailure("a load that has ended is begun again") }
         let node = coordinator.node
         let isStale = { @Sendable in coordinator.view.placementEpoch > epoch }
         // Rule 2 of `Ingest`.

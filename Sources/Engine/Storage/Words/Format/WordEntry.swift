@@ -39,6 +39,7 @@ enum WordEntry: UInt8 {
 
     /// Seven bits in each byte, whose highest is set.
     static func append(number: Int, to key: inout ByteWriter) {
+        assert(number >> (7 * numberSize) == 0, "the number does not fit into its bytes")
         for shift in stride(from: 28, through: 0, by: -7) { key.append(0x80 | UInt8(truncatingIfNeeded: number >> shift)) }
     }
 
@@ -62,6 +63,7 @@ struct WordPosting {
 
     @inline(__always)
     func encode(after previous: Int, _ append: (UInt8) -> Void) {
+        assert(ordinal > previous && frequency > 0, "a list has each row once, in ascending order")
         Self.encode(varint: (ordinal - previous) << 1 | (frequency == 1 ? 1 : 0), append)
         if frequency != 1 { Self.encode(varint: frequency, append) }
         append(lengthCode)
