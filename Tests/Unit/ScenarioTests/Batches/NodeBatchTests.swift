@@ -51,7 +51,8 @@ import Testing
         try CausalSession(cluster).insert(1, on: 0)
         for node in slow { cluster.world.machines[node].diskSlowness = 300 * SimulatedTime.millisecond }
         let counts = try messages(ofInsertsIn: cluster, count: 10)
-        #expect(counts.dropFirst().allSatisfy { $0 < 60 }, "\(counts)")
+        // During the first two, the coordinator learns how long its voters take.
+        #expect(counts.enumerated().allSatisfy { $1 < ($0 < 2 ? 100 : 60) }, "\(counts)")
     }
 
     @Test(arguments: [nil, PlantedBug.closeDespiteLargeGroup]) func snapshotsPassTheLocksOfALargeGroup(bug: PlantedBug?) throws {
