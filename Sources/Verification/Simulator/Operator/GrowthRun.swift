@@ -84,7 +84,11 @@ final class GrowthRun {
 
     private func restartDuringJoin() throws {
         let founder = try cluster.member(cluster.machines[0]).coordinator
-        try cluster.wait(for: "a join to begin") { founder.view.nodes.contains { $0.state == .joining } }
+        // A join of few rows may begin and end between two looks.
+        try cluster.wait(for: "a join to begin") {
+            founder.view.nodes.contains { $0.state == .joining }
+                || founder.view.nodes.count { $0.state == .normal } == cluster.machines.count
+        }
         pause(milliseconds: 0...300)
         let machine = pick(cluster.machines)
         history.append("crash of node \(machine.index)")
